@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 
 Url: TypeAlias = Annotated[
     str | None,
-    typer.Option(envvar="GOSSIP_URL", help="Of the node; http://localhost:3001 if not given."),
+    typer.Option(
+        envvar="GOSSIP_URL",
+        help="Of the node, or of several with commas between; http://localhost:3001 if not given.",
+    ),
 ]
 Token: TypeAlias = Annotated[
     str | None,
@@ -26,6 +29,7 @@ Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print JSON, an ob
 _MEANING: Final = {
     "BadRequest": Code.USAGE,
     "KeyMissing": Code.NOT_FOUND,
+    "MemberMissing": Code.NOT_FOUND,
     "ConditionFailed": Code.CONDITION,
     "Unreachable": Code.UNREACHABLE,
     "Unavailable": Code.UNREACHABLE,

@@ -8,9 +8,11 @@
             print(change.key, change.value)
 
 `AsyncClient` has the same methods as coroutines. Both use modules without I/O for requests and
-answers: `calls`, `answers`, `attempts`, `events` and `following`. `errors` lists the exceptions.
+answers: `calls`, `batches`, `answers`, `attempts`, `events` and `following`. `errors` lists the
+exceptions.
 """
 
+from gossipnode.client.batches import in_batches
 from gossipnode.client.blocking import Client
 from gossipnode.client.coroutines import AsyncClient
 from gossipnode.client.errors import (
@@ -19,17 +21,20 @@ from gossipnode.client.errors import (
     ClientError,
     ConditionFailed,
     KeyMissing,
+    MemberMissing,
     Refused,
     StateFull,
     Unavailable,
     UnexpectedAnswer,
     Unreachable,
+    Unsupported,
     WaitTimeout,
 )
-from gossipnode.client.values import Change, Entry, Health, Member
+from gossipnode.client.values import Change, Entry, Health, Member, Write
 
 __all__ = [
     "AnswerLost", "AsyncClient", "BadRequest", "Change", "Client", "ClientError",
-    "ConditionFailed", "Entry", "Health", "KeyMissing", "Member", "Refused", "StateFull",
-    "Unavailable", "UnexpectedAnswer", "Unreachable", "WaitTimeout",
+    "ConditionFailed", "Entry", "Health", "KeyMissing", "Member", "MemberMissing", "Refused",
+    "StateFull", "Unavailable", "UnexpectedAnswer", "Unreachable", "Unsupported", "WaitTimeout",
+    "Write", "in_batches",
 ]  # fmt: skip

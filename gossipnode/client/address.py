@@ -1,7 +1,9 @@
-"""The URL and the token of a node, as arguments or from the environment."""
+"""The URLs and the token of the nodes, as arguments or from the environment."""
 
 import os
+import re
 import ssl
+from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
 import httpx
@@ -14,48 +16,56 @@ URL: Final = "GOSSIP_URL"
 TOKEN: Final = "GOSSIP_TOKEN"  # noqa: S105  # the name of a variable
 DEFAULT: Final = "http://localhost:3001"
 """Where `make run` starts a node."""
+MOST: Final = 64
+"""URLs of one client. A call may try each, so a longer list would only delay its error."""
 
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
 
-def client(
-    kind: type[C], url: str | None, token: str | None, timeout: float, tls: ssl.SSLContext | None
-) -> C:
-    """Return a client of httpx for this node. Raises `BadRequest`."""
-    given = options(url, token, timeout, tls)
+def clients(kind: type[C], nodes: Sequence[dict[str, Any]]) -> list[C]:
+    """Return a client of httpx for each of the `options`. Raises `BadRequest`."""
     try:
-        return kind(**given)
+        return [kind(**given) for given in nodes]
     except (ImportError, ValueError, httpx.InvalidURL) as error:
         # Only the proxies are not checked yet. Those that speak SOCKS need another package.
         raise BadRequest(f"the proxy in the environment cannot be used: {error}") from None
 
 
 def options(
-    url: str | None, token: str | None, timeout: float, tls: ssl.SSLContext | None
-) -> dict[str, Any]:
-    """Return the arguments of `httpx.Client` and `httpx.AsyncClient`. Raises `BadRequest`."""
-    base = _url(url or os.environ.get(URL) or DEFAULT)
+    url: str | Sequence[str] | None, token: str | None, timeout: float, tls: ssl.SSLContext | None
+) -> list[dict[str, Any]]:
+    """Return the arguments of an `httpx` client for each node. Raises `BadRequest`."""
+    bases = _urls(url or os.environ.get(URL) or DEFAULT)
     headers = {"User-Agent": f"gossipnode/{__version__}"}
     if secret := _token(token or os.environ.get(TOKEN) or ""):
         headers["Authorization"] = f"Bearer {secret}"
-    return {
-        "base_url": base,
-        "headers": headers,
-        "timeout": timeout,
-        "verify": tls or _authorities(base),
-        # Requests to this machine use no proxy, whatever NO_PROXY says.
-        "trust_env": not is_loopback(base.host),
-    }
+    shared = {"headers": headers, "timeout": timeout, "verify": tls or _authorities(bases)}
+    # Requests to this machine use no proxy, whatever NO_PROXY says.
+    return [shared | {"base_url": base, "trust_env": not is_loopback(base.host)} for base in bases]
+
+
+def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
+    text = given if isinstance(given, str) else ",".join(given)
+    if re.search(r"://[^/]*@", text):
+        # It would replace the token, and appear in messages.
+        raise BadRequest("the URL of a node has no login: give the token apart")
+    parts: list[str] = []
+    for part in filter(str.strip, text.split(",")):
+        # The path of a URL may have a comma too.
+        if parts and "://" not in part and re.search(r"://[^/]*/.", parts[-1]):
+            parts[-1] += f",{part}"
+        else:
+            parts.append(part)
+    if not 0 < len(parts) <= MOST:
+        raise BadRequest(f"a client takes 1 to {MOST} URLs, not {len(parts)}")
+    return list(dict.fromkeys(_url(part.strip()) for part in parts))
 
 
 def _url(text: str) -> httpx.URL:
     try:
-        url = httpx.URL(text.strip())
+        url = httpx.URL(text)
     except httpx.InvalidURL as error:
         raise BadRequest(f"{text!r} is no URL of a node: {error}") from None
-    if url.userinfo:
-        # It would replace the token, and appear in messages.
-        raise BadRequest("the URL of a node has no login: give the token apart")
     if url.scheme not in {"http", "https"} or not url.host or url.query or url.fragment:
         raise BadRequest(f"{text!r} is no URL of a node, such as {DEFAULT}")
     return url
@@ -68,9 +78,9 @@ def _token(text: str) -> str:
     return token
 
 
-def _authorities(url: httpx.URL) -> ssl.SSLContext:
+def _authorities(urls: Sequence[httpx.URL]) -> ssl.SSLContext:
     """Return a context that trusts the system and SSL_CERT_FILE, not the authorities of httpx."""
-    if url.scheme == "https":
+    if any(url.scheme == "https" for url in urls):
         return ssl.create_default_context()
     # Plain HTTP needs no authorities, and loading them takes 20 ms: this one trusts nobody.
     return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

@@ -15,6 +15,7 @@ from gossipnode.client.errors import (
     StateFull,
     Unavailable,
     UnexpectedAnswer,
+    Unsupported,
 )
 
 MAY_STILL_HAPPEN: Final = "may still happen"
@@ -32,7 +33,20 @@ def fields(response: httpx.Response) -> dict[str, Any]:
     told = _object(response)
     if response.is_success and told.get("success") is True:
         return told
-    raise _error(response, told)
+    error = _error(response, told)
+    if isinstance(key := told.get("key"), str):
+        error.key = key
+    raise error
+
+
+def require_route(response: httpx.Response, ability: str) -> None:
+    """Raise `Unsupported` if the answer says that the node does not have this path."""
+    if response.status_code not in {404, 405}:
+        return
+    message = str(_object(response).get("message", ""))
+    if response.status_code == 405 or not message or message.startswith("Cannot "):
+        url = response.url.copy_with(query=None)
+        raise Unsupported(f"{url} is not found: the node is too old to {ability}, or it is no node")
 
 
 def _object(response: httpx.Response) -> dict[str, Any]:

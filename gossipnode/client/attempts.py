@@ -1,10 +1,12 @@
 """Decides whether to repeat a request that failed, and which error to raise if not. No I/O.
 
 A read may be repeated any number of times. A write is repeated only if it was never sent: if only
-its answer was lost, a second write would overwrite what others wrote in between.
+its answer was lost, a second write would overwrite what others wrote in between. A write also goes
+on to another node if a node says that it has written nothing.
 """
 
 import random
+from collections.abc import Sequence
 from typing import Final
 
 import httpx
@@ -13,15 +15,19 @@ from gossipnode.client.errors import (
     AnswerLost,
     BadRequest,
     ClientError,
+    ConditionFailed,
     Unavailable,
     UnexpectedAnswer,
     Unreachable,
 )
+from gossipnode.client.nodes import Nodes
 
 TIMEOUT: Final = 10.0
 """Seconds without progress after which a request fails: more than the node's own timeouts."""
+HASTE: Final = 2.0
+"""The same while another node can be asked. It allows for one lost packet of a new connection."""
 RETRIES: Final = 2
-"""Attempts after the first: 0.3 s in all, so that a script soon learns that a node is down."""
+"""Rounds after the first: 0.3 s in all, so that a script soon learns that a node is down."""
 AT_ONCE: Final = 32
 """Requests of an `AsyncClient` at the same time. The pool of httpx takes minutes for a thousand."""
 PAUSE: Final = 0.1
@@ -35,13 +41,36 @@ _NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeou
 
 
 class Attempts:
-    """The attempts of one call."""
+    """The attempts of one call: rounds over the nodes, with a pause between two rounds."""
 
-    def __init__(self, retries: int, *, is_read: bool) -> None:
-        """`retries`: how many may follow the first."""
+    def __init__(
+        self, nodes: Nodes, retries: int, timeout: float, *, is_read: bool, only: int | None = None
+    ) -> None:
+        """`retries`: how many rounds may follow the first; `only`: no other node may be asked."""
+        self._nodes = nodes
+        self._retries = retries
+        self._timeout = timeout
         self._is_read = is_read
-        self._left = retries
-        self._failed = 0
+        self._only = only
+        self._count = nodes.count if only is None else 1
+        self._node = self._rounds = 0
+        self._errors: dict[int, ClientError] = {}
+        """The nodes that have failed in this round."""
+
+    def begin(self) -> int:
+        """Return the node for the next attempt."""
+        self._node = self._nodes.choose(self._errors) if self._only is None else self._only
+        return self._node
+
+    @property
+    def timeout(self) -> httpx.Timeout:
+        """The timeouts of this attempt: short in the first round, while another node is left."""
+        if self._rounds > 0 or len(self._errors) == self._count - 1:
+            return httpx.Timeout(self._timeout)
+        short = min(self._timeout, HASTE)
+        # A write that was sent cannot go elsewhere, so impatience would only lose its answer.
+        read = short if self._is_read else self._timeout
+        return httpx.Timeout(self._timeout, connect=short, read=read)
 
     def pause_after(self, error: Exception) -> float:
         """Return the seconds until the next attempt after one of the `FAILURES`.
@@ -49,16 +78,38 @@ class Attempts:
         Raises `ClientError` if there is none.
         """
         meant = meaning(error, is_read=self._is_read)
-        if self._left == 0 or not self._may_repeat(meant):
+        if is_passing(meant) or isinstance(meant, AnswerLost):
+            self._nodes.avoid(self._node)
+        elif isinstance(meant, ConditionFailed):
+            # The caller reads the key next, and needs the version that this node has.
+            self._nodes.prefer(self._node)
+        if not is_passing(meant):
             raise meant
-        self._left -= 1
-        self._failed += 1
-        return pause(self._failed)
+        self._errors[self._node] = meant
+        if len(self._errors) < self._count:
+            return 0.0
+        errors, self._errors = list(self._errors.values()), {}
+        may_repeat = self._is_read or any(isinstance(each, Unreachable) for each in errors)
+        if self._rounds == self._retries or not may_repeat:
+            raise of_all(errors)
+        self._rounds += 1
+        return pause(self._rounds)
 
-    def _may_repeat(self, error: ClientError) -> bool:
-        if self._is_read:
-            return is_passing(error)
-        return isinstance(error, Unreachable)
+    def succeed(self) -> None:
+        """Note that the node has answered."""
+        # Only a write decides: the next read should find it.
+        if not self._is_read:
+            self._nodes.prefer(self._node)
+
+
+def of_all(errors: Sequence[ClientError]) -> ClientError:
+    """Return one error for the passing errors of all nodes."""
+    if len(errors) == 1:
+        return errors[0]
+    kind = Unreachable if all(isinstance(each, Unreachable) for each in errors) else Unavailable
+    error = kind("; ".join(map(str, errors)))
+    error.__cause__ = errors[-1]
+    return error
 
 
 def pause(failed: int) -> float:

@@ -1,29 +1,35 @@
 """`Client`: a node's HTTP interface for threads and scripts."""
 
+import os
 import ssl
 import time
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Any, Self, TypeVar
 
 import httpx
 
-from gossipnode.client import calls
-from gossipnode.client.address import client
-from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts
+from gossipnode.client import batches, calls
+from gossipnode.client.address import clients, options
+from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, meaning
+from gossipnode.client.errors import Unavailable
 from gossipnode.client.following import Following, is_stream, refusal
-from gossipnode.client.values import Change, Entry, Health, Member
+from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.values import Change, Entry, Health, Member, Write
 
 T = TypeVar("T")
 
 
 class Client:
-    """A client of one node. Any number of threads may use it. All methods raise `ClientError`."""
+    """A client of one node, or of several that stand in for each other.
+
+    Threads and forked processes may share it. All methods raise `ClientError`.
+    """
 
     def __init__(
         self,
-        url: str | None = None,
+        url: str | Sequence[str] | None = None,
         token: str | None = None,
         *,
         timeout: float = TIMEOUT,
@@ -32,10 +38,16 @@ class Client:
     ) -> None:
         """`url` may have a path; by default it is `GOSSIP_URL`, or else a node on this machine.
 
+        Several URLs are a list, or separated by commas. If a node fails, the client turns to the
+        next. Writes with a condition always go to the first.
+
         `token` is one of the node's `GOSSIP_API_TOKENS`; by default it is `GOSSIP_TOKEN`.
         `timeout`: seconds without progress; `retries`: how often to repeat a request if it is safe.
         """
-        self._http = client(httpx.Client, url, token, timeout, tls)
+        nodes = options(url, token, timeout, tls)
+        self._http = PerProcess(lambda: clients(httpx.Client, nodes))
+        self._nodes = Nodes(len(nodes))
+        self._timeout = timeout
         self._retries = retries
 
     def get(self, key: str) -> Entry | None:
@@ -72,6 +84,66 @@ class Client:
             yield from page.entries()
             call = page.next
 
+    def batch(self, writes: Iterable[Write]) -> list[Change]:
+        """Write and delete up to 1,000 different keys, 1 MiB in all: all or none at this node.
+
+        Return one result for each write; deleting a key without a value gives version 0. An error
+        has the `key` that is to blame. `in_batches` cuts more writes into several batches.
+        """
+        listed = list(writes)
+        return self._ask(batches.batch(listed)) if listed else []
+
+    def delete_prefix(self, prefix: str, dry_run: bool = False) -> int:
+        """Delete all keys that begin with `prefix`, batch by batch; return their number.
+
+        After an error, some of them may be deleted. With `dry_run` they are only counted.
+        """
+        count = 0
+        call: calls.Call[calls.Page] | None = calls.page(batches.checked_prefix(prefix))
+        while call is not None:
+            page = self._ask(call)
+            writes = [Write(entry.key, delete=True) for entry in page.entries()]
+            if dry_run:
+                count += len(writes)
+            else:
+                for some in batches.in_batches(writes):
+                    count += sum(bool(done.version) for done in self.batch(some))
+            call = page.next
+        return count
+
+    def merge(self, lines: Sequence[bytes]) -> int:
+        """Merge one batch of the entries of an export; return how many were newer than the node's.
+
+        The first and the last line of an export are no entries.
+        """
+        return self._ask(batches.merge(lines)) if lines else 0
+
+    def export(self, prefix: str = "") -> Iterator[bytes]:
+        """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
+        export = batches.Export(prefix)
+        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
+        while True:
+            try:
+                with closing(
+                    self._stream(attempts.begin(), export.request(), export.check)
+                ) as parts:
+                    for received in parts:
+                        yield from export.lines(received)
+                export.finish()
+            except FAILURES as error:
+                if export.has_begun:
+                    raise meaning(error, is_read=True) from error.__cause__
+                time.sleep(attempts.pause_after(error))
+            else:
+                return
+
+    def forget(self, node_id: str) -> None:
+        """Remove a member that is gone for good, on all nodes.
+
+        Raises `MemberMissing`, and `ConditionFailed` if the member is connected.
+        """
+        self._ask(calls.forget(node_id))
+
     def members(self, status: str = "all") -> list[Member]:
         """Return the node that answers, then the other members; or only those of one status."""
         return self._ask(calls.members(status))
@@ -101,8 +173,9 @@ class Client:
                     return entry
 
     def close(self) -> None:
-        """Close the connections."""
-        self._http.close()
+        """Close the connections of this process."""
+        for http in self._http.get():
+            http.close()
 
     def __enter__(self) -> Self:
         return self
@@ -116,19 +189,46 @@ class Client:
         self.close()
 
     def _ask(self, call: calls.Call[T]) -> T:
-        attempts = Attempts(self._retries, is_read=call.is_read)
+        only = 0 if call.has_condition else None
+        attempts = Attempts(
+            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=only
+        )
         while True:
             try:
-                return call.answered(self._http.request(**call.request()))
+                http = self._http.get()[attempts.begin()]
+                result = call.answered(http.request(**call.request(), timeout=attempts.timeout))
             except FAILURES as error:
-                pause = attempts.pause_after(error)
-            time.sleep(pause)
+                time.sleep(attempts.pause_after(error))
+            else:
+                attempts.succeed()
+                return result
+
+    def _stream(
+        self, node: int, request: dict[str, Any], check: Callable[[httpx.Response], None]
+    ) -> Generator[bytes, None, None]:
+        """Yield the parts of an answer. `check` raises the error for one that is not wanted."""
+        pid, http = os.getpid(), self._http.get()[node]
+        response = http.send(http.build_request(**request), stream=True)
+        parts = response.iter_bytes()
+        try:
+            if not response.is_success:
+                response.read()
+            check(response)
+            for part in parts:
+                yield part
+                if os.getpid() != pid:
+                    raise Unavailable("the connection belongs to the parent process")
+        finally:
+            if os.getpid() == pid:
+                response.close()
+            else:
+                INHERITED.append(parts)
 
     def _follow(self, following: Following) -> Generator[Change, None, None]:
         while True:
             broken: Exception | None = None
             try:
-                with self._http.stream(**following.request()) as response:
+                with self._http.get()[0].stream(**following.request()) as response:
                     if not is_stream(response):
                         response.read()
                         raise refusal(response)

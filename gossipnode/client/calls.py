@@ -10,8 +10,8 @@ from urllib.parse import quote
 
 import httpx
 
-from gossipnode.client.answers import fields
-from gossipnode.client.errors import BadRequest, KeyMissing, UnexpectedAnswer
+from gossipnode.client.answers import fields, require_route
+from gossipnode.client.errors import BadRequest, KeyMissing, MemberMissing, UnexpectedAnswer
 from gossipnode.client.values import Change, Entry, Health, Member
 
 PAGE: Final = 500
@@ -29,6 +29,8 @@ class Call(Generic[T]):
     path: str
     query: Mapping[str, str | int] = field(default_factory=dict)
     body: bytes | None = None
+    has_condition: bool = False
+    """Whether only the first node may get it: a condition holds at one node."""
 
     @property
     def is_read(self) -> bool:
@@ -93,13 +95,14 @@ def set_value(key: str, value: object, *, ttl: float | None, if_version: int | N
     wanted = {"key": key, "value": value, "ttl": ttl, "ifVersion": if_version}
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Not PUT: a proxy may send that again to another process when the first is slow.
-    return Call(read, "POST", "gossip/data", body=_text(given))
+    body = json_text(given)
+    return Call(read, "POST", "gossip/data", body=body, has_condition=if_version is not None)
 
 
 def delete(key: str, *, if_version: int | None) -> Call[int]:
     """Delete one key; the result is the version of the deletion."""
     query = {} if if_version is None else {"ifVersion": if_version}
-    return Call(_version, "DELETE", _path(key), query)
+    return Call(_version, "DELETE", _path(key), query, has_condition=if_version is not None)
 
 
 def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
@@ -121,6 +124,20 @@ def members(status: str) -> Call[list[Member]]:
         return [_member(told) for told in fields(response)["peers"]]
 
     return Call(read, "GET", "gossip/peers", {"status": status})
+
+
+def forget(node_id: str) -> Call[None]:
+    """Remove a member that is gone for good."""
+
+    def read(response: httpx.Response) -> None:
+        require_route(response, "forget members")
+        if response.status_code == 404:
+            raise MemberMissing(response.json()["message"])
+        fields(response)
+
+    if not node_id:
+        raise BadRequest("the id of the member is empty")
+    return Call(read, "DELETE", f"gossip/peers/{_segment(node_id)}")
 
 
 def health() -> Call[Health]:
@@ -174,12 +191,17 @@ def checked_key(key: str) -> str:
 
 
 def _path(key: str) -> str:
-    """Return the path of a key. The keys `.` and `..` are escaped, or they would be resolved."""
-    quoted = quote(checked_key(key), safe="")
-    return f"gossip/data/{quoted if key.strip('.') else quoted.replace('.', '%2E')}"
+    return f"gossip/data/{_segment(key)}"
 
 
-def _text(body: object) -> bytes:
+def _segment(name: str) -> str:
+    """Return a name as part of a path. `.` and `..` are escaped, or they would be resolved."""
+    quoted = quote(checked_key(name), safe="")
+    return quoted if name.strip(".") else quoted.replace(".", "%2E")
+
+
+def json_text(body: object) -> bytes:
+    """Return compact JSON. Raises `BadRequest`."""
     try:
         text = json.dumps(body, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
         return text.encode()

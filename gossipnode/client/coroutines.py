@@ -1,18 +1,21 @@
 """`AsyncClient`: a node's HTTP interface for coroutines."""
 
+import os
 import ssl
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import aclosing
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Any, Self, TypeVar
 
 import httpx
 
-from gossipnode.client import calls
-from gossipnode.client.address import client
-from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts
+from gossipnode.client import batches, calls
+from gossipnode.client.address import clients, options
+from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts, meaning
+from gossipnode.client.errors import Unavailable
 from gossipnode.client.following import Following, is_stream, refusal
-from gossipnode.client.values import Change, Entry, Health, Member
+from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.values import Change, Entry, Health, Member, Write
 
 T = TypeVar("T")
 
@@ -22,7 +25,7 @@ class AsyncClient:
 
     def __init__(
         self,
-        url: str | None = None,
+        url: str | Sequence[str] | None = None,
         token: str | None = None,
         *,
         timeout: float = TIMEOUT,
@@ -32,9 +35,12 @@ class AsyncClient:
         # Not at the top: a script that only uses `Client` would wait 30 ms for it.
         import asyncio
 
-        self._http = client(httpx.AsyncClient, url, token, timeout, tls)
+        nodes = options(url, token, timeout, tls)
+        self._http = PerProcess(lambda: clients(httpx.AsyncClient, nodes))
+        self._nodes = Nodes(len(nodes))
+        self._timeout = timeout
         self._retries = retries
-        self._turns = asyncio.Semaphore(AT_ONCE)
+        self._turns = PerProcess(lambda: asyncio.Semaphore(AT_ONCE))
 
     async def get(self, key: str) -> Entry | None:
         """Read a key; None if it has no value."""
@@ -66,6 +72,54 @@ class AsyncClient:
                 yield entry
             call = page.next
 
+    async def batch(self, writes: Iterable[Write]) -> list[Change]:
+        """Write and delete up to 1,000 different keys, 1 MiB in all: all or none at this node."""
+        listed = list(writes)
+        return await self._ask(batches.batch(listed)) if listed else []
+
+    async def delete_prefix(self, prefix: str, dry_run: bool = False) -> int:
+        """Delete all keys that begin with `prefix`, batch by batch; return their number."""
+        count = 0
+        call: calls.Call[calls.Page] | None = calls.page(batches.checked_prefix(prefix))
+        while call is not None:
+            page = await self._ask(call)
+            writes = [Write(entry.key, delete=True) for entry in page.entries()]
+            if dry_run:
+                count += len(writes)
+            else:
+                for some in batches.in_batches(writes):
+                    count += sum(bool(done.version) for done in await self.batch(some))
+            call = page.next
+        return count
+
+    async def merge(self, lines: Sequence[bytes]) -> int:
+        """Merge one batch of the entries of an export; return how many were newer than the node's."""
+        return await self._ask(batches.merge(lines)) if lines else 0
+
+    async def export(self, prefix: str = "") -> AsyncIterator[bytes]:
+        """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
+        export = batches.Export(prefix)
+        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
+        while True:
+            try:
+                async with aclosing(
+                    self._stream(attempts.begin(), export.request(), export.check)
+                ) as parts:
+                    async for received in parts:
+                        for line in export.lines(received):
+                            yield line
+                export.finish()
+            except FAILURES as error:
+                if export.has_begun:
+                    raise meaning(error, is_read=True) from error.__cause__
+                await _sleep(attempts.pause_after(error))
+            else:
+                return
+
+    async def forget(self, node_id: str) -> None:
+        """Remove a member that is gone for good, on all nodes."""
+        await self._ask(calls.forget(node_id))
+
     async def members(self, status: str = "all") -> list[Member]:
         """Return the node that answers, then the other members; or only those of one status."""
         return await self._ask(calls.members(status))
@@ -94,8 +148,9 @@ class AsyncClient:
                     return entry
 
     async def close(self) -> None:
-        """Close the connections."""
-        await self._http.aclose()
+        """Close the connections of this process."""
+        for http in self._http.get():
+            await http.aclose()
 
     async def __aenter__(self) -> Self:
         return self
@@ -109,21 +164,49 @@ class AsyncClient:
         await self.close()
 
     async def _ask(self, call: calls.Call[T]) -> T:
-        attempts = Attempts(self._retries, is_read=call.is_read)
+        only = 0 if call.has_condition else None
+        attempts = Attempts(
+            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=only
+        )
         while True:
             try:
-                async with self._turns:
-                    response = await self._http.request(**call.request())
-                return call.answered(response)
+                # The node is chosen within the turn: it may have failed while this call waited.
+                async with self._turns.get():
+                    http = self._http.get()[attempts.begin()]
+                    response = await http.request(**call.request(), timeout=attempts.timeout)
+                result = call.answered(response)
             except FAILURES as error:
-                pause = attempts.pause_after(error)
-            await _sleep(pause)
+                await _sleep(attempts.pause_after(error))
+            else:
+                attempts.succeed()
+                return result
+
+    async def _stream(
+        self, node: int, request: dict[str, Any], check: Callable[[httpx.Response], None]
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield the parts of an answer. `check` raises the error for one that is not wanted."""
+        pid, http = os.getpid(), self._http.get()[node]
+        response = await http.send(http.build_request(**request), stream=True)
+        parts = response.aiter_bytes()
+        try:
+            if not response.is_success:
+                await response.aread()
+            check(response)
+            async for part in parts:
+                yield part
+                if os.getpid() != pid:
+                    raise Unavailable("the connection belongs to the parent process")
+        finally:
+            if os.getpid() == pid:
+                await response.aclose()
+            else:
+                INHERITED.append(parts)
 
     async def _follow(self, following: Following) -> AsyncGenerator[Change, None]:
         while True:
             broken: Exception | None = None
             try:
-                async with self._http.stream(**following.request()) as response:
+                async with self._http.get()[0].stream(**following.request()) as response:
                     if not is_stream(response):
                         await response.aread()
                         raise refusal(response)

@@ -5,20 +5,26 @@
     ├── Refused           the node wants a token, or this client may not write; nothing was done
     │   └── StateFull     the write would grow the state beyond the node's quota
     ├── KeyMissing        there is nothing to delete under this key
+    ├── MemberMissing     there is no such member to forget
     ├── ConditionFailed   the condition of the write does not hold; nothing was written
     ├── Unreachable       no connection could be made; nothing was done
     ├── Unavailable       the node cannot do it now; nothing was written, try again later
     ├── AnswerLost        the answer to a write was lost; the write may have happened
     ├── UnexpectedAnswer  the answer is not from a node: perhaps the URL is wrong
+    │   └── Unsupported   the node is too old for this request; nothing was done
     └── WaitTimeout       the key did not come in time
 
-Reads are repeated after `Unreachable` and `Unavailable`, writes after `Unreachable` only: see
-`attempts`.
+`attempts` says which requests are repeated after `Unreachable` and `Unavailable`, and where.
 """
 
 
 class ClientError(Exception):
     """The base of all exceptions of the client; its text is one line for people."""
+
+    def __init__(self, *arguments: object, key: str | None = None) -> None:
+        super().__init__(*arguments)
+        self.key = key
+        """The key for which a batch was refused, if one is to blame."""
 
 
 class BadRequest(ClientError):
@@ -37,8 +43,12 @@ class KeyMissing(ClientError):
     """There is nothing to delete under this key."""
 
 
+class MemberMissing(ClientError):
+    """The node knows no member with this id."""
+
+
 class ConditionFailed(ClientError):
-    """The condition of the write does not hold."""
+    """The condition of the write does not hold, or the member to forget is connected."""
 
 
 class Unreachable(ClientError):
@@ -55,6 +65,10 @@ class AnswerLost(ClientError):
 
 class UnexpectedAnswer(ClientError):
     """The answer is not from a node: perhaps the URL is wrong."""
+
+
+class Unsupported(UnexpectedAnswer):
+    """The node is too old for this request."""
 
 
 class WaitTimeout(ClientError):

@@ -1,6 +1,6 @@
-"""The results of a client: entries, changes, members and health."""
+"""The values of a client: entries, writes, changes, members and health."""
 
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
 from typing import Any
 
@@ -16,6 +16,20 @@ class Entry:
     """For `if_version` of a write. The greater version wins on all nodes."""
     expires_at: int | None = None
     """Milliseconds since 1970; None if the key does not expire."""
+
+
+@dataclass(frozen=True, slots=True)
+class Write:
+    """One write of a batch: a value for a key, or with `delete` its deletion."""
+
+    key: str
+    value: Any = None
+    _: KW_ONLY
+    delete: bool = False
+    ttl: float | None = None
+    """Seconds until the key expires."""
+    if_version: int | None = None
+    """The version that the key must have; 0 means that it must have no value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +57,7 @@ class Member:
 
     node_id: str
     status: str
-    """`active`, `suspected`, `inactive` or `lost`."""
+    """`active`, `suspected`, `inactive` or `lost`; in a watch also `removed`."""
     api_endpoint: str | None
     gossip_endpoint: str | None
     region: str

@@ -18,20 +18,20 @@ def nothing_set(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_url_and_token_come_from_the_environment_if_not_given(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    assert str(options(None, None, 1.0, None)["base_url"]) == DEFAULT
+    assert str(options(None, None, 1.0, None)[0]["base_url"]) == DEFAULT
     monkeypatch.setenv("GOSSIP_URL", "https://node.example/node1/")
     monkeypatch.setenv("GOSSIP_TOKEN", "secret\n")
-    found = options(None, None, 1.0, None)
+    found = options(None, None, 1.0, None)[0]
     assert str(found["base_url"]) == "https://node.example/node1/"
     assert found["headers"]["Authorization"] == "Bearer secret"
-    given = options("http://other.example", "given", 1.0, None)
+    given = options("http://other.example", "given", 1.0, None)[0]
     assert str(given["base_url"]) == "http://other.example"
     assert given["headers"]["Authorization"] == "Bearer given"
 
 
 def test_a_client_uses_no_proxy_for_a_loopback_address() -> None:
-    assert not options("http://127.0.0.1:3001", None, 1.0, None)["trust_env"]
-    assert options("http://node.example", None, 1.0, None)["trust_env"]
+    assert not options("http://127.0.0.1:3001", None, 1.0, None)[0]["trust_env"]
+    assert options("http://node.example", None, 1.0, None)[0]["trust_env"]
 
 
 @pytest.mark.parametrize("proxy", ["socks5://127.0.0.1:1080", "ftp://127.0.0.1", "http://[::1"])
@@ -49,7 +49,7 @@ def test_a_client_trusts_the_authorities_that_ssl_cert_file_names(
 ) -> None:
     monkeypatch.setenv("SSL_CERT_FILE", str(certified("node.example", tmp_path)))
     monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
-    trust = options("https://node.example", None, 1.0, None)["verify"]
+    trust = options("https://node.example", None, 1.0, None)[0]["verify"]
     assert trust.cert_store_stats()["x509"] == 1
 
 

@@ -14,6 +14,7 @@ from gossipnode.client import (
     Unreachable,
 )
 from gossipnode.client.attempts import LONGEST_PAUSE, Attempts, pause
+from gossipnode.client.nodes import Nodes
 from tests.client.answers import URL
 
 REQUEST = httpx.Request("GET", URL)
@@ -25,7 +26,7 @@ LOST = httpx.ReadTimeout("timed out", request=REQUEST)
 def test_a_read_is_repeated_up_to_the_number_of_retries(
     error: httpx.HTTPError | ClientError,
 ) -> None:
-    attempts = Attempts(2, is_read=True)
+    attempts = Attempts(Nodes(1), 2, 10.0, is_read=True)
     assert 0 < attempts.pause_after(error) <= 0.1
     assert 0.1 <= attempts.pause_after(error) <= 0.2
     with pytest.raises(ClientError):
@@ -33,16 +34,16 @@ def test_a_read_is_repeated_up_to_the_number_of_retries(
 
 
 def test_a_write_is_repeated_only_if_it_was_never_sent() -> None:
-    assert Attempts(1, is_read=False).pause_after(NEVER_SENT) > 0
+    assert Attempts(Nodes(1), 1, 10.0, is_read=False).pause_after(NEVER_SENT) > 0
     for error in (LOST, Unavailable("later")):
         with pytest.raises((AnswerLost, Unavailable)):
-            Attempts(1, is_read=False).pause_after(error)
+            Attempts(Nodes(1), 1, 10.0, is_read=False).pause_after(error)
 
 
 @pytest.mark.parametrize("error", [Refused(""), ConditionFailed(""), BadRequest("")])
 def test_a_request_with_a_permanent_error_is_not_repeated(error: ClientError) -> None:
     with pytest.raises(type(error)) as raised:
-        Attempts(5, is_read=True).pause_after(error)
+        Attempts(Nodes(1), 5, 10.0, is_read=True).pause_after(error)
     assert raised.value is error
 
 
@@ -59,7 +60,7 @@ def test_a_transport_error_becomes_an_exception_that_says_what_happened(
     error: httpx.HTTPError, meant: type[ClientError], text: str
 ) -> None:
     with pytest.raises(meant, match=text) as raised:
-        Attempts(0, is_read=False).pause_after(error)
+        Attempts(Nodes(1), 0, 10.0, is_read=False).pause_after(error)
     assert raised.value.__cause__ is error
 
 

@@ -1,0 +1,147 @@
+"""Requests with many keys: batches of writes, and the lines of an export. No I/O."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Final, TypeVar
+
+import httpx
+
+from gossipnode.client.answers import fields, require_route
+from gossipnode.client.calls import Call, checked_key, json_text
+from gossipnode.client.errors import BadRequest, UnexpectedAnswer
+from gossipnode.client.events import LONGEST
+from gossipnode.client.values import Change, Write
+
+KEYS: Final = 1_000
+"""Keys that a node takes in one batch."""
+BYTES: Final = 1_048_576
+"""Bytes of the largest body that a node takes for a batch."""
+_ROOM: Final = BYTES - len(b'{"entries":[]}')
+
+Item = TypeVar("Item", Write, bytes)
+
+
+def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
+    """Cut writes for `batch`, or lines for `merge`, into lists that each fit into one request.
+
+    The order stays. A second write of a key begins a new list. Raises `BadRequest`.
+    """
+    found: list[Item] = []
+    keys: set[str] = set()
+    size = 0
+    for item in items:
+        length = len(item if isinstance(item, bytes) else _write_text(item)) + len(b",")
+        is_repeated = isinstance(item, Write) and item.key in keys
+        if found and (len(found) == KEYS or size + length > _ROOM or is_repeated):
+            yield found
+            found, keys, size = [], set(), 0
+        found.append(item)
+        size += length
+        if isinstance(item, Write):
+            keys.add(item.key)
+    if found:
+        yield found
+
+
+def batch(writes: Sequence[Write]) -> Call[list[Change]]:
+    """Write and delete keys in one commit."""
+
+    def read(response: httpx.Response) -> list[Change]:
+        return [
+            Change(write.key, write.value, told["version"], told.get("expiresAt"), write.delete)
+            for write, told in zip(writes, _fields(response)["results"], strict=True)
+        ]
+
+    body = _body(b"writes", [_write_text(write) for write in writes])
+    has_condition = any(write.if_version is not None for write in writes)
+    return Call(read, "POST", "gossip/batch", body=body, has_condition=has_condition)
+
+
+def merge(lines: Sequence[bytes]) -> Call[int]:
+    """Merge entries of an export; the result is the number of those that were newer."""
+
+    def read(response: httpx.Response) -> int:
+        newer: int = _fields(response)["newer"]
+        return newer
+
+    return Call(read, "POST", "gossip/batch", body=_body(b"entries", lines))
+
+
+def checked_prefix(prefix: str) -> str:
+    """Return the prefix of keys to delete. Raises `BadRequest`."""
+    if not prefix:
+        raise BadRequest("the prefix is empty: that would delete every key")
+    return prefix
+
+
+class Export:
+    """Finds the lines in the answer to one request for an export."""
+
+    def __init__(self, prefix: str) -> None:
+        self.has_begun = False
+        """Whether the caller has got a line, so that no other node can take over."""
+        self._prefix = prefix
+        self._rest = b""
+
+    def request(self) -> dict[str, Any]:
+        """Return the arguments of `build_request` of an `httpx` client."""
+        self._rest = b""
+        return {"method": "GET", "url": "gossip/export", "params": {"prefix": self._prefix}}
+
+    def check(self, response: httpx.Response) -> None:
+        """Raise `ClientError` for an answer that is no success, whose body has been read."""
+        if not response.is_success:
+            require_route(response, "export by URL")
+            fields(response)
+
+    def lines(self, received: bytes) -> list[bytes]:
+        """Return the lines that are complete by now, each with its line break."""
+        *lines, self._rest = (self._rest + received).split(b"\n")
+        if len(self._rest) > LONGEST:
+            raise UnexpectedAnswer("the node sends a line without an end")
+        if lines and not self.has_begun:
+            if b'"gossipnode-state"' not in lines[0]:
+                raise UnexpectedAnswer("the server sends no export of a node")
+            self.has_begun = True
+        return [line + b"\n" for line in lines]
+
+    def finish(self) -> None:
+        """Raise `UnexpectedAnswer` if the answer was empty or ended within a line."""
+        if self._rest or not self.has_begun:
+            raise UnexpectedAnswer("the server sends no whole export")
+
+
+def _write_text(write: Write) -> bytes:
+    told: dict[str, object] = {"key": checked_key(write.key)}
+    if not write.delete:
+        told["value"] = write.value
+    elif write.value is None:
+        told["delete"] = True
+    else:
+        raise BadRequest(f"{write.key!r}: a delete has no value", key=write.key)
+    terms = {"ttl": write.ttl, "ifVersion": write.if_version}
+    try:
+        return json_text(told | {name: each for name, each in terms.items() if each is not None})
+    except BadRequest as error:
+        raise BadRequest(f"{write.key!r}: {error}", key=write.key) from error
+
+
+def _body(name: bytes, items: Sequence[bytes]) -> bytes:
+    body = b'{"%b":[%b]}' % (name, b",".join(item.strip() for item in items))
+    if len(items) > KEYS or len(body) > BYTES:
+        raise BadRequest(
+            f"a batch has at most {KEYS:,} keys and {BYTES:,} bytes,"
+            f" not {len(items):,} and {len(body):,}: `in_batches` cuts it"
+        )
+    return body
+
+
+def _fields(response: httpx.Response) -> dict[str, Any]:
+    require_route(response, "take batches")
+    try:
+        return fields(response)
+    except BadRequest as error:
+        # An older node refuses a large body before it looks at the path.
+        if response.status_code == 413 and error.key is None:
+            hint = "the node is too old for batches, or a proxy allows less than 1 MiB"
+            raise BadRequest(f"{error}: {hint}") from None
+        raise

@@ -20,13 +20,18 @@ _text = msgspec.json.Encoder().encode
 
 
 async def stream(
-    kinds: frozenset[ChangeKind], prefix: str, after: str | None, heartbeat: float = HEARTBEAT
+    kinds: frozenset[ChangeKind],
+    prefix: str,
+    after: str | None,
+    heartbeat: float = HEARTBEAT,
+    *,
+    key: str | None = None,
 ) -> AsyncIterator[bytes]:
     """Yield the lines of a stream that begins behind the event with the id `after`.
 
-    Raises `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
+    Raises `EntryFault`, `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
     """
-    async with services.watch(kinds=kinds, prefix=prefix, after=after) as watch:
+    async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
         yield await _opening(watch, after)
         try:
             while True:

@@ -14,7 +14,14 @@ from rest_framework.views import APIView
 
 from gossip.api.responses import failure
 from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnanswered
-from gossip.services import NoEngine, Unavailable, UnknownKey, WatchRefused
+from gossip.services import (
+    ForgetRefused,
+    NoEngine,
+    Unavailable,
+    UnknownKey,
+    UnknownMember,
+    WatchRefused,
+)
 
 RETRY_AFTER = {"Retry-After": "1"}
 """Seconds. A restart, a full queue or a failing disk is over in seconds, or needs an operator."""
@@ -51,8 +58,10 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             headers = _headers(error, context["view"])
         case EntryFault():
             status = 413 if error.reason == "value-size" else 400
-        case UnknownKey():
+        case UnknownKey() | UnknownMember():
             status = 404
+        case ForgetRefused():
+            status = 409
         case WriteRefused() if error.reason == "condition":
             # 412 is for preconditions in headers; a failed `ifVersion` is a conflict.
             status = 412 if _has_precondition(context["request"]) else 409

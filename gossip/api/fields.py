@@ -35,8 +35,8 @@ class RawObjectField(serializers.DictField):
 class TextParameter(serializers.CharField):
     """Any text, exactly as it was sent: a key may begin with a space."""
 
-    def __init__(self, **kwargs: Any) -> None:
-        super().__init__(default="", allow_blank=True, trim_whitespace=False, **kwargs)
+    def __init__(self, default: str | None = "", **kwargs: Any) -> None:
+        super().__init__(default=default, allow_blank=True, trim_whitespace=False, **kwargs)
         # DRF refuses null characters.
         self.validators = []
 

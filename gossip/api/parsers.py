@@ -23,7 +23,7 @@ MAX_BODY = LIMITS.value + ENVELOPE
 OPTIONS = {
     "ttl": "`PUT`, and a field in the body of `POST`",
     "ifVersion": "`PUT` and `DELETE`, and a field in the body of `POST`",
-    "prefix": "`GET /gossip/data` and `/gossip/state`",
+    "prefix": "`GET /gossip/data`, `/gossip/state` and `/gossip/export`",
     "after": "`GET /gossip/data` and `/gossip/state`",
     "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
 }

@@ -1,8 +1,9 @@
 """JSON answers, whole or as a stream."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from datetime import UTC, datetime
+from itertools import chain, repeat
 from typing import Generic, Self, TypeVar
 
 import msgspec
@@ -79,11 +80,16 @@ async def begin(slices: AsyncIterator[list[Entry]]) -> Begun[list[Entry]]:
 def stream(
     head: bytes, slices: Begun[list[Entry]], member: Callable[[Entry], bytes], tail: bytes
 ) -> StreamingHttpResponse:
-    """Stream `head`, the members of an object and `tail`, without blocking the event loop.
+    """Stream `head`, the members of an object and `tail`."""
+    return chunked(_members(head, slices, member, tail), CONTENT_TYPE)
+
+
+def chunked(steps: AsyncIterator[Iterable[bytes]], content_type: str) -> StreamingHttpResponse:
+    """Stream the texts of all steps, without blocking the event loop.
 
     An error in a later step breaks off the answer.
     """
-    return StreamingHttpResponse(_parts(head, slices, member, tail), content_type=CONTENT_TYPE)
+    return StreamingHttpResponse(_chunks(steps), content_type=content_type)
 
 
 def iso(millis: int | None) -> str | None:
@@ -94,19 +100,24 @@ def iso(millis: int | None) -> str | None:
     return f"{moment:%Y-%m-%dT%H:%M:%S}.{millis % 1000:03}Z"
 
 
-async def _parts(
+async def _members(
     head: bytes, slices: AsyncIterator[list[Entry]], member: Callable[[Entry], bytes], tail: bytes
-) -> AsyncIterator[bytes]:
-    buffer = bytearray(head)
-    separator = b""
+) -> AsyncIterator[Iterable[bytes]]:
+    yield [head]
+    separators = chain([b""], repeat(b","))
     async for entries in slices:
-        for entry in entries:
-            buffer += separator
-            buffer += member(entry)
-            separator = b","
+        yield (next(separators) + member(entry) for entry in entries)
+    yield [tail]
+
+
+async def _chunks(steps: AsyncIterator[Iterable[bytes]]) -> AsyncIterator[bytes]:
+    buffer = bytearray()
+    async for texts in steps:
+        for text in texts:
+            buffer += text
             if len(buffer) >= CHUNK:
                 yield bytes(buffer)
                 buffer.clear()
                 # If sending never has to wait, no other task would run.
                 await asyncio.sleep(0)
-    yield bytes(buffer + tail)
+    yield bytes(buffer)

@@ -54,6 +54,10 @@ class PageQuerySerializer(QuerySerializer):
     limit = PositiveParameter(help_text="At most this many keys")
 
 
+class ExportQuerySerializer(QuerySerializer):
+    prefix = TextParameter(help_text="Only keys that begin with this")
+
+
 class EventsQuerySerializer(QuerySerializer):
     types = serializers.CharField(
         default=",".join(ChangeKind),
@@ -62,6 +66,7 @@ class EventsQuerySerializer(QuerySerializer):
         help_text="The kinds of events, separated by commas",
     )
     prefix = TextParameter(help_text="Only keys that begin with this; members are not filtered")
+    key = TextParameter(default=None, help_text="Only exactly this key; members are not filtered")
 
     def validate_types(self, text: str) -> frozenset[ChangeKind]:
         try:

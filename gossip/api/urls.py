@@ -4,7 +4,7 @@ from typing import Final
 
 from django.urls import re_path
 
-from gossip.api.views import cluster, data, docs, events, operation
+from gossip.api.views import bulk, cluster, data, docs, events, operation
 from gossip.api.views.base import NodeView, outside_transactions
 
 VIEWS: Final[dict[str, type[NodeView]]] = {
@@ -12,10 +12,12 @@ VIEWS: Final[dict[str, type[NodeView]]] = {
     "gossip/data/<key>": data.KeyView,
     "gossip/data": data.DataView,
     "gossip/peers": cluster.PeersView,
+    "gossip/peers/<id>": cluster.PeerView,
     "gossip/stats": cluster.StatsView,
     "gossip/health": cluster.HealthView,
     "gossip/history": cluster.HistoryView,
     "gossip/state": data.StateView,
+    "gossip/export": bulk.ExportView,
     "gossip/aside": data.AsideView,
     "gossip/aside/<key>": data.AsideKeyView,
     "gossip/events": events.EventsView,
@@ -31,9 +33,10 @@ VIEWS: Final[dict[str, type[NodeView]]] = {
 
 
 def _pattern(route: str) -> str:
-    if route.endswith("<key>"):
+    start, _, parameter = route.partition("<")
+    if parameter:
         # A key is any text, line breaks included; `parsers.key_in_path` finds the key in it.
-        return rf"^{route.removesuffix('<key>')}(?P<key>[\s\S]+)\Z"
+        return rf"^{start}(?P<{parameter}[\s\S]+)\Z"
     return rf"^{route}/?\Z"
 
 

@@ -67,10 +67,15 @@ class Interest(msgspec.Struct, frozen=True):
     """The prefix of the keys. It does not filter changes of members."""
     internal: bool = False
     """Whether the node itself watches. Such watchers have their own limit, and are not counted."""
+    key: str | None = None
+    """The only key of interest. It does not filter changes of members either."""
 
     def covers(self, change: Change) -> bool:
-        return change.kind in self.kinds and (
-            change.entry is None or change.subject.startswith(self.prefix)
+        if change.kind not in self.kinds:
+            return False
+        subject = change.subject
+        return change.entry is None or (
+            self.key in {None, subject} and subject.startswith(self.prefix)
         )
 
 

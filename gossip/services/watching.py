@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from gossip.runtime.feed import WatchCounts
 from gossip.runtime.watch import ChangeKind, Interest, Watch, WatchEnded
 from gossip.services.asking import read, serving_port
+from gossip.services.checks import checked_key
 from gossip.utils.streams import STREAMS
 
 
@@ -15,6 +16,7 @@ async def watch(
     *,
     kinds: Collection[ChangeKind] = frozenset(ChangeKind),
     prefix: str = "",
+    key: str | None = None,
     after: str | None = None,
     internal: bool = False,
 ) -> AsyncIterator[Watch]:
@@ -26,14 +28,15 @@ async def watch(
             async for change in changes:
                 print(change.kind, change.subject, change.entry)
 
-    `prefix` filters keys, not members. `after` is the id of the last change that the caller knows:
-    if `resumed` is false then, changes in between may be missing. Iterating ends when the node
-    stops. It raises `WatchEnded` if 1 MiB of changes is unread, or if a web process loses the
-    worker: read everything again then. Works in any event loop. Raises `WatchRefused`,
-    `Unavailable` and `NoEngine`. `internal` is for the node's own use: see `Interest`.
+    `prefix` selects keys, and `key` exactly one; neither filters members. `after` is the id of the
+    last change that the caller knows: if `resumed` is false then, changes in between may be
+    missing. Iterating ends when the node stops. It raises `WatchEnded` if 1 MiB of changes is
+    unread, or if a web process loses the worker: read everything again then. Works in any event
+    loop. Raises `EntryFault` for an invalid key, `WatchRefused`, `Unavailable` and `NoEngine`.
+    `internal` is for the node's own use: see `Interest`.
     """
     port, reader = serving_port(), asyncio.get_running_loop()
-    interest = Interest(frozenset(kinds), prefix, internal)
+    interest = Interest(frozenset(kinds), prefix, internal, None if key is None else checked_key(key))
     watching = await read(port, port.watch(interest, after, reader))
     try:
         with STREAMS.opened(lambda: watching.end(WatchEnded("stopping", "this process stops"))):

@@ -51,7 +51,7 @@ def test_the_document_describes_exactly_the_supported_methods() -> None:
     for pattern in urls.urlpatterns:
         view = pattern.callback.view_class  # type: ignore[attr-defined]  # a class-based view
         written = str(pattern.pattern).strip("^").removesuffix(r"\Z").removesuffix("/?")
-        path = f"/{written}".replace(r"(?P<key>[\s\S]+)", "{key}")
+        path = re.sub(r"\(\?P<(\w+)>.*?\)", r"{\1}", f"/{written}")
         if path in OTHERS:
             continue
         methods = {method for method in ("get", "post", "put", "delete") if hasattr(view, method)}

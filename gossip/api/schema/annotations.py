@@ -14,7 +14,7 @@ from drf_spectacular.utils import (
     OpenApiResponse,
     PolymorphicProxySerializer,
 )
-from rest_framework.serializers import DictField, JSONField
+from rest_framework.serializers import CharField, DictField, JSONField
 
 from gossip.api import serializers
 from gossip.api.schema import bodies
@@ -90,6 +90,7 @@ _VALUE: Final = OpenApiResponse(
     "The value; with GOSSIP_COMPAT_MISSING_200, also that there is none",
 )
 _EVENTS: Final = "Events `hello`, `data_set`, `data_deleted`, `peer_…`, `gap` and `end`"
+_EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if the export is whole'
 
 OPERATIONS: Final = {
     "GET /gossip/data": Operation("data", _ok("Data", "The values by key", data=DictField())),
@@ -121,6 +122,10 @@ OPERATIONS: Final = {
         (_KEY, bodies.DeleteOptionsSerializer, *_CONDITIONS),
     ),
     "GET /gossip/state": Operation("data", _ok("State", "The entries", state=bodies.STATE)),
+    "GET /gossip/export": Operation(
+        "data",
+        {(200, "application/x-ndjson"): OpenApiResponse(str, _EXPORT)},
+    ),
     "GET /gossip/events": Operation(
         "data",
         {(200, "text/event-stream"): OpenApiResponse(str, _EVENTS)},
@@ -128,6 +133,16 @@ OPERATIONS: Final = {
     ),
     "GET /gossip/peers": Operation(
         "cluster", _ok("Peers", "The members", peers=serializers.PeerSerializer(many=True))
+    ),
+    "DELETE /gossip/peers/{id}": Operation(
+        "cluster",
+        _ok("Forgotten", "It is forgotten", message=CharField())
+        | {
+            404: OpenApiResponse(ErrorSerializer, "No such member is listed"),
+            409: OpenApiResponse(ErrorSerializer, "The member is connected: stop it first"),
+        },
+        (400, 401, 403, 503),
+        [OpenApiParameter("id", str, "path", description="The `nodeId`, percent-encoded")],
     ),
     "GET /gossip/stats": Operation(
         "cluster", _ok("Stats", "The counters", stats=bodies.AnnotatedStatsSerializer())

@@ -10,7 +10,7 @@ from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 
 from gossip import services
-from gossip.api import serializers
+from gossip.api import parsers, serializers
 from gossip.api.views.base import NodeView
 from gossip.core.stats import MemberView
 
@@ -34,6 +34,16 @@ class PeersView(NodeView):
         if status in {"active", "all"}:
             members = [await _this_node(), *members]
         return Response({"success": True, "peers": await _many(self.serializer, members)})
+
+
+class PeerView(NodeView):
+    """`/gossip/peers/:id`."""
+
+    async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (as in the path)
+        """Forget a member that will not come back."""
+        node_id = parsers.key_in_path(request, id)
+        await services.aforget(node_id)
+        return Response({"success": True, "message": f"Member '{node_id}' forgotten"})
 
 
 class StatsView(NodeView):

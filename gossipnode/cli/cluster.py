@@ -1,15 +1,18 @@
-"""`gossipnode members` and `gossipnode health`."""
+"""`gossipnode members`, `forget` and `health`."""
 
 from enum import StrEnum
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import Json, Token, Url, node
-from gossipnode.cli.codes import Code
+from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.tables import show
 from gossipnode.cli.text import as_json, say
+
+if TYPE_CHECKING:
+    from gossipnode.client import Member
 
 
 class Status(StrEnum):
@@ -59,6 +62,43 @@ def members(
         for member in found
     )
     show(("STATUS", "NAME", "URL", "REGION", "SOFTWARE", "ID"), rows)
+
+
+def forget(
+    named: Annotated[
+        list[str] | None, typer.Argument(metavar="[MEMBER]...", help="Its id or its name.")
+    ] = None,
+    lost: Annotated[bool, typer.Option("--lost", help="All members that are lost.")] = False,
+    url: Url = None,
+    token: Token = None,
+) -> None:
+    """Remove members that are gone for good from the lists of all nodes.
+
+    A member that is alive after all comes back when it joins again.
+    """
+    if bool(named) == lost:
+        raise Failure("Name the members to forget, or give --lost, but not both", Code.USAGE)
+    with node(url, token) as client:
+        listed = client.members(Status.LOST if lost else Status.ALL)
+        # Look all up first, so that a typing error changes nothing.
+        chosen = [_find(each, listed) for each in named] if named else listed
+        for node_id in dict.fromkeys(member.node_id for member in chosen):
+            client.forget(node_id)
+            say(f"forgot {in_line(node_id)}")
+
+
+def _find(named: str, listed: list["Member"]) -> "Member":
+    """Return the member with this id, or else with this name."""
+    found = [member for member in listed if member.node_id == named]
+    found = found or [member for member in listed if named and member.name == named]
+    # A machine often has the name of the one that it replaced.
+    found = [each for each in found if each.status in (Status.SUSPECTED, Status.LOST)] or found
+    if not found:
+        raise Failure(f"No member has the id or name '{named}'", Code.NOT_FOUND)
+    if len(found) > 1:
+        ids = ", ".join(member.node_id for member in found)
+        raise Failure(f"Several members have the name '{named}'; give an id: {ids}", Code.USAGE)
+    return found[0]
 
 
 def health(url: Url = None, token: Token = None, json: Json = False) -> None:

@@ -98,8 +98,8 @@ class Writers:
         asyncio.get_running_loop()
         self.answers += [(request, detail) for request in requests]
 
-    def commit(self, request: int, entry: Entry) -> None:
-        self.journal.commit(RequestId(request), entry)
+    def commit(self, request: int, *entries: Entry) -> None:
+        self.journal.commit(RequestId(request), *entries)
 
     async def answered(self, count: int) -> None:
         await until(lambda: len(self.answers) >= count)
@@ -141,6 +141,23 @@ async def test_each_commit_is_answered_once_and_in_order(store: Store) -> None:
     assert writers.answers == [(request, None) for request in range(2_000)]
     stored = await store.entries()
     assert {stored[key].version for key in stored} == set(range(1_301, 2_001))
+
+
+async def test_the_entries_of_one_commit_are_stored_all_or_none(store: Store) -> None:
+    writers = Writers(store)
+    many = {f"key-{number}": entry(f"key-{number}") for number in range(1_000)}
+    writers.commit(1, *many.values())
+    await writers.answered(1)
+    assert await store.entries() == many
+    # No database takes the last version, so the transaction fails after its first row.
+    writers.commit(2, entry("first"), entry("last", 2**63))
+    await writers.answered(2)
+    await writers.journal.close()
+    assert [(request, error is None) for request, error in writers.answers] == [
+        (1, True),
+        (2, False),
+    ]
+    assert await store.entries() == many
 
 
 async def test_a_delete_is_stored_as_a_tombstone(store: Store) -> None:

@@ -60,7 +60,7 @@ OF_THE_NODE: dict[str, set[str]] = {
 }
 """For packages of `gossipnode`: all that they import beside themselves and the standard library."""
 
-THIRD_PARTY_OF_CORE = {"cryptography", "msgspec", "rfc8785"}
+THIRD_PARTY_OF_CORE = {"cryptography", "msgspec", "rfc8785", "sortedcontainers"}
 IMPURE = {
     *("asyncio", "concurrent", "io", "logging", "multiprocessing", "os", "pathlib"),
     *("secrets", "selectors", "shutil", "signal", "socket", "ssl", "subprocess", "tempfile"),

@@ -32,15 +32,23 @@ class EnvelopeFault(FrameFault):
     """JSON that is no gossip message. Legacy nodes relay such frames in good faith."""
 
 
-class EntryFault(GossipError):
-    """A malformed entry. `reason` is a short word for counters."""
+class _Refusal(GossipError):
+    key: str | None = None
+    """The key that caused it, if that is known."""
 
-    def __init__(self, reason: str, detail: str = "") -> None:
+    def __init__(self, reason: str, detail: str = "", key: str | None = None) -> None:
         super().__init__(detail or reason)
         self.reason = reason
+        if key is not None:
+            # Attributes travel between the processes of a node, as texts.
+            self.key = key
 
 
-class WriteRefused(GossipError):
+class EntryFault(_Refusal):
+    """A malformed entry. `reason` is a short word for counters."""
+
+
+class WriteRefused(_Refusal):
     """A local write that did not happen and will not.
 
     `reason` is one of `behind` (the node catches up, and cannot judge a condition), `clock` (our
@@ -50,10 +58,6 @@ class WriteRefused(GossipError):
     many writes wait), `owner` (the key belongs to another node), `quota` (the state would grow too
     large) and `stopping`.
     """
-
-    def __init__(self, reason: str, detail: str = "") -> None:
-        super().__init__(detail or reason)
-        self.reason = reason
 
 
 class WriteUnanswered(GossipError):

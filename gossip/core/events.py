@@ -4,6 +4,7 @@ Events are immutable values. The caller creates them in the order in which thing
 passes each to `Node.handle` with the current instant.
 """
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple, NewType
 
 import msgspec
@@ -18,7 +19,7 @@ LinkId = NewType("LinkId", int)
 """One connection, dialed or accepted. The caller assigns increasing numbers, each only once."""
 
 RequestId = NewType("RequestId", int)
-"""One local write that a client waits for. The caller assigns each number only once."""
+"""One batch of local writes that a client waits for. The caller assigns each number only once."""
 
 KEEP_EXPIRY: Final = 0
 """The lifetime of a write that expires when the entry that it replaces would have."""
@@ -122,15 +123,28 @@ class Resumed(Event, frozen=True):
     """The answer to `More`: the other events that waited had their turn."""
 
 
-class WriteRequested(Event, frozen=True):
-    """A local client writes (`value` is JSON from `values.normalise`) or deletes (None)."""
+class KeyWrite(msgspec.Struct, frozen=True, gc=False):
+    """A write of one key (`value` is JSON from `values.normalise`), or its delete (None)."""
 
-    request: RequestId
     key: str
     value: bytes | None
     only_if: Condition | None = None
     lifetime: int | None = None
     """Milliseconds until the entry expires, or `KEEP_EXPIRY`; None: it does not."""
+    skip_absent: bool = False
+    """Whether a delete leaves a key without a value alone, instead of writing a tombstone."""
+
+
+def batch_size(writes: Iterable[KeyWrite | Entry]) -> int:
+    """Return the bytes of the keys and values, which `Limits.batch_bytes` bounds."""
+    return sum(len(write.key.encode()) + len(write.value or b"") for write in writes)
+
+
+class WriteRequested(Event, frozen=True):
+    """A local client writes different keys, all or none. An `Entry` is merged as it is."""
+
+    request: RequestId
+    writes: tuple[KeyWrite | Entry, ...]
 
 
 class Committed(Event, frozen=True):

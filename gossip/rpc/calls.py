@@ -33,6 +33,8 @@ STREAM: Final = "/stream"
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
 """For a peer that runs on the same machine as the process that forwards it."""
+WRITING: Final = frozenset({"write", "batch", "merge"})
+"""The methods that may have changed something if their answer is lost."""
 
 
 class Batch(msgspec.Struct, frozen=True, array_like=True):

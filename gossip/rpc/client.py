@@ -241,7 +241,7 @@ class _Session:
         self._lost = lost
         self._outbox = Outbox(connection, tasks)
         self._numbers = count(1)
-        self._asked: dict[int, tuple[object, asyncio.Future[msgspec.Raw]]] = {}
+        self._asked: dict[int, tuple[str, asyncio.Future[msgspec.Raw]]] = {}
         self._reading = asyncio.create_task(self._read(), name="answers")
 
     async def ask(
@@ -249,7 +249,7 @@ class _Session:
     ) -> msgspec.Raw:
         number = next(self._numbers)
         answer: asyncio.Future[msgspec.Raw] = asyncio.get_running_loop().create_future()
-        self._asked[number] = method, answer
+        self._asked[number] = method.__name__, answer
         try:
             self._outbox.put(calls.call(number, method, arguments))
             return await answer
@@ -272,7 +272,7 @@ class _Session:
         self._lost(self)
         for method, answer in self._asked.values():
             if not answer.done():
-                error = WriteUnanswered if method is RemotePort.write else Unavailable
+                error = WriteUnanswered if method in calls.WRITING else Unavailable
                 answer.set_exception(error(why))
 
     async def _read(self) -> None:

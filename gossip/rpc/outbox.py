@@ -1,5 +1,6 @@
 """Sends the small messages between the processes of a node in groups."""
 
+from collections import deque
 from contextlib import suppress
 from typing import Final
 
@@ -11,7 +12,9 @@ from gossip.rpc import calls
 from gossip.runtime.tasks import Tasks
 
 GROUP: Final = 64
-"""Maximum messages in a group: with the longest values, 8 MiB."""
+"""Maximum messages in a group."""
+GROUP_BYTES: Final = 4_194_304
+"""Bytes that end a group. With one more batch it is still far below what the server accepts."""
 
 
 class Outbox:
@@ -22,7 +25,7 @@ class Outbox:
     def __init__(self, connection: Connection, tasks: Tasks) -> None:
         self._connection = connection
         self._tasks = tasks
-        self._waiting: list[msgspec.Raw] = []
+        self._waiting: deque[msgspec.Raw] = deque()
 
     def put(self, message: calls.Call | calls.Answer) -> None:
         """Send a message soon. If the connection breaks, its reader notices.
@@ -35,6 +38,13 @@ class Outbox:
 
     async def _send(self) -> None:
         with suppress(ConnectionClosed):
-            while group := self._waiting[:GROUP]:
-                del self._waiting[:GROUP]
-                await self._connection.send(calls.encode(group))
+            while self._waiting:
+                await self._connection.send(calls.encode(self._take()))
+
+    def _take(self) -> list[msgspec.Raw]:
+        group: list[msgspec.Raw] = []
+        size = 0
+        while self._waiting and len(group) < GROUP and size < GROUP_BYTES:
+            group.append(self._waiting.popleft())
+            size += len(group[-1])
+        return group

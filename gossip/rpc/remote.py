@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from gossip.core.events import KeyWrite
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
@@ -158,6 +159,12 @@ class RemoteNode:
         lifetime: int | None = None,
     ) -> Entry:
         return await self.client.call(RemotePort.write, key, value, only_if, lifetime)
+
+    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
+        return await self.client.call(RemotePort.batch, writes)
+
+    async def merge(self, entries: list[Entry]) -> int:
+        return await self.client.call(RemotePort.merge, entries)
 
     async def ask_for_links(self) -> None:
         await self.client.call(RemotePort.ask_for_links)

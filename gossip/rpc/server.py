@@ -168,7 +168,7 @@ class RpcServer:
             answer = calls.refused(asked.number, error)
         except Exception as error:  # noqa: BLE001  # a bug: the caller must not wait for ever
             _log.error("request_failed", exc_info=error)
-            failure = WriteUnanswered if asked.method == "write" else Unavailable
+            failure = WriteUnanswered if asked.method in calls.WRITING else Unavailable
             answer = calls.refused(asked.number, failure("the node failed to answer"))
         answers.put(answer)
 

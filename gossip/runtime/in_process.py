@@ -11,7 +11,7 @@ from typing import Protocol
 import msgspec
 
 from gossip.core.errors import WriteRefused
-from gossip.core.events import ForgetRequested, LinksWanted
+from gossip.core.events import ForgetRequested, KeyWrite, LinksWanted
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
@@ -87,7 +87,8 @@ class InProcessPort:
         sequence = self._driver.sequence
         entry = self._node.get(key)
         if entry is not None and entry.lasts(instant().wall):
-            return True, entry
+            # Whoever has seen one key of a batch must find the others too.
+            return not self._driver.merging, entry
         # Before its first event, the node does not know that it is behind or has damaged keys.
         sure = sequence > 0 and not self._node.unsure(key)
         # In the middle of an event, an entry may be on its way from one map to another.
@@ -104,14 +105,14 @@ class InProcessPort:
             raise Unsure(reason, unsure_text(reason, key))
 
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        """See `NodePort.entries`. The keys are those that exist at this call."""
+        """See `NodePort.entries`. The first step has the keys that exist at this call."""
         if self._node.catching_up:
             return self._entries_later(prefix, after)
-        return _steps(self._node.entries(), prefix, after)
+        return _steps(self._node.entries(prefix, after))
 
     async def _entries_later(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
         await self._wait_until_sure()
-        async for step in _steps(self._node.entries(), prefix, after):
+        async for step in _steps(self._node.entries(prefix, after)):
             yield step
 
     async def members(self) -> list[MemberView]:
@@ -156,11 +157,24 @@ class InProcessPort:
         only_if: Condition | None = None,
         lifetime: int | None = None,
     ) -> Entry:
-        if self._shows:
-            raise WriteRefused("offline", f"this is what {self._shows} holds, to be read")
+        self._check_writable()
         if only_if is not None:
             await self._wait_for_catch_up()
         return await self._driver.write(key, value, only_if, lifetime)
+
+    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
+        self._check_writable()
+        if any(write.only_if is not None or write.skip_absent for write in writes):
+            await self._wait_for_catch_up()
+        return list(await self._driver.writers.write(writes))
+
+    async def merge(self, entries: list[Entry]) -> int:
+        self._check_writable()
+        return len(await self._driver.writers.write(entries))
+
+    def _check_writable(self) -> None:
+        if self._shows:
+            raise WriteRefused("offline", f"this is what {self._shows} holds, to be read")
 
     async def watch(
         self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
@@ -173,21 +187,7 @@ class InProcessPort:
         return self._driver.feed.counts
 
 
-async def _steps(snapshot: Iterator[Entry], prefix: str, after: str) -> AsyncIterator[list[Entry]]:
-    """Yield the wanted entries. Each step looks at `STEP` of them, in well under a millisecond."""
-    while looked_at := list(islice(snapshot, STEP)):
-        last = looked_at[-1].key
-        if last > after and last >= prefix:
-            if found := _wanted(looked_at, prefix, after):
-                yield found
-            if not last.startswith(prefix):
-                return
+async def _steps(entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:
+    while step := list(islice(entries, STEP)):
+        yield step
         await asyncio.sleep(0)
-
-
-def _wanted(entries: list[Entry], prefix: str, after: str) -> list[Entry]:
-    first, last = entries[0].key, entries[-1].key
-    if first > after and first.startswith(prefix) and last.startswith(prefix):
-        # The keys are in order, so all between them match too.
-        return entries
-    return [entry for entry in entries if entry.key > after and entry.key.startswith(prefix)]

@@ -13,7 +13,7 @@ from typing import Final, Protocol
 
 from gossip.core.effects import Dial, Fetch
 from gossip.core.errors import GossipError
-from gossip.core.events import RequestId
+from gossip.core.events import KeyWrite, RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
@@ -61,8 +61,8 @@ class Journal(Protocol):
     same order.
     """
 
-    def commit(self, request: RequestId, entry: Entry) -> None:
-        """Make a local write durable, then call back `committed` or `failed` with its request.
+    def commit(self, request: RequestId, *entries: Entry) -> None:
+        """Make all these entries durable or none, then call back `committed` or `failed`.
 
         If the connection to the store breaks during the commit, neither is called before the store
         tells whether the write is there.
@@ -220,6 +220,15 @@ class NodePort(Protocol):
 
         Raises `WriteRefused`, or `WriteUnanswered` if the node stops before it knows the result.
         """
+
+    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
+        """Like `write`, for different keys within `Limits`: all of them or none, in one commit.
+
+        Returns their entries in order; a delete that was skipped has none.
+        """
+
+    async def merge(self, entries: list[Entry]) -> int:
+        """Like `batch`, for entries that keep their versions. Returns how many were newer."""
 
     async def ask_for_links(self) -> None:
         """Ask the members for their links. Soon after, `members` returns them."""

@@ -28,6 +28,15 @@ from gossip.runtime.history import SAMPLE, Record, Sample
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Change, ChangeKind, Watch, WatchEnded, WatchRefused
+from gossip.services.batches import (
+    Write,
+    abatch,
+    adelete_prefix,
+    amerge,
+    batch,
+    delete_prefix,
+    merge,
+)
 from gossip.services.checks import LIMITS, LONGEST_TTL, checked_key
 from gossip.services.cluster import (
     Health,
@@ -70,9 +79,10 @@ __all__ = [
     "Condition", "Distribution", "Entry", "EntryFault", "ForgetRefused", "GossipError", "Health",
     "MemberView", "NoEngine", "OneOf", "PeerCounts", "Present", "Readiness", "Record", "Sample",
     "Simple", "Unavailable", "UnknownKey", "UnknownMember", "Vitals", "Watch", "WatchCounts",
-    "WatchEnded", "WatchRefused", "WriteRefused", "WriteUnanswered", "aaside", "adelete",
-    "adrop_aside", "aentries", "aforget", "aget", "ahealth", "ahistory", "amembers", "aoverview",
-    "aset", "aside", "ask_for_links", "aslices", "avitals", "checked_key", "delete", "drop_aside",
-    "entries", "forget", "get", "health", "history", "members", "overview", "ready", "set",
-    "slices", "stale_for", "vitals", "watch", "watch_counts",
+    "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "aaside", "abatch",
+    "adelete", "adelete_prefix", "adrop_aside", "aentries", "aforget", "aget", "ahealth",
+    "ahistory", "amembers", "amerge", "aoverview", "aset", "aside", "ask_for_links", "aslices",
+    "avitals", "batch", "checked_key", "delete", "delete_prefix", "drop_aside", "entries", "forget",
+    "get", "health", "history", "members", "merge", "overview", "ready", "set", "slices",
+    "stale_for", "vitals", "watch", "watch_counts",
 ]  # fmt: skip

@@ -25,8 +25,8 @@ def aslices(
 ) -> AsyncIterator[list[Entry]]:
     """Like `aentries`, in steps of up to a few hundred entries, with `tombstones` or without.
 
-    Other tasks run between two steps. In the event loop of a node in this process, the keys are
-    those at the time of this call, so that they match what was read just before.
+    Other tasks run between two steps. In the event loop of a node in this process, the first step
+    has the keys at the time of this call, so that they match what was read just before.
     """
     port, wanted = serving_port(), Listing(prefix, after, limit, tombstones)
     if asyncio.get_running_loop() is port.loop:

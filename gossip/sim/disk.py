@@ -172,7 +172,8 @@ class Journal:
         if self._disk.failing:
             return
         for effect in group:
-            self._disk.upsert(effect.entry)
+            for entry in effect.entries:
+                self._disk.upsert(entry)
 
     def _schedule_behind(self) -> None:
         if not self._behind_due:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from math import inf
 
 from gossip.core.config import Config
-from gossip.core.events import Instant, RequestId, Restored, Started, WriteRequested
+from gossip.core.events import Instant, KeyWrite, RequestId, Restored, Started
 from gossip.core.replica.conditions import Condition
 from gossip.sim import history
 from gossip.sim.disk import Disk
@@ -94,7 +94,7 @@ class Host:
         if self.process is None or not self.up:
             return None
         request = self._world.ledger.ask(self.name, key, value, self.node.get(key))
-        self.process.write(WriteRequested(request, key, value, only_if, lifetime))
+        self.process.write(request, KeyWrite(key, value, only_if, lifetime))
         return request
 
     def stall(self, seconds: float) -> None:

@@ -63,15 +63,16 @@ class Ledger:
         request = self._open.pop(reply.request, None)
         if request is None or request.host != host:
             raise InvariantBroken(f"{host} answered twice, or what it was not asked: {reply!r}")
-        one = (reply.entry is None) != (reply.refused is None)
+        one = bool(reply.entries) == (reply.refused is None)
         _require(one, "neither or both of two answers", reply)
         self.answers += 1
-        if reply.entry is None:
-            self.refused[str(reply.refused)] += 1
+        if reply.refused is not None:
+            self.refused[reply.refused] += 1
             return
-        self._check(request, reply.entry, read, disk)
-        if reply.entry.supersedes(self.acknowledged.get(reply.entry.key)):
-            self.acknowledged[reply.entry.key] = reply.entry
+        [entry] = reply.entries
+        self._check(request, entry, read, disk)
+        if entry.supersedes(self.acknowledged.get(entry.key)):
+            self.acknowledged[entry.key] = entry
 
     def _check(self, request: Request, entry: Entry, read: Lookup, disk: Disk) -> None:
         same = (entry.key, entry.value) == (request.key, request.value)

@@ -21,7 +21,7 @@ class NullJournal(Journal):
     def __init__(self, committed: Committed, failed: Failed) -> None:  # noqa: ARG002  # never fails
         self._committed = committed
 
-    def commit(self, request: RequestId, entry: Entry) -> None:  # noqa: ARG002
+    def commit(self, request: RequestId, *entries: Entry) -> None:  # noqa: ARG002
         asyncio.get_running_loop().call_soon(self._committed, (request,))
 
     def store_standing(self, standing: Standing, stored: Callable[[Standing], None]) -> None:

@@ -221,7 +221,7 @@ class NodeMachine(RuleBasedStateMachine):
         requests = tuple(request for request, _ in settled)
         effects = self.subject.handle(Committed(requests))
         self.done(effects)
-        assert [(reply.request, reply.entry) for reply in replies(effects)] == settled
+        assert [(reply.request, *reply.entries) for reply in replies(effects)] == settled
         assert stored(effects) == []
 
     @precondition(lambda self: self.model.pending)

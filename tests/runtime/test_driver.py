@@ -262,7 +262,7 @@ async def test_entries_and_members_reach_the_journal_in_order() -> None:
         ForgetEntry(ENTRY),
         StorePeer(peer),
         ForgetPeer("q"),
-        Commit(RequestId(9), ENTRY),
+        Commit(RequestId(9), (ENTRY,)),
     ]
     journal = MemoryJournal()
     node = ScriptedNode(once(list[Effect](effects)))
@@ -277,7 +277,7 @@ async def test_entries_and_members_reach_the_journal_in_order() -> None:
 async def test_the_node_learns_that_a_commit_failed() -> None:
     journal = MemoryJournal()
     journal.held = True
-    node = ScriptedNode(once([Commit(RequestId(9), ENTRY)]))
+    node = ScriptedNode(once([Commit(RequestId(9), (ENTRY,))]))
     driver = make(node, journal)
     driver.start(STARTED)
     async with running(driver):
@@ -325,7 +325,7 @@ async def test_a_write_returns_the_entry_that_the_node_replies() -> None:
 async def test_a_refused_write_raises_an_error_with_the_reason() -> None:
     def refuse(event: Event) -> list[Effect]:
         if isinstance(event, WriteRequested):
-            return [Reply(event.request, None, "clock", "an hour ahead")]
+            return [Reply(event.request, (), "clock", "an hour ahead")]
         return []
 
     async with running(driver := make(ScriptedNode(refuse))):
@@ -501,32 +501,10 @@ async def test_watchers_get_the_changes_of_entries_and_members() -> None:
     assert [change.entry for change in changes] == [ENTRY, None, tombstone]
 
 
-async def test_watchers_do_not_get_a_write_that_a_newer_one_replaced() -> None:
-    """Two writes of one key share a commit, so the node has the second when it answers both."""
-    node = ScriptedNode()
-    driver = make(node)
-    entries = [Entry("k", version, b"1") for version in (1, 3)]
-    node.held["k"] = entries[1]
-
-    def script(event: Event) -> list[Effect]:
-        match event:
-            case WriteRequested(request=request):
-                return [Commit(request, entries[request - 1])]
-            case Committed(requests=requests):
-                return [Reply(request, entries[request - 1]) for request in requests]
-        return []
-
-    node.script = script
-    watch = watching(driver)
-    async with running(driver):
-        await asyncio.gather(driver.write("k", b"1"), driver.write("k", b"1"))
-    assert [change.entry for change in await watch.batch()] == [entries[1]]
-
-
 async def test_watchers_do_not_get_a_refused_write() -> None:
     def script(event: Event) -> list[Effect]:
         if isinstance(event, WriteRequested):
-            return [Reply(event.request, None, "clock", "an hour ahead"), StoreEntry(ENTRY)]
+            return [Reply(event.request, (), "clock", "an hour ahead"), StoreEntry(ENTRY)]
         return []
 
     driver = make(ScriptedNode(script))

@@ -3,6 +3,7 @@ from collections import deque
 from gossip.core.events import (
     Event,
     FrameReceived,
+    KeyWrite,
     LinkId,
     RequestId,
     Resumed,
@@ -30,7 +31,7 @@ class Frames:
 
 
 def write(number: int) -> WriteRequested:
-    return WriteRequested(RequestId(number), "k", b"1")
+    return WriteRequested(RequestId(number), (KeyWrite("k", b"1"),))
 
 
 def links(events: list[Event]) -> list[int]:

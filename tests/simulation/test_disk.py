@@ -32,7 +32,7 @@ class Bench:
 
     def commit(self, request: int, version: int = 1) -> None:
         entry = Entry(f"key {request}", version, b"1")
-        self.journal.commit(Commit(RequestId(request), entry))
+        self.journal.commit(Commit(RequestId(request), (entry,)))
 
     def run(self, seconds: float) -> None:
         self.scheduler.run_until(self.scheduler.now + seconds)

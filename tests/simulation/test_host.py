@@ -217,8 +217,8 @@ def test_a_write_is_requested_committed_and_acknowledged() -> None:
     script = stage.start(stage.a)
     entry = Entry("key", 1, b"1")
     request = events.RequestId(1)
-    script.answers[events.WriteRequested] = [effects.Commit(request, entry)]
-    script.answers[events.Committed] = [effects.Reply(request, entry)]
+    script.answers[events.WriteRequested] = [effects.Commit(request, (entry,))]
+    script.answers[events.Committed] = [effects.Reply(request, (entry,))]
     assert stage.a.write("key", b"1") == request
     script.held["key"] = entry
     stage.run()

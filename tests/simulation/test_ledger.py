@@ -24,7 +24,7 @@ def acknowledge(
     disk: Disk | None = None,
 ) -> None:
     request = ledger.ask("a", "key", value, before)
-    ledger.answer(host, Reply(request, entry), lambda _: visible, disk or disk_with(NEW))
+    ledger.answer(host, Reply(request, (entry,)), lambda _: visible, disk or disk_with(NEW))
 
 
 def test_the_ledger_records_an_acknowledged_write() -> None:
@@ -44,7 +44,7 @@ def test_a_later_entry_satisfies_the_promise_of_a_write() -> None:
 def test_a_refusal_promises_nothing() -> None:
     ledger = Ledger()
     request = ledger.ask("a", "key", b"2", None)
-    ledger.answer("a", Reply(request, None, refused="journal"), lambda _: None, Disk())
+    ledger.answer("a", Reply(request, (), refused="journal"), lambda _: None, Disk())
     assert (ledger.acknowledged, ledger.refused["journal"]) == ({}, 1)
 
 
@@ -77,14 +77,14 @@ def test_a_second_answer_breaks_the_promise() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     with pytest.raises(InvariantBroken, match="twice"):
-        ledger.answer("a", Reply(RequestId(1), NEW), lambda _: NEW, disk_with(NEW))
+        ledger.answer("a", Reply(RequestId(1), (NEW,)), lambda _: NEW, disk_with(NEW))
 
 
 def test_an_answer_without_entry_or_refusal_breaks_the_promise() -> None:
     ledger = Ledger()
     request = ledger.ask("a", "key", b"2", None)
     with pytest.raises(InvariantBroken, match="neither"):
-        ledger.answer("a", Reply(request, None), lambda _: None, Disk())
+        ledger.answer("a", Reply(request, ()), lambda _: None, Disk())
 
 
 def test_missing_returns_acknowledged_entries_that_a_node_lacks() -> None:

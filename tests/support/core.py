@@ -31,6 +31,7 @@ from gossip.core.events import (
     Event,
     FrameReceived,
     Instant,
+    KeyWrite,
     LinkClosed,
     LinkId,
     LinkOpened,
@@ -180,8 +181,12 @@ class Subject:
         lifetime: int | None = None,
     ) -> tuple[RequestId, list[Effect]]:
         """Request a local write, without committing it."""
+        return self.begin_batch(KeyWrite(key, value, only_if, lifetime))
+
+    def begin_batch(self, *writes: KeyWrite | Entry) -> tuple[RequestId, list[Effect]]:
+        """Request a batch, without committing it."""
         request = RequestId(next(self._requests))
-        return request, self.handle(WriteRequested(request, key, value, only_if, lifetime))
+        return request, self.handle(WriteRequested(request, writes))
 
     def commit(self, *requests: RequestId) -> list[Effect]:
         return self.handle(Committed(requests))
@@ -297,7 +302,7 @@ def dials(effects: Iterable[Effect]) -> list[str]:
 
 
 def commits(effects: Iterable[Effect]) -> list[Entry]:
-    return [effect.entry for effect in effects if isinstance(effect, Commit)]
+    return [entry for each in effects if isinstance(each, Commit) for entry in each.entries]
 
 
 def replies(effects: Iterable[Effect]) -> list[Reply]:

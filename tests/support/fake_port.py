@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 import msgspec
 
 from gossip.core.errors import WriteRefused, WriteUnanswered
-from gossip.core.events import KEEP_EXPIRY
+from gossip.core.events import KEEP_EXPIRY, KeyWrite
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
@@ -131,6 +131,22 @@ class FakePort:
         only_if: Condition | None = None,
         lifetime: int | None = None,
     ) -> Entry:
+        [entry] = await self.batch([KeyWrite(key, value, only_if, lifetime)])
+        return entry
+
+    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
+        await self._commit()
+        entries = [entry for entry in map(self._written, writes) if entry is not None]
+        self.hold(*entries)
+        return entries
+
+    async def merge(self, entries: list[Entry]) -> int:
+        await self._commit()
+        newer = [entry for entry in entries if entry.supersedes(self._entries.get(entry.key))]
+        self.hold(*newer)
+        return len(newer)
+
+    async def _commit(self) -> None:
         self.waiting += 1
         self._arrival.set()
         try:
@@ -139,16 +155,18 @@ class FakePort:
             self.waiting -= 1
         if self.refusal is not None:
             raise self.refusal
-        stored = self._entries.get(key)
-        if only_if is not None and not only_if.holds(stored, NOW):
-            raise WriteRefused("condition", "it is not so")
+
+    def _written(self, write: KeyWrite) -> Entry | None:
+        stored = self._entries.get(write.key)
+        if write.only_if is not None and not write.only_if.holds(stored, NOW):
+            raise WriteRefused("condition", "it is not so", write.key)
+        if write.skip_absent and (stored is None or not stored.lasts(NOW)):
+            return None
         version = NOW if stored is None else max(NOW, stored.version + 2)
-        expires_at = None if lifetime is None else NOW + lifetime
-        if lifetime == KEEP_EXPIRY:
+        expires_at = None if write.lifetime is None else NOW + write.lifetime
+        if write.lifetime == KEEP_EXPIRY:
             expires_at = None if stored is None else stored.expires_at
-        entry = Entry(key, version, value, expires_at, NOW, ME.node_id)
-        self.hold(entry)
-        return entry
+        return Entry(write.key, version, write.value, expires_at, NOW, ME.node_id)
 
     async def watch(
         self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop

@@ -85,7 +85,7 @@ class ScriptedNode:
     def get(self, key: str) -> Entry | None:
         return self.held.get(key)
 
-    def entries(self) -> Iterator[Entry]:
+    def entries(self, prefix: str = "", after: str = "") -> Iterator[Entry]:
         return iter(())
 
     def members(self) -> list[MemberView]:
@@ -106,10 +106,10 @@ class ScriptedNode:
 def writing(event: Event) -> list[Effect]:
     """The script of a node that commits every write as version 1 and then answers it."""
     match event:
-        case WriteRequested(request=request, key=key, value=value):
-            return [Commit(request, Entry(key, 1, value))]
+        case WriteRequested(request=request, writes=writes):
+            return [Commit(request, tuple(Entry(each.key, 1, each.value) for each in writes))]
         case Committed(requests=requests):
-            return [Reply(request, Entry("k", 1, b"1")) for request in requests]
+            return [Reply(request, (Entry("k", 1, b"1"),)) for request in requests]
     return []
 
 
@@ -178,8 +178,8 @@ class MemoryJournal:
         self.committed, self.failed = committed, failed
         return self
 
-    def commit(self, request: RequestId, entry: Entry) -> None:
-        self.calls.append(entry)
+    def commit(self, request: RequestId, *entries: Entry) -> None:
+        self.calls += entries
         self.waiting.append(request)
         if not self.held:
             asyncio.get_running_loop().call_soon(self.release)

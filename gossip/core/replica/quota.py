@@ -41,13 +41,14 @@ class Quota:
         if self._context.config.max_state_is_default:
             self.limit = max(self.limit, int(inherited * _ABOVE_INHERITED))
 
-    def check_write(self, growth: int, pending: int) -> None:
+    def check_write(self, key: str, growth: int, pending: int) -> None:
         """Raise `WriteRefused` unless a write fits, beside `pending` uncommitted bytes."""
         if growth > 0 and self._state.size + pending + growth > self.limit:
             raise WriteRefused(
                 "quota",
                 f"the state would grow beyond GOSSIP_MAX_STATE_BYTES ({self.limit} bytes);"
                 " delete large values, or raise the setting on all nodes",
+                key,
             )
 
     def admits(self, growth: int) -> bool:

@@ -57,7 +57,7 @@ def test_a_write_is_visible_and_pushed_only_after_its_commit() -> None:
     assert subject.node.overview(subject.now).version == 0
     assert pushed(subject.wait(5.0)) == []
     effects = subject.commit(request)
-    assert [(reply.request, reply.entry) for reply in replies(effects)] == [
+    assert [(reply.request, *reply.entries) for reply in replies(effects)] == [
         (request, subject.node.get("k"))
     ]
     assert pushed(effects, 1) == pushed(effects, 2) == ["k"]

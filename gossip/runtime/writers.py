@@ -1,0 +1,123 @@
+"""The local clients that wait for the node to answer their writes.
+
+Large batches take turns, and pause while a link is congested. Otherwise one commit could release
+more than a link or a watcher may have waiting, and an import would outrun the peers.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from itertools import count
+from typing import Final
+
+from gossip.core.effects import Reply
+from gossip.core.errors import WriteRefused, WriteUnanswered
+from gossip.core.events import KeyWrite, RequestId, WriteRequested, batch_size
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import Entry
+
+SMALL_KEYS: Final = 50
+"""Keys of a batch that needs no turn, unless it is larger than a single value may be."""
+LARGE_AT_ONCE: Final = 2
+"""Large batches under way: the node judges one while the journal commits the other."""
+LARGE_WAITING: Final = 100
+"""Large batches that may wait for their turn; beyond it one is refused as `overloaded`."""
+PAUSE: Final = 0.5
+"""Seconds that a large batch waits for congested links: a frozen peer must not stop an import."""
+_POLL: Final = 0.005
+_SMALL_BYTES: Final = Limits().value
+
+
+class Writers:
+    """Passes batches to the node with `submit`, and its replies back. `most` may be under way.
+
+    `refused` is told the reason of each refusal.
+    """
+
+    def __init__(
+        self,
+        submit: Callable[[WriteRequested], None],
+        refused: Callable[[str], None],
+        congested: Callable[[], bool],
+        most: int,
+    ) -> None:
+        self._submit = submit
+        self._refused = refused
+        self._congested = congested
+        self._most = most
+        self._replies: dict[RequestId, asyncio.Future[tuple[Entry, ...]]] = {}
+        self._request_ids = count(1)
+        self._turns = asyncio.Semaphore(LARGE_AT_ONCE)
+        self._large = 0
+        self._open = True
+        self.committing: set[RequestId] = set()
+        """The requests that the journal has."""
+
+    def __len__(self) -> int:
+        return len(self._replies)
+
+    async def write(self, writes: Sequence[KeyWrite | Entry]) -> tuple[Entry, ...]:
+        """Return the entries that the node wrote for this batch.
+
+        Raises `WriteRefused`, or `WriteUnanswered` if the node ends while the journal commits the
+        batch. If the caller is cancelled, the batch may still be written.
+        """
+        if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _SMALL_BYTES):
+            return await self._ask(writes)
+        self._check(self._large, LARGE_AT_ONCE + LARGE_WAITING)
+        self._large += 1
+        try:
+            async with self._turns:
+                await self._let_links_drain()
+                return await self._ask(writes)
+        finally:
+            self._large -= 1
+
+    def reply(self, effect: Reply) -> None:
+        """Give a writer the answer of the node."""
+        self.committing.discard(effect.request)
+        reply = self._replies.pop(effect.request)
+        if reply.done():  # the writer was cancelled
+            return
+        if effect.refused is None:
+            reply.set_result(effect.entries)
+        else:
+            self._refused(effect.refused)
+            reply.set_exception(WriteRefused(effect.refused, effect.detail, effect.key))
+
+    async def settle(self, within: float) -> None:
+        """Refuse new writes, and give the others these seconds to be answered."""
+        self._open = False
+        if self._replies:
+            await asyncio.wait(self._replies.values(), timeout=within)
+
+    def dismiss(self) -> None:
+        """Answer the writers that still wait. The journal commits what it has when it closes."""
+        self._open = False
+        for request, reply in self._replies.items():
+            if reply.done():
+                continue
+            if request in self.committing:
+                reply.set_exception(WriteUnanswered("the node is stopping"))
+            else:
+                reply.set_exception(WriteRefused("stopping", "the node is stopping"))
+        self._replies.clear()
+
+    def _ask(self, writes: Sequence[KeyWrite | Entry]) -> asyncio.Future[tuple[Entry, ...]]:
+        self._check(len(self._replies), self._most)
+        request = RequestId(next(self._request_ids))
+        reply = self._replies[request] = asyncio.get_running_loop().create_future()
+        self._submit(WriteRequested(request, tuple(writes)))
+        return reply
+
+    def _check(self, waiting: int, most: int) -> None:
+        if not self._open:
+            raise WriteRefused("stopping", "the node is stopping")
+        if waiting >= most:
+            self._refused("overloaded")
+            raise WriteRefused("overloaded", "too many writes are under way")
+
+    async def _let_links_drain(self) -> None:
+        loop = asyncio.get_running_loop()
+        ends = loop.time() + PAUSE
+        while self._open and self._congested() and loop.time() < ends:  # noqa: ASYNC110  # no event says so
+            await asyncio.sleep(_POLL)

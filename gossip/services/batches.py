@@ -1,0 +1,210 @@
+"""Writes many keys in one commit: batches, entries of an export, and deletes by prefix."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import KW_ONLY, dataclass
+from itertools import islice
+from typing import TypeVar
+
+import msgspec
+
+from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.core.events import KeyWrite, batch_size
+from gossip.core.replica.conditions import Condition
+from gossip.core.replica.entries import Entry
+from gossip.core.wire.decoding import decode_entry
+from gossip.core.wire.encoding import encode_entry
+from gossip.services import asking
+from gossip.services.checks import LIMITS, checked_key, lifetime, value_text
+from gossip.services.listing import aslices, slices
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Write:
+    """One write of a batch: `Write(key, value)` or `Write(key, delete=True)`.
+
+    `value`, `ttl` and `only_if` are those of `aset`.
+    """
+
+    key: str
+    value: object = msgspec.UNSET
+    _: KW_ONLY
+    delete: bool = False
+    ttl: float | None = None
+    only_if: Condition | None = None
+
+
+class _Line(msgspec.Struct):
+    """What `decode_entry` does not tell of a line."""
+
+    key: str | None = None
+    deleted: bool = False
+
+
+async def abatch(writes: Iterable[Write]) -> list[Entry | None]:
+    """Write up to 1,000 different keys and 1 MiB in one commit: all or none at this node.
+
+    Returns the entry of each write, in order; None for the delete of a key without a value. Other
+    nodes may see the writes one by one. Raises what `aset` raises; `key` of an `EntryFault` or a
+    `WriteRefused` names the write that caused it, if one did.
+    """
+    return await abatch_checked(_checked_writes(writes))
+
+
+def batch(writes: Iterable[Write]) -> list[Entry | None]:
+    """`abatch` for threads."""
+    checked = _checked_writes(writes)
+    return asking.wait("abatch", lambda: abatch_checked(checked), WriteUnanswered)
+
+
+async def abatch_checked(writes: list[KeyWrite]) -> list[Entry | None]:
+    """`abatch` for writes of different keys that are valid and within the limits."""
+    port = asking.serving_port()
+    written = {entry.key: entry for entry in await asking.write(port, port.batch(writes))}
+    return [written.get(write.key) for write in writes]
+
+
+async def amerge(entries: Iterable[Entry | bytes | msgspec.Raw]) -> int:
+    """Merge entries, or lines of an export: the greater entry of each key stays.
+
+    They keep their versions, expiries and origins. Returns how many were newer, once those are
+    durable and on their way to the peers. Limits and errors are those of `abatch`.
+    """
+    return await _merge(_checked_entries(entries))
+
+
+def merge(entries: Iterable[Entry | bytes | msgspec.Raw]) -> int:
+    """`amerge` for threads."""
+    checked = _checked_entries(entries)
+    return asking.wait("amerge", lambda: _merge(checked), WriteUnanswered)
+
+
+async def adelete_prefix(prefix: str, dry_run: bool = False) -> int:
+    """Delete the keys with this prefix, which must not be empty. Returns how many had a value.
+
+    A dry run only counts them. This takes several batches: after an error some keys are deleted,
+    and a key that is written meanwhile may stay. Raises what `aentries` and `abatch` raise.
+    """
+    count = 0
+    async for step in aslices(prefix=_checked_prefix(prefix)):
+        count += len(step) if dry_run else _done(await abatch(_deletes(step)))
+    return count
+
+
+def delete_prefix(prefix: str, dry_run: bool = False) -> int:
+    """`adelete_prefix` for threads."""
+    asking.refuse_own_loop(asking.serving_port(), "adelete_prefix")
+    steps = slices(prefix=_checked_prefix(prefix))
+    return sum(len(step) if dry_run else _done(batch(_deletes(step))) for step in steps)
+
+
+def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:
+    """Cut writes into batches within the limits."""
+    part: list[KeyWrite] = []
+    total = 0
+    for write in writes:
+        size = batch_size((write,))
+        if len(part) == LIMITS.batch_keys or total + size > LIMITS.batch_bytes:
+            yield part
+            part, total = [], 0
+        part.append(write)
+        total += size
+    if part:
+        yield part
+
+
+async def _merge(entries: list[Entry]) -> int:
+    port = asking.serving_port()
+    return await asking.write(port, port.merge(entries))
+
+
+def _deletes(entries: list[Entry]) -> list[Write]:
+    return [Write(entry.key, delete=True) for entry in entries]
+
+
+def _done(results: list[Entry | None]) -> int:
+    return sum(result is not None for result in results)
+
+
+def _checked_prefix(prefix: str) -> str:
+    if not prefix:
+        raise EntryFault("prefix", "an empty prefix would delete every key")
+    return checked_key(prefix)
+
+
+def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
+    checked: dict[str, KeyWrite] = {}
+    size = 0
+    for write in _counted(writes):
+        try:
+            if write.key in checked:
+                raise EntryFault("batch", "a batch may name a key only once")  # noqa: TRY301
+            checked[write.key] = one = _checked_write(write)
+        except EntryFault as fault:
+            raise _naming(write.key, fault) from None
+        size = _grown(size, one)
+    return list(checked.values())
+
+
+def _checked_write(write: Write) -> KeyWrite:
+    key = checked_key(write.key)
+    if write.delete == (write.value is not msgspec.UNSET):
+        raise EntryFault("batch", "a write has either a value or `delete`")
+    if not write.delete:
+        return KeyWrite(key, value_text(write.value), write.only_if, lifetime(write.ttl))
+    if write.ttl is not None:
+        raise EntryFault("ttl", "a delete has no ttl")
+    return KeyWrite(key, None, write.only_if, skip_absent=True)
+
+
+def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Entry]:
+    greatest: dict[str, Entry] = {}
+    size = 0
+    for given in _counted(entries):
+        # A caller may have made the entry itself, so it gets the checks of a line.
+        entry = _decoded(encode_entry(given) if isinstance(given, Entry) else bytes(given))
+        size = _grown(size, entry)
+        if entry.supersedes(greatest.get(entry.key)):
+            greatest[entry.key] = entry
+    return list(greatest.values())
+
+
+def _decoded(line: bytes) -> Entry:
+    try:
+        entry = decode_entry(line, LIMITS)
+    except EntryFault as fault:
+        problem = EntryFault(fault.reason, f"invalid entry: {fault}")
+        raise _naming(_line(line).key, problem) from None
+    if entry.deleted and not _line(line).deleted:
+        # Between nodes this is a delete. In a file that somebody edited it is a mistake.
+        raise _naming(entry.key, EntryFault("entry", "it has neither `value` nor `deleted`"))
+    return entry
+
+
+def _line(line: bytes) -> _Line:
+    try:
+        return msgspec.json.decode(line, type=_Line)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return _Line()
+
+
+def _naming(key: str | None, fault: EntryFault) -> EntryFault:
+    if key is None:
+        return fault
+    return EntryFault(fault.reason, f"{key[: LIMITS.key]!r}: {fault}", key)
+
+
+def _counted(items: Iterable[T]) -> Sequence[T]:
+    taken = list(islice(items, LIMITS.batch_keys + 1))
+    if len(taken) > LIMITS.batch_keys:
+        raise EntryFault("batch-size", f"a batch has at most {LIMITS.batch_keys:,} keys")
+    return taken
+
+
+def _grown(size: int, write: KeyWrite | Entry) -> int:
+    size += batch_size((write,))
+    if size > LIMITS.batch_bytes:
+        most = f"{LIMITS.batch_bytes:,} bytes"
+        raise EntryFault("batch-size", f"the keys and values of a batch have at most {most}")
+    return size

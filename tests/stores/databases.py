@@ -17,7 +17,7 @@ from django.db.backends.signals import connection_created
 from gossip.conf.database_url import postgres
 from gossip.conf.databases import settings_of
 from gossip.models import DamagedRow, EntryRow, HistoryRow, NodeRow, PeerRow, StandingRow
-from gossip.stores import journal
+from gossip.stores import transactions
 from gossip.stores.rows import upsert_entries
 from tests.support.process import migrated
 
@@ -119,7 +119,7 @@ def paused_transactions(monkeypatch: pytest.MonkeyPatch) -> tuple[threading.Even
         assert go_on.wait(30)
         return upsert_entries(*arguments)
 
-    monkeypatch.setattr(journal, "upsert_entries", upsert)
+    monkeypatch.setattr(transactions, "upsert_entries", upsert)
     return within, go_on
 
 

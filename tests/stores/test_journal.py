@@ -12,6 +12,7 @@ from structlog.testing import capture_logs
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.standing import Standing
 from gossip.runtime.ports import EpochOver
 from gossip.stores import journal as module
 from gossip.stores.journal import DatabaseJournal
@@ -135,6 +136,26 @@ async def test_a_local_write_commits_waiting_learned_entries_too(
         journal.commit(RequestId(1), Entry("mine", 1, b"1"))
         await answers.wait(1)
         assert set(await stored(alias)) == {"learned", "mine"}
+
+
+async def test_after_a_burst_learned_entries_gather_until_a_standing_or_the_end(
+    alias: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, "GATHER", 0.0)
+    monkeypatch.setattr(module, "GATHER_EACH", 3_600.0)
+    monkeypatch.setattr(module, "GATHER_LONGEST", 3_600.0)
+    async with running(alias) as (journal, _):
+        journal.store_entry(Entry("first", 1, b"1"))
+        await until(lambda: not journal.backlog)
+        journal.store_entry(Entry("second", 1, b"1"))
+        assert set(await stored(alias)) == {"first"}
+        assert journal.backlog == 1
+        durable: list[Standing] = []
+        journal.store_standing(Standing(), durable.append)
+        await until(lambda: bool(durable))
+        assert set(await stored(alias)) == {"first", "second"}
+        journal.store_entry(Entry("last", 1, b"1"))
+    assert "last" in await stored(alias)
 
 
 async def test_a_local_write_does_not_wait_for_the_next_retry(

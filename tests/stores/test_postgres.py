@@ -23,6 +23,7 @@ from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import begin_life, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
 from gossip.stores.rows import upsert_entries, upsert_peers
+from gossip.stores.transactions import Transactions
 from tests.stores.databases import database_on, emptied, paused_transactions, until
 from tests.stores.test_journal import Answers, stored
 from tests.support.postgres import Postgres
@@ -159,7 +160,7 @@ async def test_writes_behind_a_commit_with_an_unknown_outcome_are_refused(
                 server.stop()
 
             stopping = threading.Thread(target=stop)
-            monkeypatch.setattr(journal, "_attempt", _behind(stopping, journal._attempt))
+            _second_attempt_waits(monkeypatch, stopping)
             stopping.start()
             write(journal, 1)
             await until(lambda: journal.error is not None)
@@ -172,18 +173,17 @@ async def test_writes_behind_a_commit_with_an_unknown_outcome_are_refused(
         assert set(await stored(alias)) == {"key-1"}
 
 
-def _behind(thread: threading.Thread, attempt: Any) -> Any:
-    """Make the second attempt wait for the thread."""
-    attempts = 0
+def _second_attempt_waits(monkeypatch: pytest.MonkeyPatch, thread: threading.Thread) -> None:
+    attempts, attempt = 0, Transactions.commit
 
-    def waiting(group: Any) -> None:
+    def waiting(*arguments: Any) -> None:
         nonlocal attempts
         attempts += 1
         if attempts == 2:
             thread.join(30)
-        attempt(group)
+        attempt(*arguments)
 
-    return waiting
+    monkeypatch.setattr(Transactions, "commit", waiting)
 
 
 async def test_a_write_whose_outcome_is_unknown_at_a_takeover_gets_no_answer(
@@ -197,7 +197,7 @@ async def test_a_write_whose_outcome_is_unknown_at_a_takeover_gets_no_answer(
                 begin_life("me", 1, alias=alias)
 
             taking = threading.Thread(target=take_over)
-            monkeypatch.setattr(journal, "_attempt", _behind(taking, journal._attempt))
+            _second_attempt_waits(monkeypatch, taking)
             taking.start()
             write(journal, 1)
             with pytest.raises(EpochOver):

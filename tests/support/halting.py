@@ -30,7 +30,7 @@ def main(step: str, number: signal.Signals, count: int) -> None:
     django.setup()
     from django.core.management import execute_from_command_line
 
-    from gossip.stores import journal, rows
+    from gossip.stores import rows, transactions
     from gossip.stores.journal import DatabaseJournal
 
     left = count
@@ -56,7 +56,7 @@ def main(step: str, number: signal.Signals, count: int) -> None:
             halt()
         durable(journal, group)
 
-    _replace(journal, "upsert_entries", within_transaction)
+    _replace(transactions, "upsert_entries", within_transaction)
     _replace(DatabaseJournal, "_durable", behind_commit)
     execute_from_command_line(["manage.py", "rungossip", "--no-web"])
 

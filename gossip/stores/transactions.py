@@ -1,0 +1,112 @@
+"""The journal's connection to the database, and the transactions on it.
+
+If the connection to a server breaks during a commit, or SQLite cannot flush one, nobody knows
+whether the commit succeeded: it is *in doubt* until the caller has repeated it. Any transaction
+that finds its connection broken, perhaps since long ago, is retried at once, on a new connection.
+"""
+
+from collections.abc import Sequence
+from typing import Any
+
+from django.db import Error as DatabaseFailure
+from django.db import connections, transaction
+
+from gossip.core.replica.entries import Entry
+from gossip.runtime.ports import EpochOver
+from gossip.stores import sqlite
+from gossip.stores.backlog import Learned
+from gossip.stores.damage import note_dropped, replace_damaged
+from gossip.stores.rows import (
+    delete_peers,
+    delete_tombstones,
+    insert_records,
+    lock_epoch,
+    stored_epoch,
+    upsert_entries,
+    upsert_peers,
+)
+from gossip.stores.standing import write_standing
+
+
+class Transactions:
+    """Writes for one epoch. Call all methods from one thread: Django gives each its connection."""
+
+    def __init__(self, alias: str, epoch: int) -> None:
+        self.in_doubt = False
+        """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
+        self._alias = alias
+        self._epoch = epoch
+        self._committing: Any = None
+        """The driver's connection, once only the commit is left to do."""
+
+    def commit(self, written: Sequence[Entry], learned: Learned) -> None:
+        """Store local writes and a part of the backlog, all or none.
+
+        Raises `django.db.Error`, or `EpochOver` if another process has taken over.
+        """
+        connection = connections[self._alias]
+        before = connection.connection
+        self._committing = None
+        try:
+            self._transact([*learned.entries.values(), *written], learned)
+        except DatabaseFailure as error:
+            stale = self._lost(before)
+            if self._committing is not None:
+                self.in_doubt |= self._lost(self._committing) or sqlite.may_have_committed(error)
+            # The next try gets a new connection: this one may be broken.
+            connection.close()
+            if not stale:
+                raise
+            self.commit(written, learned)
+        self.in_doubt = False
+
+    def checkpoint_early(self) -> None:
+        """Move what is committed into SQLite's database. Call it while no writer waits."""
+        driver: Any = connections[self._alias].connection
+        if isinstance(driver, sqlite.Connection):
+            driver.checkpoint_early()
+
+    def close(self) -> None:
+        """Close the connection."""
+        connections[self._alias].close()
+
+    def _lost(self, driver: Any) -> bool:
+        """Return whether this driver connection, if any, broke or was replaced by Django."""
+        connection = connections[self._alias]
+        return driver is not None and not (
+            connection.connection is driver and connection.is_usable()
+        )
+
+    def _connect(self) -> None:
+        connection = connections[self._alias]
+        if connection.connection is None:
+            connection.ensure_connection()
+            driver: Any = connection.connection
+            if isinstance(driver, sqlite.Connection):
+                driver.checkpoint_at(sqlite.CHECKPOINT)
+
+    def _transact(self, entries: list[Entry], learned: Learned) -> None:
+        self._connect()
+        kept = [peer for peer in learned.peers.values() if peer is not None]
+        forgotten = [node_id for node_id, peer in learned.peers.items() if peer is None]
+        with transaction.atomic(using=self._alias, durable=True):
+            # First, to lock the node's row: we wait for a takeover, and later ones wait for us.
+            if not lock_epoch(self._alias, self._epoch):
+                raise EpochOver(self._epoch, stored_epoch(self._alias))
+            if upsert_entries(self._alias, entries) < len(entries):
+                replace_damaged(self._alias, entries)
+            if learned.dropped:
+                delete_tombstones(self._alias, learned.dropped.values())
+                note_dropped(self._alias, learned.dropped)
+            if kept:
+                upsert_peers(self._alias, kept)
+            if forgotten:
+                delete_peers(self._alias, forgotten)
+            if learned.records:
+                insert_records(self._alias, learned.records.values())
+            if learned.standing is not None:
+                write_standing(self._alias, learned.standing.standing)
+            self._committing = connections[self._alias].connection
+        if self.in_doubt and connections[self._alias].vendor == "sqlite":
+            with connections[self._alias].wrap_database_errors:
+                sqlite.empty_log(self._committing)

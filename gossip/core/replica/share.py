@@ -3,7 +3,8 @@
 Theory of operation. Both sets are maps of entries. So the same code receives entries, forwards new
 ones, and finds and repairs differences (`repair`). The owner of a set judges each entry (`Judge`).
 A new entry is forwarded at once, or waits a moment so that several travel together. A
-peer that sends the same entry in that time is left out.
+peer that sends the same entry in that time is left out. During a burst of writes a rate limit on
+frames makes that moment longer.
 
 Members are a set of their own, not keys of the data, so that a suspicion does not start a repair of
 the data. New entries do not travel along spanning trees (Plumtree). Trees saved three quarters of
@@ -27,6 +28,13 @@ from gossip.core.wire.messages import Entries, Exchange
 
 _TOGETHER = 0.003
 """Seconds within which writes are sent as one array. Measured: shorter than a commit."""
+_FRAME = 0.003
+"""Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
+frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
+_LONGEST_GATHER = 0.05
+"""The most that one flush costs, and so the longest that a write waits."""
+_BURST = 0.25
+"""Seconds of cost that may be spent at once: a few writes in a row do not wait."""
 LONG = 512
 """Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
 guess."""
@@ -76,6 +84,8 @@ class Share:
         self._slice = slice_entries
         self._outbox = Outbox(context.config.limits)
         self._flushed_at = float("-inf")
+        self._paid_at = float("-inf")
+        """When the flushes so far are paid for, as in a leaky bucket; monotonic seconds."""
         self._flush_set = False
         self._unflushed = False
         """Whether entries were queued since the last flush. Those that wait for blocked links do
@@ -155,10 +165,11 @@ class Share:
             self._unflushed = True
 
     def flush_soon(self) -> None:
-        """Send what was queued now if the last flush is long enough ago, else a little later."""
+        """Send what was queued now, or a little later if flushes follow each other closely."""
         if not self._unflushed:
             return
-        wait = self._flushed_at + _TOGETHER - self._context.now.monotonic
+        due = max(self._flushed_at + _TOGETHER, self._paid_at - _BURST)
+        wait = due - self._context.now.monotonic
         if wait <= 0:
             self.flush()
         else:
@@ -179,8 +190,19 @@ class Share:
                 writable[link.id] = link
             elif self._outbox.overflows(link.id):
                 self._context.close(link, CloseCode.SLOW_READER, "slow reader")
+        frames = 0
         for batch in self._outbox.take(writable):
             self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
+            frames += len(batch.links)
+        if not self._patience:
+            self._pay(frames)
+
+    def _pay(self, frames: int) -> None:
+        """Count a flush in the rate limit."""
+        now = self._flushed_at
+        # A link that drains causes a flush before its time. That must not add up to a long wait.
+        owed = min(max(self._paid_at - now, 0.0), _BURST)
+        self._paid_at = now + owed + min(frames * _FRAME, _LONGEST_GATHER)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""

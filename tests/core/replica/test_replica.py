@@ -141,6 +141,20 @@ def test_writes_of_the_same_moment_share_a_frame() -> None:
     assert pushed(effects) == ["b", "a", "c"]
 
 
+def test_a_long_burst_to_many_peers_travels_in_few_frames_and_a_later_write_at_once() -> None:
+    subject = Subject()
+    for link in range(1, 20):
+        subject.joined(link, f"peer-{link}")
+    subject.wait(0.1)
+    effects = []
+    for number in range(200):
+        effects += subject.write(f"key {number}", b"1") + subject.wait(0.005)
+    effects += subject.wait(0.05)
+    assert pushed(effects, 1) == [f"key {number}" for number in range(200)]
+    assert sum(isinstance(frame["data"], list) for frame in sent(effects, 1)) < 30
+    assert pushed(subject.wait(0.05) + subject.write("later", b"1"), 1) == ["later"]
+
+
 def test_a_node_that_lacks_a_link_to_a_member_pushes_with_hops() -> None:
     subject = mesh(3)
     subject.lose(3)

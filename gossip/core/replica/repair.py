@@ -7,6 +7,10 @@ then, page by page, for the entries of the ranges that still differ. It names th
 has there, so that they are not sent. A node pulls from one peer at a time, so that a new node
 fetches the state once. The other peers wait for their turn.
 
+Ranges come in the order of hashes. A store that takes a large set in that order rewrites its whole
+index again and again. So a node that lacks nearly all of a large set first *copies* it in the order
+of the keys. The pull that follows finds what the copy missed, and it alone says that we have all.
+
 The peer that answers keeps no state between two frames. A lost frame costs a time-out, and the next
 round starts anew with what still differs. Entries that we refuse are sent again with each pull, so
 the more there were, the longer we wait before the next.
@@ -51,6 +55,12 @@ PASSED_ON = 50
 _REST = 0.02
 """Seconds that each refused entry delays the next pull from its peer."""
 _LONGEST_REST = 60.0
+COPIED_FROM = 10_000
+"""Entries from which a set is copied. The index of a smaller one has only a few pages."""
+_NEARLY_ALL = 8
+"""A node copies a set that is this many times larger than its own, and so gets little twice."""
+_NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
+"""Ranges and start of a copy: a peer of an earlier release answers them with an empty page."""
 
 Request: TypeAlias = SketchRequest | PageRequest
 Then: TypeAlias = Callable[[bool], None]
@@ -89,6 +99,8 @@ class Repair:
         """Links to pull from, the next one first, each with the callers of `pull_from`."""
         self._untold = False
         """A page was too long to be forwarded, so the peers must hear of our new root."""
+        self._copied: str | None = ""
+        """The last key of the copy, which any later pull continues; None once it has ended."""
 
     # Roots
 
@@ -165,6 +177,9 @@ class Repair:
         """
         ends = self._context.now.monotonic + self._context.config.pull_longest
         sketch: Cells = yield SketchRequest()
+        if self._copies(sketch.root):
+            yield from self._copy(link, ends)
+            sketch = yield SketchRequest()
         differing, summary = self._differing(b"", sketch), self._state.summary
         large = [number >> 8 for number in differing if summary.size(number >> 8) > _LARGE]
         ranges = [number for number in differing if summary.size(number >> 8) <= _LARGE]
@@ -187,6 +202,19 @@ class Repair:
                 self._context.refuse("pull-endless")
             start, ranges = b"", ranges[len(asked) :]
         return not ranges
+
+    def _copies(self, theirs: Root) -> bool:
+        """Whether to begin or continue the copy. There is only one: what we refuse stays absent."""
+        far_behind = theirs.n >= max(COPIED_FROM, _NEARLY_ALL * len(self._state))
+        return self._copied is not None and (far_behind or bool(self._copied))
+
+    def _copy(self, link: Link, ends: float) -> Generator[Request, Any, None]:
+        """Ask for pages in the order of the keys, until the last or one that brings no progress."""
+        while (after := self._copied) is not None and self._context.now.monotonic < ends:
+            room = link.line.pace.room(PAGE)
+            page: Page = yield PageRequest(*_NO_ELEMENTS, room=room, after=after)
+            if not page.next or self._copied == after:
+                self._copied = None
 
     def _differing(self, parts: bytes, theirs: Cells) -> list[int]:
         """The ranges in which the peer has entries, but not the same as we."""
@@ -226,9 +254,9 @@ class Repair:
             case _Pull(asked=SketchRequest(parts)), Cells(cells) if len(cells) == _width(parts):
                 self._note(link, answer.root)
                 self._advance(pull, answer)
-            case _Pull(asked=PageRequest(start=start)), Page():
+            case _Pull(asked=PageRequest() as request), Page():
                 pull.asked = None
-                self._context.work(self._continue(pull, answer, only=not (start or answer.next)))
+                self._context.work(self._continue(pull, request, answer))
             case _, Page() if asked:
                 self._context.work(self._take(link, answer, [], only=False))
             case _:
@@ -247,12 +275,14 @@ class Repair:
         self._slow.answered(link, self.share.name)
         return True
 
-    def _continue(self, pull: _Pull, page: Page, *, only: bool) -> Iterator[None]:
+    def _continue(self, pull: _Pull, request: PageRequest, page: Page) -> Iterator[None]:
         """Take the page that a pull waits for, then ask for the next."""
         taken: list[Entry] = []
-        yield from self._take(pull.link, page, taken, only=only)
+        yield from self._take(pull.link, page, taken, only=not (request.start or page.next))
         pull.refused += len(page.entries) - len(taken)
         if pull is self._pull:
+            if request.after is not None and taken:
+                self._copied = max(request.after, taken[-1].key)
             self._advance(pull, page)
 
     def _take(self, link: Link, page: Page, taken: list[Entry], *, only: bool) -> Iterator[None]:
@@ -330,6 +360,9 @@ class Repair:
                 )
 
     def _lacking(self, request: PageRequest) -> Iterator[Entry]:
+        if request.after is not None:
+            yield from self._state.entries(after=request.after)
+            return
         held, start = set(unpack(request.held)), int.from_bytes(request.start, "big")
         for element, key in self._state.summary.elements(unpack(request.ranges, RANGE), start):
             entry = self._state.get(key)

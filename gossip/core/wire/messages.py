@@ -175,6 +175,8 @@ class PageRequest(Exchange, frozen=True, tag="page-req"):
     """Elements that the sender has and does not need, packed."""
     room: Count = 0
     """The page is to end with the entry that fills so many bytes; 0: the receiver decides."""
+    after: Annotated[str, Meta(max_length=_LIMITS.key)] | None = None
+    """Asks instead for all entries whose keys follow this one, in the order of their keys."""
 
 
 class Page(Exchange, frozen=True, tag="page"):

@@ -1,0 +1,98 @@
+"""A node that lacks nearly all of a large set fetches it in the order of its keys."""
+
+import pytest
+
+from gossip.core.limits import Limits
+from gossip.core.replica import repair
+from gossip.core.replica.entries import MOST_AHEAD, Entry
+from tests.support.core import Subject, kinds, sent, stored
+from tests.support.frames import WALL, Frame, exchange, root
+from tests.support.pair import LINK, Pair
+
+STATE = [Entry(f"key {number:03}", 1, b"1" if number % 7 else None) for number in range(100)]
+KEYS = [entry.key for entry in STATE]
+
+
+@pytest.fixture(autouse=True)
+def _small_sets_are_copied(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(repair, "COPIED_FROM", 50)
+
+
+def far_behind(*ours: Entry, theirs: list[Entry] = STATE) -> Pair:
+    pair = Pair(limits=Limits(slice_entries=10))
+    pair.differ(ours, theirs)
+    return pair
+
+
+def answer(pair: Pair, request: Frame) -> Frame:
+    """Let the full node answer one request."""
+    [frame] = sent(pair.theirs.receive(LINK, request), LINK)
+    return frame
+
+
+def begin(pair: Pair) -> Frame:
+    """Begin a pull; return its first request for a page."""
+    told = exchange("0xpeer", "root", root=root(len(STATE)), answer=True)
+    [request] = sent(pair.ours.receive(LINK, told), LINK)
+    [request] = sent(pair.ours.receive(LINK, answer(pair, request)), LINK)
+    return request
+
+
+def keys_travelled(pair: Pair) -> list[str]:
+    return [key for key, _ in pair.travelled]
+
+
+def test_an_empty_node_gets_each_entry_once_and_in_the_order_of_the_keys() -> None:
+    pair = far_behind()
+    pair.round()
+    assert keys_travelled(pair) == KEYS
+    assert pair.equal
+
+
+def test_a_node_that_has_a_good_part_gets_only_the_rest() -> None:
+    pair = far_behind(*STATE[::2])
+    pair.round()
+    assert sorted(keys_travelled(pair)) == KEYS[1::2]
+
+
+def test_the_pull_behind_the_copy_brings_what_was_written_meanwhile() -> None:
+    pair = far_behind()
+    effects = pair.ours.receive(LINK, answer(pair, begin(pair)))
+    pair.theirs.hold(Entry("a key before all others", 1, b"1"), Entry(KEYS[0], 2, b"2"))
+    pair.deliver(effects, pair.ours)
+    assert pair.equal
+
+
+def test_the_next_pull_continues_a_copy_that_timed_out() -> None:
+    pair = far_behind()
+    request = begin(pair)
+    for _ in range(3):
+        [request] = sent(pair.ours.receive(LINK, answer(pair, request)), LINK)
+    pair.ours.wait(6.0)
+    assert pair.ours.refused["pull-timeout"] == 1
+    pair.round()
+    assert keys_travelled(pair) == KEYS[30:]
+
+
+def test_a_peer_of_an_earlier_release_sends_each_entry_once_too() -> None:
+    pair = far_behind()
+    request = begin(pair)
+    del request["data"]["after"]
+    effects = pair.ours.receive(LINK, answer(pair, request))
+    assert (stored(effects), kinds(effects, LINK)) == ([], ["sketch-req"])
+    pair.deliver(effects, pair.ours)
+    assert sorted(keys_travelled(pair)) == KEYS
+
+
+def test_a_page_of_refused_entries_ends_the_copy_but_not_the_pull() -> None:
+    refused = [Entry(f"ahead {number}", WALL + 2 * MOST_AHEAD, b"1") for number in range(20)]
+    pair = far_behind(theirs=refused + STATE)
+    pair.round()
+    assert [entry.key for entry in pair.ours.node.entries()] == KEYS
+
+
+def test_a_cursor_longer_than_a_key_gets_no_answer() -> None:
+    subject = Subject()
+    subject.joined(1, "a")
+    request = exchange("a", "page-req", ranges="AAA=", after="x" * (Limits().key + 1))
+    assert sent(subject.receive(1, request)) == []

@@ -10,8 +10,7 @@ its coroutine in a thread.
 
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
 from functools import partial
-from itertools import islice
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache, InvalidCacheKey
 from django.core.exceptions import ImproperlyConfigured
@@ -20,11 +19,10 @@ from gossip import services
 from gossip.cache import keys as key_names
 from gossip.cache import writes
 from gossip.cache.values import encode
+from gossip.core.events import KeyWrite
 from gossip.services import asking
+from gossip.services.batches import batched
 from gossip.services.checks import lifetime
-
-BATCH: Final = 200
-"""Writes that one call has under way: enough to share commits, and far below the node's limit."""
 
 T = TypeVar("T")
 Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
@@ -134,13 +132,10 @@ class GossipCache(BaseCache):
         """Delete all versions of all keys below `KEY_PREFIX`, at every node."""
         prefix = self._namespace()
         asking.refuse_own_loop(asking.serving_port(), "aclear")
-        for batch in _deletes(entry.key for entry in services.entries(prefix=prefix)):
-            _wait("aclear", batch)
+        services.delete_prefix(prefix)
 
     async def aclear(self) -> None:
-        async for entries in services.aslices(prefix=self._namespace()):
-            for batch in _deletes(entry.key for entry in entries):
-                await _run(batch)
+        await services.adelete_prefix(self._namespace())
 
     async def aclose(self, **kwargs: Any) -> None:
         """Do nothing, like `close`: the process keeps its node."""
@@ -163,11 +158,13 @@ class GossipCache(BaseCache):
 
     def _stores(
         self, data: Mapping[Any, Any], timeout: Any, version: int | None
-    ) -> list[Write[None]]:
+    ) -> Iterator[Write[None]]:
         """Check all keys and values before the first is written."""
         texts = {self._key(key, version): encode(value) for key, value in data.items()}
         millis = self._millis(timeout)
-        return [partial(writes.store_many, dict(part), millis) for part in _batched(texts.items())]
+        if millis == writes.EXPIRED:
+            return _deletes(texts)
+        return _batches(KeyWrite(key, text, None, millis) for key, text in texts.items())
 
     def _move(self, key: Any, delta: int, version: int | None) -> tuple[int, Write[None]]:
         old = self.version if version is None else version
@@ -192,9 +189,8 @@ async def _run(write: Write[T]) -> T:
 
 
 def _deletes(keys: Iterable[str]) -> Iterator[Write[None]]:
-    return (partial(writes.delete_many, part) for part in _batched(keys))
+    return _batches(KeyWrite(key, None, skip_absent=True) for key in dict.fromkeys(keys))
 
 
-def _batched(items: Iterable[T]) -> Iterator[list[T]]:
-    remaining = iter(items)
-    return iter(lambda: list(islice(remaining, BATCH)), [])
+def _batches(all_writes: Iterable[KeyWrite]) -> Iterator[Write[None]]:
+    return (partial(writes.batch, part) for part in batched(all_writes))

@@ -10,14 +10,15 @@ process such writes of a key take turns, so that only processes compete.
 import asyncio
 import random
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 from weakref import WeakValueDictionary
 
 from gossip import services
 from gossip.cache.values import encode
-from gossip.core.events import KEEP_EXPIRY
+from gossip.core.events import KEEP_EXPIRY, KeyWrite
 from gossip.services import Absent, Entry, OneOf, UnknownKey, WriteRefused
+from gossip.services.batches import abatch_checked
 from gossip.services.data import aset_checked
 
 EXPIRED: Final = -1
@@ -41,11 +42,6 @@ async def store(key: str, text: bytes, millis: int | None) -> None:
         await aset_checked(key, text, None, millis)
 
 
-async def store_many(texts: Mapping[str, bytes], millis: int | None) -> None:
-    """Set these keys at once, so that they share commits."""
-    await _together(store(key, text, millis) for key, text in texts.items())
-
-
 async def delete(key: str, only_if: OneOf | None = None) -> bool:
     """Delete a key. Returns whether it had a value."""
     try:
@@ -55,9 +51,15 @@ async def delete(key: str, only_if: OneOf | None = None) -> bool:
     return True
 
 
-async def delete_many(keys: Iterable[str]) -> None:
-    """Delete these keys at once, so that they share commits."""
-    await _together(map(delete, keys))
+async def batch(writes: list[KeyWrite]) -> None:
+    """Set or delete these keys in one commit."""
+    try:
+        await abatch_checked(writes)
+    except WriteRefused as refusal:
+        if refusal.reason == "behind":
+            # As for the delete of one key, which the node may have yet to fetch.
+            raise services.Unavailable(str(refusal)) from None
+        raise
 
 
 async def add(key: str, text: bytes, millis: int | None) -> bool:
@@ -138,10 +140,3 @@ async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> 
             longest = min(_FIRST_PAUSE * 2**number, _LONGEST_PAUSE)
             await asyncio.sleep(random.uniform(0, longest))  # noqa: S311  # jitter, no secret
     raise WriteRefused("condition", f"other writes of {key!r} came first, {ATTEMPTS} times")
-
-
-async def _together(writes: Iterable[Awaitable[object]]) -> None:
-    """Wait for all writes, so that none is under way when the first error is raised."""
-    for result in await asyncio.gather(*writes, return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result

@@ -6,6 +6,7 @@ global random generator, so the same code runs on a server and in the simulator,
 gives the same trace.
 
     node         the entry point: passes each event to the part that handles it
+    frames, exchanges            the same for frames, and for the exchanges in them
     events, effects, errors
     config, limits, stats        settings, bounds, counters
     context, links, bounded      what the parts of a node share
@@ -20,7 +21,7 @@ The data and the members are two sets of the same kind: `replica.share` spreads 
 `members.table` says how it is suspected, refutes that, or is removed; `members.probes` and
 `members.contacts` find out who is silent.
 
-An entry in a frame passes through `node`, `wire.decoding`, `replica.replica`, `replica.state` and
+An entry in a frame passes through `frames`, `wire.decoding`, `replica.replica`, `replica.state` and
 `replica.share`, which forwards it with `replica.outbox` and `wire.encoding`.
 
 docs/protocol.md shows each message.

@@ -17,10 +17,11 @@ from django.utils.safestring import SafeString
 
 from gossip import services
 from gossip.cache import GossipCache
-from gossip.cache.backend import BATCH
 from tests.support.waiting import eventually
 
 MISSING = object()
+
+BATCH = services.LIMITS.batch_keys
 
 
 def state() -> dict[str, Any]:
@@ -176,6 +177,12 @@ def test_delete_says_whether_there_was_a_value(cache: Any) -> None:
     assert (cache.delete("k"), cache.delete("k")) == (True, False)
 
 
+def test_set_many_takes_more_than_a_megabyte(cache: Any) -> None:
+    data = dict.fromkeys("abcdefghi", "x" * 131_000)
+    cache.set_many(data)
+    assert state() == data
+
+
 def test_many_keys_at_once(cache: Any) -> None:
     data = {number: [number] for number in range(BATCH + 1)}
     assert cache.set_many(data) == cache.set_many({}) == []
@@ -274,7 +281,7 @@ def test_clear_deletes_all_versions_below_the_prefix_and_no_more(make: Any, para
     others = {"shop": 1, "shopping/k": 1, "shop.k": 1, "k": 1}
     make().set_many(others)
     cache = make(KEY_PREFIX="shop", **params)
-    cache.set_many(dict.fromkeys(range(3 * BATCH), 1))
+    cache.set_many(dict.fromkeys(range(BATCH + 1), 1))
     cache.set("k", 1, version=2)
     assert cache.clear() is None
     assert state() == others

@@ -11,8 +11,9 @@ import pytest
 from gossip import services
 from gossip.cache import GossipCache
 from gossip.core.config import Config
-from gossip.core.events import Started
+from gossip.core.events import Committed, Started, StopRequested
 from gossip.core.node import Node
+from gossip.core.replica.entries import Entry
 from gossip.runtime import serving
 from gossip.runtime.driver import Driver
 from gossip.runtime.in_process import InProcessPort
@@ -86,3 +87,18 @@ async def test_a_miss_before_the_start_is_not_certain() -> None:
     after = port.peek("k")
     await driver.close()
     assert (before, after) == ((False, None), (False, None))
+
+
+async def test_a_hit_in_the_middle_of_a_commit_is_not_certain() -> None:
+    """Otherwise a thread could see one key of a batch, and miss the next."""
+    node = Empty()
+    node.get = lambda key: Entry(key, 1, b"1")
+    nobody: Any = None
+    driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
+    port = InProcessPort(node, driver, nobody)
+    certain = []
+    node.script = lambda _: certain.append(port.peek("k")[0]) or []
+    for event in (Committed(()), StopRequested()):
+        driver.post(event)
+    await driver.run()
+    assert certain == [False, True]

@@ -15,7 +15,9 @@ from gossip.conf import load
 from gossip.core.config import Config
 from gossip.core.effects import Dial
 from gossip.core.errors import WriteRefused
+from gossip.core.events import KeyWrite
 from gossip.core.node import Node
+from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.host.backends import open_layer
 from gossip.host.lease_election import LeaseElection
@@ -366,7 +368,29 @@ async def test_a_watcher_gets_a_write_only_once_it_is_durable(
     watch.close()
 
 
-async def test_in_the_same_process_a_read_has_exactly_the_keys_from_its_start() -> None:
+async def test_a_batch_is_all_or_none_and_a_refusal_names_the_key(port: NodePort) -> None:
+    nothing = KeyWrite("nothing", None, skip_absent=True)
+    b, a = await port.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])
+    with pytest.raises(WriteRefused) as refusal:
+        await port.batch([KeyWrite("c", b"3"), KeyWrite("a", b"3", Absent())])
+    assert (refusal.value.reason, refusal.value.key) == ("condition", "a")
+    assert await held(port) == [a, b]
+
+
+async def test_a_merge_keeps_the_greater_entries_and_counts_them(port: NodePort) -> None:
+    ours, theirs = await port.write("a", b"1"), Entry("b", 5, b"2", None, 5, "elsewhere")
+    assert await port.merge([Entry("a", 5, b"2"), theirs]) == 1
+    assert await held(port) == [ours, theirs]
+
+
+async def test_many_batches_of_a_megabyte_may_come_at_once(port: NodePort) -> None:
+    value = b'"%b"' % (b"x" * 131_000)
+    writes = [KeyWrite(str(number), value) for number in range(8)]
+    results = await asyncio.gather(*(port.batch(writes) for _ in range(17)))
+    assert {len(entries) for entries in results} == {8}
+
+
+async def test_in_the_same_process_the_first_step_has_the_keys_from_its_start() -> None:
     async with in_process() as made:
         await made.port.write("a", b"1")
         reading = made.port.entries()

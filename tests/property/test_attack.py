@@ -18,6 +18,6 @@ def test_a_node_survives_thousands_of_mutated_frames() -> None:
 
 def test_the_attack_notices_a_table_that_grows_without_limit() -> None:
     attack = Attack(1)
-    attack.node._seen = dict.fromkeys(map(str, range(BOUND + 1)))
+    attack.node._frames._seen = dict.fromkeys(map(str, range(BOUND + 1)))
     with pytest.raises(AssertionError, match=f"{BOUND + 1} items"):
         attack.look()

@@ -84,15 +84,16 @@ async def test_the_node_answers_while_it_is_there(world: World) -> None:
     await world.stop()
 
 
+@pytest.mark.parametrize("call", [("write", "k", b"1"), ("batch", []), ("merge", [])])
 async def test_a_bug_during_a_write_is_an_unknown_outcome(
-    world: World, monkeypatch: pytest.MonkeyPatch
+    world: World, monkeypatch: pytest.MonkeyPatch, call: tuple[str, ...]
 ) -> None:
     async def write(*_: object) -> None:
         raise ZeroDivisionError
 
-    monkeypatch.setattr(world.node, "write", write)
+    monkeypatch.setattr(world.node, call[0], write)
     with pytest.raises(WriteUnanswered):
-        await world.remote.write("k", b"1")
+        await getattr(world.remote, call[0])(*call[1:])
 
 
 async def test_the_database_answers_while_no_process_runs_the_node(world: World) -> None:

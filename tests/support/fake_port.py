@@ -161,6 +161,8 @@ class FakePort:
         if write.only_if is not None and not write.only_if.holds(stored, NOW):
             raise WriteRefused("condition", "it is not so", write.key)
         if write.skip_absent and (stored is None or not stored.lasts(NOW)):
+            if self.catching_up:
+                raise WriteRefused("behind", "this node is catching up", write.key)
             return None
         version = NOW if stored is None else max(NOW, stored.version + 2)
         expires_at = None if write.lifetime is None else NOW + write.lifetime

@@ -1,0 +1,77 @@
+"""Passes each exchange of a native node to the part that handles it."""
+
+from collections.abc import Mapping
+
+from gossip.core.context import Context
+from gossip.core.links import Link
+from gossip.core.members.graph import Graph
+from gossip.core.members.missing import Missing
+from gossip.core.members.probes import Probes
+from gossip.core.members.table import Table
+from gossip.core.replica.handover import Handover
+from gossip.core.replica.repair import Repair
+from gossip.core.wire import messages
+from gossip.core.wire.messages import Body, Message, Round
+
+
+class Exchanges:
+    """Routes exchanges. `sets` has the repair of the data and that of the members, by name."""
+
+    def __init__(
+        self,
+        context: Context,
+        table: Table,
+        sets: Mapping[str, Repair],
+        *,
+        handover: Handover,
+        probes: Probes,
+        graph: Graph,
+        missing: Missing,
+    ) -> None:
+        self._context = context
+        self._table = table
+        self._sets = sets
+        self._handover = handover
+        self._probes = probes
+        self._graph = graph
+        self._missing = missing
+
+    def receive(self, link: Link, message: Message, body: Body) -> None:
+        """Handle an exchange of a native node. A peer that has not joined gets no answer."""
+        if not link.joined or not link.native:
+            self._context.refuse("not-joined")
+            return
+        repair = self._sets[message.about]
+        match body:
+            case Round():
+                self._round_came(link, body)
+            case messages.RootExchange(leaving=True):
+                self._handover.asked(link)
+            case messages.Pulled():
+                self._handover.pulled(link)
+            case messages.RootExchange(root, answer):
+                repair.told(link, root, answer=answer)
+            case messages.PageRequest() | messages.SketchRequest():
+                repair.asked(link, body)
+            case messages.Page() | messages.Cells():
+                repair.answered(link, body)
+            case messages.Ping() as ping:
+                self._probes.pinged(link, ping)
+            case messages.Ack() as ack:
+                self._probes.acked(link, ack)
+            case messages.LinkRequest():
+                self._graph.asked(link)
+            case messages.LinkList(links):
+                self._graph.told(link, links)
+            case messages.MissingRequest():
+                self._missing.asked(link, body)
+            case messages.MissingList():
+                self._missing.told(link, body)
+            case _:
+                self._context.refuse("exchange")
+
+    def _round_came(self, link: Link, told: Round) -> None:
+        self._table.beat(link, told.timestamp)
+        for about, root in ("data", told.root), ("members", told.mroot):
+            if root is not None:
+                self._sets[about].told(link, root)

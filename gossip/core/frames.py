@@ -1,0 +1,94 @@
+"""Turns frames into messages: checks the size, decodes, drops duplicates and counts faults."""
+
+from collections.abc import Callable
+
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import Context
+from gossip.core.errors import EnvelopeFault, FrameFault
+from gossip.core.events import FrameReceived
+from gossip.core.links import Link
+from gossip.core.members.contacts import Contacts
+from gossip.core.members.gate import Gate
+from gossip.core.members.slow import SlowLines
+from gossip.core.members.table import Table
+from gossip.core.wire.decoding import decode
+from gossip.core.wire.messages import Join, Message
+
+
+class Frames:
+    """Calls `deliver` once for each valid message, with its frame. That may raise `FrameFault`."""
+
+    def __init__(
+        self,
+        context: Context,
+        table: Table,
+        gate: Gate,
+        contacts: Contacts,
+        slow: SlowLines,
+        deliver: Callable[[Link, Message, bytes], None],
+    ) -> None:
+        self._context = context
+        self._table = table
+        self._gate = gate
+        self._contacts = contacts
+        self._slow = slow
+        self._deliver = deliver
+        self._seen = BoundedDict[str, None](context.config.max_message_history)
+        """Ids of messages, so that each is handled once."""
+
+    def receive(self, event: FrameReceived) -> None:
+        """Handle one frame."""
+        link = self._context.links.get(event.link)
+        if link is None:
+            return
+        data = event.data
+        if isinstance(data, str):
+            data = data.encode("utf-8", "surrogatepass")
+        try:
+            if (message := self._decode(link, data)) is not None:
+                self._deliver(link, message, data)
+        except FrameFault as fault:
+            if self._gate.is_shut(link):
+                self._gate.refuse(link, f"it sent a frame that is wrong: {fault.reason}")
+            elif isinstance(fault, EnvelopeFault) and not link.native:
+                # A legacy node relays the malformed frames of others in good faith.
+                self._context.refuse(fault.reason)
+            else:
+                self._context.fault(link, fault.reason)
+
+    def _decode(self, link: Link, data: bytes) -> Message | None:
+        """Check and decode a frame. Returns None for one that is dropped without a fault."""
+        context, limits = self._context, self._context.config.limits
+        # A legacy node that we dialed sends its whole state before we know what it is.
+        legacy = not link.native and (link.joined or link.dialed is not None)
+        shut = self._gate.is_shut(link)
+        if shut:
+            most = limits.frame_of_stranger
+        else:
+            most = limits.frame_accepted_plain if legacy else limits.frame_accepted
+        if len(data) > most:
+            raise FrameFault("size")
+        message = decode(data, limits)
+        if shut and not self._gate.hears(message):
+            context.refuse("not-admitted")
+            return None
+        if context.encoder.is_own(message.id):
+            context.stats.duplicates += 1
+            if isinstance(message.body, Join) and link.peer is None:
+                # We sent this `join` when we dialed, so the other end is this node itself.
+                self._contacts.met_ourselves(link, message.id)
+            return None
+        self._heard(link)
+        self._slow.received(link, len(data))
+        if message.id in self._seen:
+            context.stats.duplicates += 1
+            return None
+        if message.id:
+            self._seen[message.id] = None
+        context.stats.messages_received += 1
+        return message
+
+    def _heard(self, link: Link) -> None:
+        link.received = self._context.now.monotonic
+        if link.joined and (member := self._table.get(link.peer or "")) is not None:
+            self._table.spoke(member)

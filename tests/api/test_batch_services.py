@@ -1,0 +1,117 @@
+"""`services.batch`, `merge` and `delete_prefix`, on a node in memory."""
+
+import asyncio
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from itertools import count
+from typing import Any
+
+import msgspec
+import pytest
+
+from gossip import services
+from gossip.services import LIMITS, Absent, Entry, EntryFault, Write
+from gossip.testing import memory_node
+
+
+@pytest.fixture(params=["thread", "coroutine"])
+def call(request: pytest.FixtureRequest) -> Iterator[Any]:
+    """Calls a service by its name, in one of its two forms."""
+
+    def calling(name: str, *arguments: Any, **named: Any) -> Any:
+        if request.param == "thread":
+            return getattr(services, name)(*arguments, **named)
+        with ThreadPoolExecutor(1) as thread:
+            work = getattr(services, f"a{name}")(*arguments, **named)
+            return thread.submit(asyncio.run, work).result()
+
+    with memory_node():
+        yield calling
+
+
+def state() -> dict[str, Any]:
+    return {entry.key: entry.data for entry in services.entries()}
+
+
+def megabyte(extra: int = 0) -> list[Write]:
+    sizes = [LIMITS.batch_bytes // 8 - 3] * 8
+    sizes[-1] += extra
+    return [Write(str(number), "x" * size) for number, size in enumerate(sizes)]
+
+
+def test_a_batch_has_a_result_for_each_write(call: Any) -> None:
+    services.set("old", 1)
+    null, nothing, old, raw = call(
+        "batch",
+        [
+            Write("null", None, ttl=60, only_if=Absent()),
+            Write("nothing", delete=True),
+            Write("old", delete=True),
+            Write("raw", msgspec.Raw(b"[1, 2]")),
+        ],
+    )
+    assert (null.expires_at - null.timestamp, nothing, old.deleted) == (60_000, None, True)
+    assert raw == services.get("raw")
+    assert state() == {"null": None, "raw": [1, 2]}
+    assert call("batch", []) == []
+
+
+@pytest.mark.parametrize(
+    ("write", "reason"),
+    [
+        (Write("good", 2), "batch"),
+        (Write("k"), "batch"),
+        (Write("k", 1, delete=True), "batch"),
+        (Write("k", delete=True, ttl=1), "ttl"),
+        (Write("k", 1, ttl=0), "ttl"),
+        (Write("k", float("nan")), "value-json"),
+        (Write("k" * 513, 1), "key"),
+    ],
+)
+def test_a_fault_names_its_key_and_nothing_is_written(call: Any, write: Write, reason: str) -> None:
+    with pytest.raises(EntryFault, match=write.key[:100]) as fault:
+        call("batch", [Write("good", 1), write])
+    assert (fault.value.reason, fault.value.key, state()) == (reason, write.key, {})
+
+
+def test_a_batch_has_a_thousand_keys_and_a_megabyte_at_most(call: Any) -> None:
+    for too_much in (megabyte(1), (Write(str(number), 1) for number in count())):
+        with pytest.raises(EntryFault, match="at most") as fault:
+            call("batch", too_much)
+        assert (fault.value.reason, state()) == ("batch-size", {})
+    assert len(call("batch", megabyte())) == 8
+    assert len(call("batch", (Write(str(number), 1) for number in range(1_000)))) == 1_000
+
+
+def test_a_merge_takes_lines_and_entries_and_counts_the_newer(call: Any) -> None:
+    services.set("newer here", 1)
+    entries = [
+        b'{"key":"twice","value":2,"version":7}',
+        b'{"key":"twice","value":1,"version":5}',
+        msgspec.Raw(b'{"key":"gone","deleted":true,"version":5}'),
+        Entry("newer here", 5, b"2"),
+        Entry("spaced", 5, b"[1, 2]"),
+    ]
+    assert [call("merge", entries), call("merge", entries)] == [3, 0]
+    assert state() == {"newer here": 1, "spaced": [1, 2], "twice": 2}
+    assert services.get("spaced") == Entry("spaced", 5, b"[1,2]")
+
+
+@pytest.mark.parametrize(
+    ("line", "key"),
+    [(b"{", None), (b'{"key":"k","version":5}', "k"), (b'{"key":"k","value":1,"version":0}', "k")],
+)
+def test_a_bad_line_refuses_the_merge(call: Any, line: bytes, key: str | None) -> None:
+    with pytest.raises(EntryFault) as fault:
+        call("merge", [Entry("good", 5, b"1"), line])
+    assert (fault.value.key, state()) == (key, {})
+
+
+def test_deleting_by_prefix_has_a_dry_run_and_needs_a_prefix(call: Any) -> None:
+    services.batch(Write(f"p/{number}", 1) for number in range(1_000))
+    services.batch([Write("p", 1), Write("p/last", 1), Write("p/0", delete=True), Write("p0", 1)])
+    with pytest.raises(EntryFault, match="empty prefix"):
+        call("delete_prefix", "")
+    assert call("delete_prefix", "p/", dry_run=True) == 1_000
+    assert call("delete_prefix", "p/") == 1_000
+    assert state() == {"p": 1, "p0": 1}

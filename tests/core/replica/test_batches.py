@@ -1,0 +1,157 @@
+"""Batches of writes and of imported entries: all or none."""
+
+import pytest
+from msgspec.structs import replace
+
+from gossip.core.effects import Effect, Show
+from gossip.core.events import KeyWrite
+from gossip.core.limits import Limits
+from gossip.core.replica.conditions import Absent, AtVersion
+from gossip.core.replica.entries import MOST_AHEAD, Entry
+from tests.core.replica.test_owners import KEY, write
+from tests.support.core import Subject, commits, mesh, pushed, replies, stored
+from tests.support.frames import WALL, entry
+from tests.support.meeting import Meeting, rules
+
+
+def sets(*keys: str) -> list[KeyWrite]:
+    return [KeyWrite(key, b"1") for key in keys]
+
+
+def delete(key: str) -> KeyWrite:
+    return KeyWrite(key, None, skip_absent=True)
+
+
+def refusal(subject: Subject, *writes: KeyWrite | Entry) -> tuple[str | None, str | None]:
+    _, effects = subject.begin_batch(*writes)
+    assert commits(effects) == []
+    [reply] = replies(effects)
+    return reply.refused, reply.key
+
+
+def written(subject: Subject, *writes: KeyWrite | Entry) -> list[Effect]:
+    request, effects = subject.begin_batch(*writes)
+    return effects + subject.commit(request)
+
+
+def shown(effects: list[Effect]) -> list[tuple[str, bytes | None]]:
+    return [(each.entry.key, each.entry.value) for each in effects if isinstance(each, Show)]
+
+
+def test_a_batch_is_one_commit_and_appears_at_once() -> None:
+    subject = mesh()
+    subject.hold(entry("gone"))
+    request, [commit] = subject.begin_batch(*sets("b", "a"), delete("gone"), delete("never"))
+    assert [each.key for each in subject.node.entries()] == ["gone"]
+    effects = subject.commit(request)
+    assert [reply.entries for reply in replies(effects)] == [commit.entries]
+    assert shown(effects) == [("b", b"1"), ("a", b"1"), ("gone", None)]
+    assert pushed(effects, 1) == ["b", "a", "gone"]
+    assert subject.node.get("never") is None
+
+
+def test_one_failed_condition_refuses_all_and_leaves_no_trace() -> None:
+    subject = Subject()
+    subject.hold(entry("taken", 5))
+    first = KeyWrite("free", b"1", Absent())
+    assert refusal(subject, first, KeyWrite("taken", b"2", AtVersion(4))) == ("condition", "taken")
+    assert len(commits(written(subject, first, KeyWrite("taken", b"2", AtVersion(5))))) == 2
+
+
+def test_the_condition_of_a_delete_of_nothing_counts() -> None:
+    doomed = KeyWrite("k", None, AtVersion(4), skip_absent=True)
+    assert refusal(Subject(), doomed) == ("condition", "k")
+    assert refusal(Subject(), delete("k")) == (None, None)
+
+
+def test_conditions_see_a_batch_that_waits_until_its_commit_fails() -> None:
+    subject = Subject()
+    request, _ = subject.begin_batch(*sets("a", "b"))
+    again = [KeyWrite(key, b"2", Absent()) for key in "cb"]
+    assert refusal(subject, *again) == ("condition", "b")
+    assert [reply.refused for reply in replies(subject.fail(request))] == ["journal"]
+    assert list(subject.node.entries()) == []
+    assert len(commits(written(subject, *again))) == 2
+
+
+@pytest.mark.parametrize("waiting", [b"1", None])
+def test_a_delete_does_not_rely_on_a_write_that_may_fail(waiting: bytes | None) -> None:
+    subject = Subject()
+    subject.hold(entry("k"))
+    request, _ = subject.begin("k", waiting)
+    later, _ = subject.begin_batch(delete("k"))
+    subject.fail(request)
+    subject.commit(later)
+    assert subject.value("k") is None
+
+
+def test_watchers_hear_the_last_write_of_a_key_in_one_commit() -> None:
+    subject = Subject()
+    first, _ = subject.begin_batch(*sets("a", "b"))
+    second, _ = subject.begin("a", b"2")
+    assert shown(subject.commit(first, second)) == [("b", b"1"), ("a", b"2")]
+
+
+def test_the_quota_counts_the_whole_batch_and_those_that_wait() -> None:
+    subject = Subject(max_state_bytes=2_000)
+    assert refusal(subject, *sets(*"abcd")) == ("quota", "d")
+    request, _ = subject.begin_batch(*sets(*"ab"))
+    assert refusal(subject, *sets(*"cd")) == ("quota", "d")
+    subject.fail(request)
+    assert len(commits(written(subject, *sets(*"abc")))) == 3
+    assert refusal(subject, entry("d")) == ("quota", "d")
+    assert refusal(subject, Entry("d", WALL, None, None, WALL)) == ("quota", "d")
+    assert len(commits(written(subject, *map(delete, "abc")))) == 3
+
+
+def test_each_key_counts_as_a_waiting_write() -> None:
+    subject = Subject(limits=Limits(pending_writes=3))
+    request, _ = subject.begin_batch(*sets(*"ab"))
+    assert refusal(subject, *sets(*"cd")) == ("overloaded", None)
+    subject.commit(request)
+    assert len(commits(written(subject, *sets(*"cde")))) == 3
+
+
+def test_imported_entries_keep_their_versions_and_the_greater_stays() -> None:
+    subject = mesh()
+    subject.hold(entry("same", 5), entry("newer here", 9), entry("deleted", 5))
+    news = (Entry("new", 3, b"1", None, 3, "elsewhere"), Entry("deleted", 6, None, None, WALL))
+    effects = written(subject, entry("same", 5), entry("newer here", 8), *news)
+    assert [reply.entries for reply in replies(effects)] == [news]
+    assert pushed(effects, 1) == ["new", "deleted"]
+    assert stored(effects) == []
+    assert subject.node.get("new") is news[0]
+
+
+def test_an_import_does_not_rely_on_a_greater_write_that_may_fail() -> None:
+    subject = Subject()
+    request, _ = subject.begin("k", b"2")
+    imported, _ = subject.begin_batch(entry("k", 5))
+    subject.fail(request)
+    subject.commit(imported)
+    assert subject.node.get("k") == entry("k", 5)
+
+
+def test_a_write_beats_an_imported_entry_that_waits() -> None:
+    subject = Subject()
+    subject.begin_batch(entry("k", WALL + 500))
+    assert [each.version for each in commits(subject.begin("k", b"2")[1])] == [WALL + 502]
+
+
+def test_watchers_never_hear_an_imported_value_that_has_expired() -> None:
+    subject = Subject()
+    subject.hold(entry("held", 1))
+    expired = [Entry(key, 5, b"2", WALL - 1, 5) for key in ("new", "held")]
+    assert shown(written(subject, *expired)) == [("held", None)]
+
+
+def test_an_imported_version_has_the_bound_of_a_peers() -> None:
+    assert refusal(Subject(), entry("a"), entry("b", WALL + MOST_AHEAD + 1)) == ("clock", "b")
+
+
+def test_the_key_of_another_node_needs_its_signature() -> None:
+    signed = write(Meeting(rules(), rules()), b"1")
+    other = Meeting(rules(), rules()).acceptor
+    assert refusal(other, *sets("a", KEY)) == ("owner", KEY)
+    assert refusal(other, entry("a"), replace(signed, signature=None)) == ("owner", KEY)
+    assert commits(written(other, signed)) == [signed]

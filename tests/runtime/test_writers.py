@@ -1,0 +1,50 @@
+"""Large batches take turns, and wait for congested links."""
+
+import asyncio
+
+import pytest
+
+from gossip.core.effects import Reply
+from gossip.core.errors import WriteRefused
+from gossip.core.events import KeyWrite, WriteRequested
+from gossip.runtime import writers as module
+from gossip.runtime.writers import LARGE_AT_ONCE, LARGE_WAITING, SMALL_KEYS, Writers
+from tests.support.runtime import until
+
+LARGE = [KeyWrite(str(number), b"1") for number in range(SMALL_KEYS + 1)]
+
+
+async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> None:
+    asked: list[WriteRequested] = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    batches = [*[LARGE] * (LARGE_AT_ONCE + LARGE_WAITING), LARGE[1:]]
+    tasks = [asyncio.create_task(writers.write(batch)) for batch in batches]
+    await until(lambda: asked)
+    assert [list(each.writes) for each in asked] == [*[LARGE] * LARGE_AT_ONCE, LARGE[1:]]
+    with pytest.raises(WriteRefused, match="too many"):
+        await writers.write(LARGE)
+    writers.reply(Reply(asked[0].request))
+    await until(lambda: len(asked) == LARGE_AT_ONCE + 2)
+    writers.dismiss()
+    done, *others = await asyncio.gather(*tasks, return_exceptions=True)
+    assert (done, {error.reason for error in others}) == ((), {"stopping"})
+
+
+@pytest.mark.parametrize("drains", [True, False])
+async def test_a_large_batch_waits_for_a_congested_link_but_not_for_ever(
+    drains: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, "PAUSE", 600 if drains else 0.05)
+    asked: list[WriteRequested] = []
+    looks: list[int] = []
+
+    def congested() -> bool:
+        looks.append(len(asked))
+        return not drains or len(looks) < 3
+
+    writers = Writers(asked.append, lambda _: None, congested, 10)
+    writing = asyncio.create_task(writers.write(LARGE))
+    await until(lambda: asked)
+    assert set(looks) == {0}
+    writers.reply(Reply(asked[0].request))
+    await writing

@@ -17,10 +17,11 @@ MAY_IMPORT: dict[str, set[str]] = {
     "migrations": set(),
     "models": {"columns"},
     "sim": {"core"},
+    "formats": {"core"},
     "runtime": {"core", "utils"},
     # The settings name the class of SQLite's connections, and stores read the settings.
     "conf": {"core", "stores", "utils"},
-    "stores": {"columns", "conf", "core", "models", "runtime", "utils"},
+    "stores": {"columns", "conf", "core", "formats", "models", "runtime", "utils"},
     "transport": {"conf", "core", "runtime", "utils"},
     "consumers": {"core", "runtime", "utils"},
     "routing": {"consumers", "runtime", "utils"},
@@ -32,7 +33,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "signals": {"background", "core", "services"},
     "testing": {"core", "runtime", "services"},
     "testing_plugin": {"testing"},
-    "api": {"conf", "core", "services", "utils"},
+    "api": {"conf", "core", "formats", "services", "utils"},
     "dashboard": {"api", "core", "services"},
     "admin": {"core", "dashboard", "models", "services", "stores", "utils"},
     "urls": {"api", "dashboard"},
@@ -43,7 +44,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "checks": {"cache", "conf", "host"},
     "apps": {"checks", "host", "runtime", "utils"},
-    "management": {"api", "conf", "core", "host", "runtime", "services", "sim", "stores", "utils"},
+    "management": {
+        *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
+        "utils",
+    },
     # Former places of names that programs import.
     "scaled": {"host"},
     "variables": {"conf", "core"},
@@ -54,6 +58,9 @@ OF_THE_NODE: dict[str, set[str]] = {
     "client": {"gossip.__version__", "gossip.utils.loopback", "httpx"},
     "cli": {
         *("gossip.__version__", "gossip.utils.escaping", "gossip.management.running"),
+        # Only `import` and `export` load these.
+        *("gossip.core", "gossip.formats", "gossip.management.terminating"),
+        "gossip.management.transfer",
         "gossipnode.client",
         *("django.core.management", "rich", "typer"),
     },

@@ -11,7 +11,6 @@ import typer
 
 from gossip import __version__
 from gossipnode.cli import changes, cluster, data
-from gossipnode.cli.asking import Token, Url
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.operating import OPERATIONS, Forwarded, operate
 from gossipnode.cli.text import say, tell
@@ -69,6 +68,7 @@ def application() -> typer.Typer:
         ("wait", changes.wait),
         ("members", cluster.members),
         ("health", cluster.health),
+        ("forget", cluster.forget),
     ):
         made.command(name)(function)
     for name, operation in OPERATIONS.items():
@@ -79,8 +79,11 @@ def application() -> typer.Typer:
 def _first(
     ctx: typer.Context,
     version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False,
-    url: Url = None,
-    token: Token = None,
+    # Without `envvar`: some commands must tell the option from the variable.
+    url: Annotated[
+        str | None, typer.Option(help="Of the node, or several with commas; see GOSSIP_URL.")
+    ] = None,
+    token: Annotated[str | None, typer.Option(help="For the node; see GOSSIP_TOKEN.")] = None,
 ) -> None:
     """Run a node of gossipnode, and ask any node."""
     # The options of each command read these variables.

@@ -1,4 +1,7 @@
-"""Django commands with shorter names in `gossipnode`, but with their own options and help."""
+"""Django commands with shorter names in `gossipnode`, but with their own options and help.
+
+They work on this machine's node. Only `import` and `export` can ask a node by URL instead.
+"""
 
 import os
 from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple
@@ -9,7 +12,7 @@ from typer.core import TyperCommand
 from gossipnode.cli.codes import Code, Failure
 
 if TYPE_CHECKING:
-    from argparse import ArgumentParser
+    from argparse import ArgumentParser, Namespace
 
 
 class Operation(NamedTuple):
@@ -24,12 +27,15 @@ OPERATIONS: Final = {
     "run": Operation(("rungossip",), "Run a node, or a process of one that is several."),
     "backup": Operation(("gossip", "backup"), "Copy the directory of a node, which may run."),
     "export": Operation(("gossip", "export"), "Write the state of the node to a file."),
-    "import": Operation(("gossip", "import"), "Merge such a file into a node that does not run."),
+    "import": Operation(("gossip", "import"), "Write the keys of a file or backup to the node."),
     "key": Operation(("gossip", "key"), "Print a new key for the cluster."),
     "keys": Operation(("gossip", "keys"), "Show who accepts which key of the cluster."),
     "identity": Operation(("gossip", "identity"), "Print the line that lets this node in."),
     "simulate": Operation(("simulategossip",), "Simulate a cluster in virtual time."),
 }
+
+BY_URL: Final = ("export", "import")
+"""The operations that take `--url` and `--token`."""
 
 
 class Forwarded(TyperCommand):
@@ -64,20 +70,68 @@ def operate(
 
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
     name = str(ctx.info_name)
-    words = OPERATIONS[name].words
+    before = ctx.find_root().params
     try:
         # Parse here first: the help then has our name, and a wrong option gets one line.
-        _parser(name).parse_args([*words[1:], *ctx.args])
+        given = _parser(name).parse_args([*_verb(name), *ctx.args])
     except CommandError as error:
         raise Failure(str(error).removeprefix("Error: "), Code.USAGE) from error
+    for option in ("url", "token"):
+        if getattr(given, option, None) is None:
+            setattr(given, option, before[option])
+    _refuse_unused(name, given)
+    if given.url:
+        from gossipnode.cli.transfer import transfer
+
+        transfer(name, given)
+        return
     from gossip.management.running import run
 
-    run(["gossipnode", *words, *ctx.args])
+    run(["gossipnode", *OPERATIONS[name].words, *ctx.args])
+
+
+def _refuse_unused(name: str, given: "Namespace") -> None:
+    """Raise `Failure` for an option that would have no effect."""
+    if given.url is None and given.token is None:
+        return
+    if name not in BY_URL:
+        option = "--token" if given.url is None else "--url"
+        raise Failure(f"`{name}` works on this machine alone, and takes no {option}", Code.USAGE)
+    if given.url is None:
+        raise Failure(f"--token needs --url: without it `{name}` is local", Code.USAGE)
+    if not given.url:
+        # An unset variable in a script must not turn the command into a local one.
+        raise Failure("--url is empty", Code.USAGE)
+
+
+def _verb(name: str) -> tuple[str, ...]:
+    """Return the words that `_parser` expects before the user's."""
+    return () if name in BY_URL else OPERATIONS[name].words[1:]
 
 
 def _parser(name: str) -> "ArgumentParser":
     """Return the parser of the Django command, with our name for it."""
     from django.core.management import load_command_class
 
+    if name in BY_URL:
+        return _transfer_parser(name)
     command, *verb = OPERATIONS[name].words
     return load_command_class("gossip", command).create_parser("gossipnode", "" if verb else name)
+
+
+def _transfer_parser(name: str) -> "ArgumentParser":
+    from django.core.management import CommandParser
+
+    from gossip.management.transfer import options
+
+    description, add_options = {
+        "export": (options.EXPORT, options.add_export_options),
+        "import": (options.IMPORT, options.add_import_options),
+    }[name]
+    parser = CommandParser(prog=f"gossipnode {name}", description=description)
+    add_options(parser)
+    parser.add_argument(
+        "--url", help="of a running node; without it, the local database, whatever GOSSIP_URL is"
+    )
+    parser.add_argument("--token", help="for that node; GOSSIP_TOKEN if not given")
+    return parser

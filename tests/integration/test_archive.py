@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.management import archiving
+from gossip.management.transfer.targets import replacing
 from tests.support.process import ROOT, NodeProcess
 from tests.support.warm import run
 
@@ -21,7 +21,7 @@ def gossip(node: NodeProcess, *arguments: str, given: bytes = b"") -> tuple[int,
     command = [sys.executable, "manage.py", "gossip", *arguments]
     done = run(command, cwd=ROOT, env=node.environment(), given=given)
     told = done.stderr.decode().splitlines(keepends=True)
-    passing = re.compile(r"gossipnode: the database is .*\n|(read|exported) [\d,]+ entries\n")
+    passing = re.compile(r"gossipnode: the database is .*\n|\w+ [\d, of]+ entries\n")
     told = [line for line in told[:-1] if not passing.fullmatch(line)] + told[-1:]
     return done.returncode, done.stdout, "".join(told)
 
@@ -53,7 +53,7 @@ def test_export_and_import_move_a_state_to_a_new_node(
 
 def test_import_refuses_the_database_of_a_running_node(node: NodeProcess) -> None:
     node.bring_up()
-    status, _, told = gossip(node, "import", "-")
+    status, _, told = gossip(node, "import", "-", given=b"{}")
     assert status == 1
     assert f"process {node.pid} runs this node" in told
     assert "Traceback" not in told
@@ -65,7 +65,7 @@ def test_one_line_explains_why_an_import_or_export_failed(
     missing = tmp_path / "missing"
     for arguments, reason in (
         (("import", str(missing)), f"{missing}: No such file or directory"),
-        (("import", "-"), "-: it does not begin as `gossip export` writes it"),
+        (("import", "-"), "-: it is empty"),
         (("export", str(missing / "file")), f"{missing / 'file'}: No such file or directory"),
     ):
         status, _, told = gossip(other, *arguments)
@@ -78,12 +78,12 @@ def test_an_export_replaces_neither_a_link_nor_a_pipe(tmp_path: Path) -> None:
     file, link, pipe = (tmp_path / name for name in ("state", "link", "pipe"))
     file.write_bytes(b"old")
     link.symlink_to(file)
-    with archiving._replacing(str(link)) as target:
+    with replacing(str(link)) as target:
         target.write(b"new")
     assert (link.is_symlink(), file.read_bytes()) == (True, b"new")
     os.mkfifo(pipe)
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
-    with archiving._replacing(str(pipe)) as target:
+    with replacing(str(pipe)) as target:
         target.write(b"new")
     assert os.read(reader, 9) == b"new"
     os.close(reader)

@@ -1,5 +1,6 @@
 """`manage.py gossip`: the operator's tasks besides running a node."""
 
+import os
 from argparse import ArgumentParser
 from typing import Any
 
@@ -8,18 +9,21 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.errors import GossipError
-from gossip.management.archiving import STANDARD, export_state, import_state
+from gossip.management.archiving import export_state, import_state
 from gossip.management.backup import back_up
 from gossip.management.holders import holders
+from gossip.management.transfer.options import (
+    EXPORT,
+    IMPORT,
+    STANDARD,
+    Options,
+    add_export_options,
+    add_import_options,
+)
 
 BACKUP = (
     "Copy the directory of this node to a new one, for its owner alone: the state, the node's key,"
     " the users of the admin. The node may run meanwhile. `rungossip --offline` shows the copy."
-)
-EXPORT = "Write the state to a file of JSON lines. The node may run meanwhile."
-IMPORT = (
-    "Merge such a file into the state of a node that does not run: for each key the greater"
-    " version stays. All of a file is taken, or nothing."
 )
 KEY = "Print a new key for the cluster, a line of the file that GOSSIP_CLUSTER_KEYS_FILE names."
 IDENTITY = (
@@ -28,8 +32,8 @@ IDENTITY = (
 )
 
 KEYS = (
-    "Show who accepts which cluster key, members that are away included: names of keys, status, id."
-    " The node must run."
+    "Show who accepts which cluster key, members that are away included: names of keys, status,"
+    " id, name. The node must run."
 )
 
 
@@ -47,24 +51,24 @@ class Command(BaseCommand):
         verbs = parser.add_subparsers(dest="verb", metavar=metavar, required=True)
         backup: ArgumentParser = verbs.add_parser("backup", help=BACKUP, description=BACKUP)
         backup.add_argument("file", metavar="directory", help="it must not exist yet")
-        export: ArgumentParser = verbs.add_parser("export", help=EXPORT, description=EXPORT)
-        export.add_argument("file", help="replaced once the new one is whole; - is the output")
-        read: ArgumentParser = verbs.add_parser("import", help=IMPORT, description=IMPORT)
-        read.add_argument("file", help="as `export` wrote it; - is the input")
+        add_export_options(verbs.add_parser("export", help=EXPORT, description=EXPORT))
+        add_import_options(verbs.add_parser("import", help=IMPORT, description=IMPORT))
         verbs.add_parser("key", help=KEY, description=KEY)
         verbs.add_parser("keys", help=KEYS, description=KEYS)
         verbs.add_parser("identity", help=IDENTITY, description=IDENTITY)
 
-    def handle(self, *_args: Any, verb: str, file: str = STANDARD, **_options: Any) -> None:
+    def handle(self, *_args: Any, verb: str, file: str = STANDARD, **options: Any) -> None:
         """Run the subcommand. An error is one line on standard error, and exit status 1."""
         try:
             match verb:
                 case "backup":
                     self._tell(back_up(file))
                 case "export":
-                    self._tell(export_state(file))
+                    self._say_local()
+                    self._tell(export_state(file, options["prefix"]))
                 case "import":
-                    self._tell(import_state(file))
+                    self._say_local()
+                    self._tell(import_state(file, Options.parsed(options)))
                 case "key":
                     self._print_key()
                 case "keys":
@@ -75,6 +79,14 @@ class Command(BaseCommand):
             raise CommandError(str(error)) from error
         except OSError as error:
             raise CommandError(f"{file}: {error.strerror}") from error
+
+    def _say_local(self) -> None:
+        if os.environ.get("GOSSIP_URL"):
+            self.stderr.write(
+                "gossipnode: GOSSIP_URL is set, but without `gossipnode --url` this command uses"
+                f" the local node of {settings.GOSSIP.data_dir}",
+                self.style.WARNING,
+            )
 
     def _print_key(self) -> None:
         key = new_key()

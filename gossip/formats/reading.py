@@ -1,0 +1,257 @@
+"""Reads the entries of a file in any `Format`, and checks each as a node would.
+
+Only an export keeps its versions. The entries of other formats have the version 1, in place of the
+one that they get when they are written.
+"""
+
+import json
+from base64 import b64decode
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Any, Final, NoReturn, TypeAlias
+
+import msgspec
+
+from gossip.core.errors import EntryFault
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.values import normalise
+from gossip.core.wire import fields
+from gossip.core.wire.decoding import decode_entry
+from gossip.formats import export
+from gossip.formats.recognizing import ENTRY_FIELDS, Format, recognize
+from gossip.formats.scanning import ArchiveFault, Scanner, Value, refuse
+
+Placed: TypeAlias = tuple[int, Entry]
+"""An entry, after the line at which it begins."""
+
+_CAUSES: Final = {
+    "entry": "a text is not valid Unicode, or a value is not valid JSON",
+    "version": "`version` must be a whole number from 1 to 2^53 - 1",
+    "expiry": "`expiresAt` must be a whole number of milliseconds since 1970",
+    "deleted-value": "it has both `value` and `deleted`",
+}
+"""For those faults of `decode_entry` that have only a word."""
+
+
+class _Fields(msgspec.Struct):
+    value: msgspec.Raw
+
+
+class Reader:
+    """The entries of a file whose keys begin with `prefix`. Raises `ArchiveFault`."""
+
+    def __init__(
+        self,
+        parts: Iterable[bytes],
+        limits: Limits,
+        latest: int,
+        *,
+        known: Format | None = None,
+        prefix: str = "",
+    ) -> None:
+        """`latest` is the greatest version that an export may have."""
+        self._scanner = Scanner(parts)
+        self._limits = limits
+        self._latest = latest
+        self._prefix = prefix
+        if not self._scanner.peek():
+            raise ArchiveFault("it is empty")
+        self.format = known or recognize(self._scanner)
+        self.left_out = Counter[str]()
+        """What the file holds beside entries, counted by kind."""
+
+    def __iter__(self) -> Iterator[Placed]:
+        read = {
+            Format.EXPORT: self._export,
+            Format.LIST: self._list,
+            Format.OBJECT: self._object,
+            Format.DATA: self._data,
+            Format.STATE: self._state,
+            Format.CONSUL: self._consul,
+        }
+        return read[self.format]()
+
+    # Formats
+
+    def _export(self) -> Iterator[Placed]:
+        values = self._scanner.values()
+        _check_first(next(values, None))
+        for count, item in enumerate(values):
+            if _is_last(item):
+                _check_last(item, count, values)
+                return
+            if self._wants(key := _object(item).get("key"), item.line):
+                yield item.line, self._versioned(key, item)
+        raise ArchiveFault(
+            f"it breaks off at line {self._scanner.line}, before the count that ends an export"
+        )
+
+    def _list(self) -> Iterator[Placed]:
+        for item in self._scanner.values():
+            if _is_last(item):
+                refuse(item.line, "it ends an export, but the first line of that is missing")
+            if self._wants(key := _object(item).get("key"), item.line):
+                if unknown := item.data.keys() - ENTRY_FIELDS:
+                    _refuse_key(item, key, f"`{min(unknown)[:40]}` is no field of an entry")
+                _check_deleted(key, item)
+                yield item.line, self._described(key, item)
+
+    def _object(self) -> Iterator[Placed]:
+        yield from self._members()
+        if self._scanner.peek():
+            refuse(self._scanner.line, "it comes after the end of the object")
+
+    def _data(self) -> Iterator[Placed]:
+        # Several answers may follow each other, a page each.
+        while self._scanner.peek():
+            for _ in self._inside("data"):
+                yield from self._members()
+
+    def _state(self) -> Iterator[Placed]:
+        while self._scanner.peek():
+            yield from self._state_object()
+
+    def _consul(self) -> Iterator[Placed]:
+        for item in self._scanner.values():
+            # Consul's HTTP interface has the same fields with capitals.
+            pair = {name.lower(): value for name, value in _object(item).items()}
+            if not self._wants(key := pair.get("key"), item.line):
+                continue
+            text = _consul_text(key, pair, item)
+            if key.endswith("/") and not text:
+                self.left_out["folders"] += 1
+                continue
+            if pair.get("flags"):
+                self.left_out["flags of Consul"] += 1
+            yield item.line, Entry(key, 1, self._value(key, item, msgspec.json.encode(text)))
+
+    # Parts of formats
+
+    def _members(self) -> Iterator[Placed]:
+        for key in self._scanner.names():
+            item = self._scanner.value()
+            if self._wants(key, item.line):
+                yield item.line, Entry(key, 1, self._value(key, item, item.text.encode()))
+
+    def _state_object(self) -> Iterator[Placed]:
+        """Read an answer of `/gossip/state`, or only its member `state`."""
+        for name in self._inside("data", "state"):
+            if name == "state":
+                for _ in self._inside("data"):
+                    yield from self._state_members()
+            else:
+                yield from self._state_members()
+
+    def _state_members(self) -> Iterator[Placed]:
+        for key in self._scanner.names():
+            item = self._scanner.value()
+            if self._wants(key, item.line):
+                if not _object(item).keys() & {"value", "version"}:
+                    _refuse_key(item, key, "it has neither `value` nor `version`")
+                yield item.line, self._described(key, item)
+
+    def _inside(self, *wanted: str) -> Iterator[str]:
+        """Open an object, and stop before the value of each wanted member; there must be one."""
+        scanner, found = self._scanner, False
+        scanner.peek()
+        line = scanner.line
+        for name in scanner.names():
+            if name not in wanted:
+                scanner.value()
+            elif scanner.peek() == "{":
+                found = True
+                yield name
+            else:
+                refuse(scanner.line, f"`{name}` is no object of keys")
+        if not found:
+            refuse(line, f"the object has no member `{wanted[-1]}`")
+
+    # Entries
+
+    def _wants(self, key: Any, line: int) -> bool:
+        if not isinstance(key, str):
+            refuse(line, "it has no `key` that is a text")
+        if not key.startswith(self._prefix):
+            return False
+        if not fields.is_text(key, self._limits.key):
+            refuse(line, f"the key {key[:40]!r} must be 1 to {self._limits.key} bytes of Unicode")
+        return True
+
+    def _versioned(self, key: str, item: Value) -> Entry:
+        _check_deleted(key, item)
+        try:
+            entry = decode_entry(item.text.encode(), self._limits)
+        except EntryFault as fault:
+            _refuse_key(item, key, _CAUSES.get(fault.reason, str(fault)))
+        if entry.version > self._latest:
+            problem = f"version {entry.version} lies too far ahead of this machine's clock"
+            _refuse_key(item, key, problem)
+        return entry
+
+    def _described(self, key: str, item: Value) -> Entry:
+        """Return the entry of an object with `value` and perhaps `expiresAt`."""
+        if "value" not in item.data or item.data.get("deleted") is True:
+            return Entry(key, 1, None)
+        given = item.data.get("expiresAt")
+        expires_at = None if given is None else fields.integer(given)
+        if given is not None and expires_at is None:
+            _refuse_key(item, key, _CAUSES["expiry"])
+        try:
+            text = bytes(msgspec.json.decode(item.text, type=_Fields).value)
+        except (msgspec.DecodeError, RecursionError):
+            _refuse_key(item, key, _CAUSES["entry"])
+        return Entry(key, 1, self._value(key, item, text), expires_at)
+
+    def _value(self, key: str, item: Value, text: bytes) -> bytes:
+        try:
+            return normalise(text, self._limits)
+        except EntryFault as fault:
+            _refuse_key(item, key, str(fault))
+
+
+def _object(item: Value) -> dict[str, Any]:
+    if not isinstance(item.data, dict):
+        refuse(item.line, f"an entry is a JSON object, not {item.text[:20]!r}")
+    return item.data
+
+
+def _check_first(first: Value | None) -> None:
+    if first is None or _object(first).get("format") != export.FORMAT:
+        raise ArchiveFault("it does not begin as `gossip export` writes it")
+    if (release := first.data.get("release")) != export.RELEASE:
+        shown = json.dumps(release)[:20]
+        raise ArchiveFault(f"its format is release {shown}; this is for {export.RELEASE}")
+
+
+def _is_last(item: Value) -> bool:
+    return isinstance(item.data, dict) and item.data.keys() == {"entries"}
+
+
+def _check_last(last: Value, count: int, rest: Iterator[Value]) -> None:
+    if (said := last.data["entries"]) != count:
+        refuse(last.line, f"the file holds {count} entries and says {json.dumps(said)[:20]}")
+    for item in rest:
+        refuse(item.line, "it comes after the last one")
+
+
+def _check_deleted(key: str, item: Value) -> None:
+    # Between nodes this is a deletion. In a file that somebody edited it is a mistake.
+    if "value" not in item.data and item.data.get("deleted") is not True:
+        _refuse_key(item, key, "it has neither `value` nor `deleted`")
+
+
+def _consul_text(key: str, pair: dict[str, Any], item: Value) -> str:
+    """Return the value of a pair. Consul holds bytes, and writes them in Base64."""
+    if "value" not in pair:
+        _refuse_key(item, key, "it has no `value`")
+    try:
+        return b64decode("" if pair["value"] is None else pair["value"], validate=True).decode()
+    except UnicodeDecodeError:
+        _refuse_key(item, key, "the value is binary, and a node holds only text")
+    except (TypeError, ValueError):
+        _refuse_key(item, key, "the value is not Base64")
+
+
+def _refuse_key(item: Value, key: str, problem: str) -> NoReturn:
+    refuse(item.line, f"{problem} (key {key!r})")

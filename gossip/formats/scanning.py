@@ -1,0 +1,158 @@
+"""Walks through a JSON text of any length with bounded memory, and knows its line.
+
+The caller opens the outer arrays and objects, whose size has no limit, and the standard parser
+reads each value in them. The layout does not matter: one line, a line for each value, or indented.
+"""
+
+import json
+import re
+from collections.abc import Iterable, Iterator
+from typing import Any, Final, NamedTuple, NoReturn
+
+from gossip.core.errors import GossipError
+
+LONGEST: Final = 4_000_000
+"""Characters of one value: thirty times the largest that a node takes, for indents and escapes."""
+_TOKEN: Final = 16
+"""Characters before the end of a text at which the parser may report that it is cut off."""
+
+# Files that were joined have a byte-order mark at each seam.
+_after_space = re.compile(r"[^ \t\r\n\ufeff]").search
+_decode = json.JSONDecoder().raw_decode
+
+
+class ArchiveFault(GossipError):
+    """An incomplete file, or one with an entry that no node accepts; nothing was written."""
+
+
+def refuse(line: int, problem: str) -> NoReturn:
+    """Raise `ArchiveFault` for this line."""
+    raise ArchiveFault(f"line {line} cannot be taken: {problem}")
+
+
+class Value(NamedTuple):
+    """One JSON value of a file."""
+
+    data: Any
+    text: str
+    line: int
+    """Where it begins."""
+
+
+class Scanner:
+    """A position in a sequence of JSON values. All methods raise `ArchiveFault`."""
+
+    def __init__(self, parts: Iterable[bytes]) -> None:
+        """`parts` are UTF-8, and each ends with a whole character."""
+        self._parts = iter(parts)
+        self._text = ""
+        self._at = 0
+        self._ended = False
+        self._line = 1
+        self._counted = 0
+        """The position whose line `_line` is."""
+
+    @property
+    def line(self) -> int:
+        """The line of the position."""
+        self._line += self._text.count("\n", self._counted, self._at)
+        self._counted = self._at
+        return self._line
+
+    def peek(self) -> str:
+        """Skip white space, and return the next character; an empty text at the end."""
+        while not (found := _after_space(self._text, self._at)):
+            self._at = len(self._text)
+            if self._ended:
+                return ""
+            self._fill()
+        self._at = found.start()
+        if not self._ended and len(self._text) - self._at < LONGEST:
+            self._fill()
+        return found[0]
+
+    def preview(self) -> "Scanner":
+        """Return a scanner of its own for the next `LONGEST` characters or more."""
+        self.peek()
+        return Scanner([self._text[self._at :].encode()])
+
+    def value(self) -> Value:
+        """Read the next value as a whole."""
+        self.peek()
+        start, line = self._at, self.line
+        try:
+            data, self._at = _decode(self._text, start)
+        except json.JSONDecodeError as error:
+            self._malformed(error)
+        except RecursionError:
+            refuse(line, "the value is nested too deep")
+        except ValueError:
+            refuse(line, "a number is out of range")
+        return Value(data, self._text[start : self._at], line)
+
+    def values(self) -> Iterator[Value]:
+        """Yield all values up to the end; an array counts as its elements."""
+        while first := self.peek():
+            if first == "[":
+                yield from (self.value() for _ in self._items("[", "]"))
+            else:
+                yield self.value()
+
+    def names(self) -> Iterator[str]:
+        """Open an object and yield its names. After each, the caller must read the value."""
+        for _ in self._items("{", "}"):
+            if self.peek() != '"':
+                self._unexpected("a name in double quotes")
+            name: str = self.value().data
+            self._expect(":")
+            yield name
+
+    def _items(self, opening: str, closing: str) -> Iterator[None]:
+        self._expect(opening)
+        if self.peek() == closing:
+            self._at += 1
+            return
+        yield
+        while self._expect(",", closing) == ",":
+            yield
+
+    def _expect(self, *marks: str) -> str:
+        if (found := self.peek()) not in marks:
+            self._unexpected(" or ".join(f"`{mark}`" for mark in marks))
+        self._at += 1
+        return found
+
+    def _malformed(self, error: json.JSONDecodeError) -> NoReturn:
+        cut = error.msg.startswith("Unterminated") or error.pos > len(self._text) - _TOKEN
+        if cut and not self._ended:
+            refuse(self.line, f"the value has more than {LONGEST:,} characters")
+        if error.msg.startswith("Unterminated"):
+            refuse(self.line, "the file breaks off inside a text")
+        self._at = error.pos
+        self._invalid(error.msg[0].lower() + error.msg[1:].removesuffix(" at"))
+
+    def _unexpected(self, wanted: str) -> NoReturn:
+        self._invalid(f"expecting {wanted}")
+
+    def _invalid(self, problem: str) -> NoReturn:
+        found = self._text[self._at : self._at + 20]
+        if not found:
+            refuse(self.line, "the file breaks off here")
+        if "\0" in found:
+            refuse(self.line, "it holds a NUL, as UTF-16 without a byte-order mark does")
+        shown = found[0] + found[1:].partition("\n")[0]
+        refuse(self.line, f"it is not JSON: {problem} at {shown!r}")
+
+    def _fill(self) -> None:
+        """Read so far ahead that the longest value is whole."""
+        self._line, self._counted = self.line, 0
+        texts = [self._text[self._at :]]
+        size = len(texts[0])
+        for part in self._parts:
+            texts.append(part.decode(errors="replace"))
+            size += len(texts[-1])
+            if size >= 2 * LONGEST:
+                break
+        else:
+            self._ended = True
+        self._text, self._at = "".join(texts), 0

@@ -1,0 +1,83 @@
+"""Keeps checked entries in a temporary database, so that memory does not grow with a file.
+
+Standard input can be read only once, and nothing may be written before its end is known to be
+sound. The database also finds a key that comes twice. SQLite deletes it when it is closed.
+"""
+
+import sqlite3
+from collections.abc import Iterator
+from typing import Final
+
+from gossip.core.replica.entries import Entry
+from gossip.formats.scanning import refuse
+
+BATCH: Final = 200
+"""Entries in one query: 26 MB of the largest values."""
+
+_COLUMNS: Final = "key, version, value, expires_at, timestamp, origin, signature"
+"""In the order of the fields of `Entry`."""
+_INSERT: Final = "INSERT OR {} INTO entry VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
+
+
+class Spool:
+    """A set of entries, one for each key. Raises `sqlite3.Error` if the disk is full."""
+
+    def __init__(self) -> None:
+        self._database = sqlite3.connect("")
+        self._database.execute(f"CREATE TABLE entry ({_COLUMNS}, line, PRIMARY KEY (key))")
+        self._count = 0
+
+    def __len__(self) -> int:
+        return self._count
+
+    def add(self, entry: Entry, line: int, *, by_version: bool) -> None:
+        """Add an entry. Of two with one key the greater stays, if `by_version`.
+
+        Otherwise they must be equal: raises `ArchiveFault`.
+        """
+        row = (
+            *(entry.key, entry.version, entry.value, entry.expires_at),
+            *(entry.timestamp, entry.origin, entry.signature, line),
+        )
+        if self._database.execute(_INSERT.format("IGNORE"), row).rowcount:
+            self._count += 1
+            return
+        query = f"SELECT line, {_COLUMNS} FROM entry WHERE key = ?"  # noqa: S608
+        before, *fields = self._database.execute(query, (entry.key,)).fetchone()
+        held = Entry(*fields)
+        if not by_version and entry != held:
+            refuse(line, f"line {before} has the key {entry.key!r} too, with another value")
+        if entry.supersedes(held):
+            self._database.execute(_INSERT.format("REPLACE"), row)
+
+    def get(self, key: str) -> Entry | None:
+        """Return the entry of a key."""
+        return next(iter(self._select("key = ?", key)), None)
+
+    def drop(self, key: str) -> None:
+        """Remove the entry of a key, if it has one."""
+        self._count -= self._database.execute("DELETE FROM entry WHERE key = ?", (key,)).rowcount
+
+    def span(self) -> tuple[str, str]:
+        """Return the first key and the last. The spool must not be empty."""
+        query = "SELECT (SELECT min(key) FROM entry), (SELECT max(key) FROM entry)"
+        first, last = self._database.execute(query).fetchone()
+        return first, last
+
+    def entries(self, prefix: str = "") -> Iterator[Entry]:
+        """Yield the entries with this prefix in the order of their keys; some may be dropped."""
+        found = self._select("key >= ?", prefix)
+        while found := [entry for entry in found if entry.key.startswith(prefix)]:
+            yield from found
+            found = self._select("key > ?", found[-1].key)
+
+    def __iter__(self) -> Iterator[Entry]:
+        return self.entries()
+
+    def close(self) -> None:
+        """Delete the database."""
+        self._database.close()
+
+    def _select(self, condition: str, key: str) -> list[Entry]:
+        query = f"SELECT {_COLUMNS} FROM entry WHERE {condition} ORDER BY key LIMIT {BATCH}"  # noqa: S608
+        return [Entry(*row) for row in self._database.execute(query, (key,))]

@@ -1,0 +1,76 @@
+"""The options of `import` and `export`."""
+
+from argparse import ArgumentParser
+from collections.abc import Mapping
+from dataclasses import dataclass, fields
+from typing import Any, Final, Self
+
+from gossip.formats.recognizing import Format
+
+STANDARD: Final = "-"
+"""The name that stands for standard input or output instead of a file."""
+
+EXPORT: Final = "Write the state to a file of JSON lines, with its versions, deletes and expiries."
+IMPORT: Final = (
+    "Check a whole file or backup, then write its entries. An export is merged: for each key the"
+    " greater version stays. Other formats and restores write only keys that have no value."
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """How to import; `add_import_options` explains each."""
+
+    prefix: str = ""
+    format: Format | None = None
+    restore: bool = False
+    overwrite: bool = False
+    dry_run: bool = False
+
+    @classmethod
+    def parsed(cls, given: Mapping[str, Any]) -> Self:
+        """Return the options among the results of a parser."""
+        known = {field.name: given[field.name] for field in fields(cls)}
+        return cls(**known | {"format": given["format"] and Format(given["format"])})
+
+
+def add_export_options(parser: ArgumentParser) -> None:
+    """Add the arguments of `export`."""
+    parser.add_argument("file", help="replaced once the new one is whole; - is the output")
+    _add_prefix(parser)
+
+
+def add_import_options(parser: ArgumentParser) -> None:
+    """Add the arguments of `import`."""
+    parser.add_argument(
+        "file",
+        help="an export, the directory of a backup, or the JSON of `list --json`, /gossip/data,"
+        " /gossip/state, `consul kv export` or a plain object; - is the input",
+    )
+    _add_prefix(parser)
+    parser.add_argument(
+        "--restore",
+        action="store_true",
+        help="write the values of an export anew instead of merging it, so that deleted keys come"
+        " back; a backup is always restored",
+    )
+    parser.add_argument(
+        "--overwrite", action="store_true", help="restore, and also replace keys that have a value"
+    )
+    parser.add_argument(
+        "--dry-run", action="store_true", help="print the keys that would change; write nothing"
+    )
+    parser.add_argument(
+        "--format",
+        choices=[each.value for each in Format],
+        help="needed only if the file fits several",
+    )
+
+
+def _add_prefix(parser: ArgumentParser) -> None:
+    parser.add_argument("--prefix", type=text, default="", help="only keys that begin with it")
+
+
+def text(given: str) -> str:
+    """Return an argument, unless it has bytes that are not UTF-8. Raises `ValueError`."""
+    return given.encode().decode()

@@ -1,0 +1,109 @@
+"""What an import is going to write, and how it tells the operator."""
+
+import re
+import sys
+import time
+from collections import Counter
+from typing import Final
+
+from gossip.core.replica.entries import Entry
+from gossip.formats.spool import Spool
+from gossip.management.transfer.options import Options
+from gossip.utils.escaping import in_line
+
+_owned = re.compile("@0x[0-9a-f]{64}/").match
+_ENDED: Final = "deleted or expired keys"
+_OWNED: Final = "keys that only their own node may write"
+
+
+def owner_of(key: str) -> str | None:
+    """Return the prefix of a key that belongs to a node; None for any other key."""
+    found = _owned(key)
+    return found[0] if found else None
+
+
+class Plan:
+    """The checked entries of a source, from which those drop out that are not to be written."""
+
+    def __init__(self, spool: Spool, options: Options, source: str, *, merges: bool) -> None:
+        """`source` says what kind of source it is."""
+        self.spool = spool
+        self.options = options
+        self.merges = merges
+        """Whether the entries keep their versions. Otherwise their values are written anew."""
+        self.left_out = Counter[str]()
+        """What the source holds and the import does not write, counted by kind."""
+        self._source = source
+        self._began = int(time.time() * 1_000)
+        self._kept = 0
+        """Keys for which the node's entry stays."""
+        self._replaced = 0
+
+    def add(self, entry: Entry, line: int) -> None:
+        """Take an entry of the source. Raises `ArchiveFault`."""
+        if self.merges or entry.lasts(self._began):
+            self.spool.add(entry, line, by_version=self.merges)
+        else:
+            self.left_out[_ENDED] += 1
+
+    def compare(self, entry: Entry, held: Entry) -> None:
+        """Drop an entry if the one that the node holds is to stay."""
+        if self.merges and not entry.supersedes(held):
+            self.keep(entry.key)
+        elif not self.merges and held.lasts(self._began):
+            self.has_value(entry.key)
+
+    def has_value(self, key: str) -> None:
+        """Note that the node has a value for a key that is to be written anew."""
+        if self.options.overwrite:
+            self._replaced += 1
+        else:
+            self.keep(key)
+
+    def keep(self, key: str) -> None:
+        """Drop an entry in favour of the node's."""
+        self.spool.drop(key)
+        self._kept += 1
+
+    def drop_ended(self, key: str) -> None:
+        """Drop an entry that has expired during the import."""
+        self.spool.drop(key)
+        self.left_out[_ENDED] += 1
+
+    def drop_owned(self, prefix: str) -> None:
+        """Drop the entries with this prefix that belong to a node."""
+        for entry in self.spool.entries(prefix):
+            if owner_of(entry.key):
+                self.spool.drop(entry.key)
+                self.left_out[_OWNED] += 1
+
+    def print_dry_run(self) -> str:
+        """Print the keys that would change, and return the message for the operator."""
+        sys.stdout.writelines(f"{in_line(entry.key)}\n" for entry in self.spool)
+        sys.stdout.flush()
+        count = len(self.spool)
+        if self.merges:
+            total = count + self._kept
+            told = f"would import {total:,} entries: {count:,} are newer than what is here"
+        else:
+            told = f"would write {count:,} keys from {self._source}"
+            told += f", {self._replaced:,} of which have a value" if self._replaced else ""
+        return "; ".join([told, *self._notes(count), "this dry run wrote nothing"])
+
+    def summary(self, changed: int) -> str:
+        """Return the message for the operator after an import that changed so many keys."""
+        if self.merges:
+            told = (
+                f"imported {len(self.spool):,} entries: {changed:,} were newer than what was here"
+            )
+        else:
+            told = f"wrote {changed:,} keys from {self._source}"
+        return "; ".join([told, *self._notes(changed)])
+
+    def _notes(self, changed: int) -> list[str]:
+        notes = [f"left out {count:,} {kind}" for kind, count in self.left_out.items()]
+        if self.merges and changed < len(self.spool) + self._kept:
+            notes.append("a merge undoes no later write or delete: see --restore")
+        elif self._kept:
+            notes.insert(0, f"skipped {self._kept:,} that have a value: see --overwrite")
+        return notes

@@ -1,0 +1,92 @@
+"""Reads and checks all of what an import was given: a file, standard input or a backup."""
+
+import sqlite3
+import sys
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from io import BufferedReader
+from pathlib import Path
+from typing import Final
+
+from gossip.core.errors import GossipError
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import MOST_AHEAD
+from gossip.formats.reading import Placed, Reader
+from gossip.formats.recognizing import Format
+from gossip.formats.scanning import ArchiveFault
+from gossip.formats.spool import Spool
+from gossip.management.transfer.backups import backup_entries, database_of
+from gossip.management.transfer.options import STANDARD, Options
+from gossip.management.transfer.plan import Plan
+from gossip.management.transfer.progress import Progress
+from gossip.utils.texts import Undecodable, lines
+
+_NAMES: Final = {
+    Format.EXPORT: "an export",
+    Format.LIST: "a list of entries",
+    Format.OBJECT: "a JSON object",
+    Format.DATA: "an answer of /gossip/data",
+    Format.STATE: "an answer of /gossip/state",
+    Format.CONSUL: "an export of Consul",
+}
+_PART: Final = 1_000_000
+"""Characters of a long line that are read at once."""
+
+
+@contextmanager
+def checked(file: str, options: Options) -> Iterator[Plan]:
+    """Yield the plan for a source without a fault. Raises `GossipError` and `OSError`."""
+    try:
+        with closing(Spool()) as spool:
+            yield _plan(file, options, spool)
+    except sqlite3.Error as error:
+        raise GossipError(
+            f"the temporary copy of {file} failed ({error}): TMPDIR needs room for twice its size"
+        ) from error
+
+
+def _plan(file: str, options: Options, spool: Spool) -> Plan:
+    try:
+        if file != STANDARD and (database := database_of(Path(file))):
+            plan = _of_backup(database, options, spool)
+        else:
+            with _reading(file) as source, closing(lines(source, _PART)) as parts:
+                plan = _of_text(parts, options, spool)
+        if options.prefix and not (spool or plan.left_out):
+            raise ArchiveFault(f"no key in it begins with {options.prefix!r}")
+    except (ArchiveFault, Undecodable) as fault:
+        raise GossipError(f"{file}: {fault}; nothing was imported") from fault
+    return plan
+
+
+def _of_backup(database: Path, options: Options, spool: Spool) -> Plan:
+    if options.format:
+        raise ArchiveFault("it is a backup, which has no --format")
+    plan = Plan(spool, options, "a backup", merges=False)
+    _fill(plan, ((0, entry) for entry in backup_entries(database, options.prefix)))
+    return plan
+
+
+def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> Plan:
+    latest = int(time.time() * 1_000) + MOST_AHEAD
+    reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
+    merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
+    plan = Plan(spool, options, _NAMES[reader.format], merges=merges)
+    _fill(plan, reader)
+    plan.left_out.update(reader.left_out)
+    return plan
+
+
+def _fill(plan: Plan, entries: Iterable[Placed]) -> None:
+    for line, entry in Progress("read").through(entries):
+        plan.add(entry, line)
+
+
+@contextmanager
+def _reading(file: str) -> Iterator[BufferedReader]:
+    if file == STANDARD:
+        yield sys.stdin.buffer  # type: ignore[misc]  # it is one
+    else:
+        with Path(file).open("rb") as source:
+            yield source

@@ -1,0 +1,41 @@
+"""The file that an export writes."""
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+from typing import BinaryIO
+
+from gossip.management.transfer.options import STANDARD
+from gossip.stores.files import sync, sync_path
+
+
+@contextmanager
+def replacing(file: str) -> Iterator[BinaryIO]:
+    """Yield a new file, which replaces the old one once it is complete and on disk.
+
+    A link stays, and leads to the new file. A device or a pipe, such as `/dev/stdout`, stays too.
+    """
+    if file == STANDARD:
+        yield sys.stdout.buffer
+        sys.stdout.buffer.flush()
+        return
+    path = Path(file)
+    if path.exists() and not path.is_file():
+        with path.open("wb") as target:
+            yield target
+        return
+    path = path.resolve()
+    with NamedTemporaryFile(dir=path.parent, prefix=f".{path.name}.", delete=False) as new:
+        try:
+            yield new  # type: ignore[misc]  # writes as a file does
+            new.flush()
+            sync(new.fileno())
+            Path(new.name).replace(path)
+        except BaseException:
+            Path(new.name).unlink(missing_ok=True)
+            raise
+    # A directory that we may write to but not list cannot be flushed.
+    with suppress(PermissionError):
+        sync_path(path.parent)

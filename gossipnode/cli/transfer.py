@@ -1,0 +1,206 @@
+"""`gossipnode import` and `export` with `--url`: the same files, and a node that runs."""
+
+import json
+import os
+import time
+from argparse import Namespace
+from collections.abc import Iterator
+from itertools import groupby, takewhile
+from typing import Final, cast
+
+from gossip.core.errors import GossipError
+from gossip.core.limits import Limits
+from gossip.core.wire.decoding import decode_entry
+from gossip.core.wire.encoding import encode_entry
+from gossip.formats.export import last_line
+from gossip.management.terminating import exit_at_sigterm
+from gossip.management.transfer.options import Options
+from gossip.management.transfer.plan import Plan, owner_of
+from gossip.management.transfer.progress import Progress
+from gossip.management.transfer.sources import checked
+from gossip.management.transfer.targets import replacing
+from gossipnode.cli.asking import node
+from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.text import tell
+from gossipnode.client import (
+    AnswerLost,
+    Client,
+    ClientError,
+    ConditionFailed,
+    Refused,
+    StateFull,
+    UnexpectedAnswer,
+    Write,
+    in_batches,
+)
+
+FEW: Final = 100
+"""Up to so many keys are read one by one: a listing may have a million others between them."""
+_LONGEST_TTL: Final = 3_155_760_000
+"""Seconds that a node takes at most."""
+
+
+def transfer(name: str, given: Namespace) -> None:
+    """Run `import` or `export` with these arguments."""
+    try:
+        with exit_at_sigterm(), node(given.url, given.token) as client:
+            if name == "export":
+                tell(_export(client, given.file, given.prefix))
+            else:
+                with checked(given.file, Options.parsed(vars(given))) as plan:
+                    tell(_import(client, plan))
+    except GossipError as error:
+        raise Failure(str(error), Code.FAILED) from error
+    except OSError as error:
+        if given.file == "-":
+            raise
+        raise Failure(f"{given.file}: {error.strerror}", Code.FAILED) from error
+
+
+def _export(client: Client, file: str, prefix: str) -> str:
+    progress, count = Progress("exported"), 0
+    with replacing(file) as target:
+        for count, line in _whole_export(client, prefix):
+            target.write(line)
+            progress.at(count)
+    return f"exported {count:,} entries"
+
+
+def _whole_export(client: Client, prefix: str) -> Iterator[tuple[int, bytes]]:
+    """Yield the lines of an export, each with the count of entries so far."""
+    count, line = 0, b""
+    for line in client.export(prefix):
+        count += _is_entry(line)
+        yield count, line
+    if line != last_line(count):
+        raise UnexpectedAnswer(f"the node's export breaks off after {count:,} entries")
+
+
+def _is_entry(line: bytes) -> bool:
+    return line.startswith(b'{"key"')
+
+
+def _import(client: Client, plan: Plan) -> str:
+    if not plan.spool:
+        # A wrong URL is an error even with nothing to write.
+        client.health()
+    elif plan.merges and plan.options.dry_run:
+        _compare_versions(client, plan)
+    elif not plan.merges and (plan.options.dry_run or not plan.options.overwrite):
+        for key in _keys_with_values(client, plan):
+            plan.has_value(key)
+    if plan.options.dry_run:
+        return plan.print_dry_run()
+    sender = _Sender(client, plan)
+    try:
+        return plan.summary(sender.send_all())
+    except BaseException as error:
+        tell(sender.account(is_sure=_wrote_nothing(error)))
+        raise
+
+
+def _compare_versions(client: Client, plan: Plan) -> None:
+    lines = _whole_export(client, os.path.commonprefix(plan.spool.span()))
+    for _, line in Progress("compared").through(lines):
+        if _is_entry(line):
+            held = decode_entry(line, Limits())
+            if (entry := plan.spool.get(held.key)) is not None:
+                plan.compare(entry, held)
+
+
+def _keys_with_values(client: Client, plan: Plan) -> Iterator[str]:
+    """Yield the keys of the plan that have a value at the node."""
+    if len(plan.spool) <= FEW:
+        return (entry.key for entry in plan.spool if client.get(entry.key) is not None)
+    first, last = plan.spool.span()
+    listed = (entry.key for entry in client.entries(os.path.commonprefix([first, last])))
+    keys = Progress("compared").through(takewhile(lambda key: key <= last, listed))
+    return (key for key in keys if plan.spool.get(key) is not None)
+
+
+def _wrote_nothing(error: BaseException) -> bool:
+    """Return whether the request that ended with this error is known to have had no effect."""
+    return isinstance(error, ClientError) and not isinstance(error, AnswerLost)
+
+
+class _Sender:
+    """Sends the entries of a plan in the order of their keys, and knows how far it has come."""
+
+    def __init__(self, client: Client, plan: Plan) -> None:
+        self._client = client
+        self._plan = plan
+        self._progress = Progress("imported", len(plan.spool))
+        self._done = 0
+        self._last = ""
+        """The greatest key that the node has acknowledged."""
+        self._open = 0
+        """Entries in the request that waits for its answer."""
+
+    def send_all(self) -> int:
+        """Send all entries; return how many keys have changed."""
+        return self._merge() if self._plan.merges else self._write()
+
+    def account(self, *, is_sure: bool) -> str:
+        """Say what the node has after a failure; `is_sure`: the open request had no effect."""
+        told = "nothing was imported"
+        if self._done:
+            total = len(self._plan.spool)
+            told = f"imported {self._done:,} of {total:,} entries, up to the key {self._last!r}"
+        if self._open and not is_sure:
+            told = told if self._done else "the node has acknowledged nothing"
+            told += f"; the next {self._open:,} may have been written"
+        elif not self._done:
+            return told
+        return f"{told}; run the same command again to complete the import"
+
+    def _merge(self) -> int:
+        newer = 0
+        for lines in in_batches(map(encode_entry, self._plan.spool)):
+            self._open = len(lines)
+            newer += self._client.merge(lines)
+            self._acknowledge(json.loads(lines[-1])["key"])
+        return newer
+
+    def _write(self) -> int:
+        # A node refuses the keys of other nodes, and the whole batch with them.
+        for owner, writes in groupby(self._writes(), lambda write: owner_of(write.key)):
+            try:
+                for batch in in_batches(writes):
+                    self._write_batch(batch)
+            except Refused as error:
+                if owner is None or error.key is None or isinstance(error, StateFull):
+                    raise
+                self._plan.drop_owned(owner)
+                self._open = 0
+        return self._done
+
+    def _write_batch(self, batch: list[Write]) -> None:
+        while batch:
+            self._open = len(batch)
+            try:
+                self._client.batch(batch)
+            except ConditionFailed as error:
+                # Somebody has written the key since the comparison.
+                rest = [write for write in batch if write.key != error.key]
+                if len(rest) == len(batch):
+                    raise
+                self._plan.keep(cast("str", error.key))
+                batch, self._open = rest, 0
+            else:
+                self._acknowledge(batch[-1].key)
+                return
+
+    def _writes(self) -> Iterator[Write]:
+        if_version = None if self._plan.options.overwrite else 0
+        for entry in self._plan.spool:
+            ttl = None
+            if entry.expires_at is not None:
+                ttl = min(entry.expires_at / 1_000 - time.time(), _LONGEST_TTL)
+            if ttl is None or ttl > 0:
+                yield Write(entry.key, entry.data, ttl=ttl, if_version=if_version)
+            else:
+                self._plan.drop_ended(entry.key)
+
+    def _acknowledge(self, last: str) -> None:
+        self._done, self._open, self._last = self._done + self._open, 0, last
+        self._progress.at(self._done)

@@ -77,14 +77,16 @@ class Reader:
     def _export(self) -> Iterator[Placed]:
         values = self._scanner.values()
         _check_first(next(values, None))
-        for count, item in enumerate(values):
+        count = 0
+        for item in values:
             if _is_last(item):
                 _check_last(item, count, values)
                 return
+            count += 1
             if self._wants(key := _object(item).get("key"), item.line):
                 yield item.line, self._versioned(key, item)
         raise ArchiveFault(
-            f"it breaks off at line {self._scanner.line}, before the count that ends an export"
+            f"it breaks off after {count} entries: line {self._scanner.line} should be their count"
         )
 
     def _list(self) -> Iterator[Placed]:

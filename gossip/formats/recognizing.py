@@ -36,12 +36,10 @@ class _Unread(dict[str, Any]):
 def recognize(scanner: Scanner) -> Format:
     """Return the format of what follows, without moving the scanner. Raises `ArchiveFault`."""
     opening = scanner.peek()
-    if opening == "[":
-        return _of_array(scanner)
-    if opening == "{":
-        return _of_object(scanner)
-    shown = scanner.value().text[:20]
-    refuse(scanner.line, f"expecting a JSON object or array, not {shown!r}")
+    if opening not in {"[", "{"}:
+        first = scanner.value()
+        refuse(first.line, f"expecting a JSON object or array, not {first.text[:20]!r}")
+    return _of_array(scanner) if opening == "[" else _of_object(scanner)
 
 
 def _of_array(scanner: Scanner) -> Format:

@@ -128,20 +128,22 @@ class Scanner:
             refuse(self.line, f"the value has more than {LONGEST:,} characters")
         if error.msg.startswith("Unterminated"):
             refuse(self.line, "the file breaks off inside a text")
-        self._at = error.pos
-        self._invalid(error.msg[0].lower() + error.msg[1:].removesuffix(" at"))
+        # If a line lacks its closing bracket, the parser stumbles only in the next one.
+        began, self._at = self.line, error.pos
+        where = "" if began == self.line else f", in the value that begins at line {began}"
+        self._invalid(error.msg[0].lower() + error.msg[1:].removesuffix(" at"), where)
 
     def _unexpected(self, wanted: str) -> NoReturn:
         self._invalid(f"expecting {wanted}")
 
-    def _invalid(self, problem: str) -> NoReturn:
+    def _invalid(self, problem: str, where: str = "") -> NoReturn:
         found = self._text[self._at : self._at + 20]
         if not found:
-            refuse(self.line, "the file breaks off here")
+            refuse(self.line, f"the file breaks off here{where}")
         if "\0" in found:
             refuse(self.line, "it holds a NUL, as UTF-16 without a byte-order mark does")
         shown = found[0] + found[1:].partition("\n")[0]
-        refuse(self.line, f"it is not JSON: {problem} at {shown!r}")
+        refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}")
 
     def _fill(self) -> None:
         """Read so far ahead that the longest value is whole."""

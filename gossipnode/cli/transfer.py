@@ -1,7 +1,6 @@
 """`gossipnode import` and `export` with `--url`: the same files, and a node that runs."""
 
 import json
-import os
 import time
 from argparse import Namespace
 from collections.abc import Iterator
@@ -100,7 +99,7 @@ def _import(client: Client, plan: Plan) -> str:
 
 
 def _compare_versions(client: Client, plan: Plan) -> None:
-    lines = _whole_export(client, os.path.commonprefix(plan.spool.span()))
+    lines = _whole_export(client, _common_prefix(*plan.spool.span()))
     for _, line in Progress("compared").through(lines):
         if _is_entry(line):
             held = decode_entry(line, Limits())
@@ -113,9 +112,14 @@ def _keys_with_values(client: Client, plan: Plan) -> Iterator[str]:
     if len(plan.spool) <= FEW:
         return (entry.key for entry in plan.spool if client.get(entry.key) is not None)
     first, last = plan.spool.span()
-    listed = (entry.key for entry in client.entries(os.path.commonprefix([first, last])))
+    listed = (entry.key for entry in client.entries(_common_prefix(first, last)))
     keys = Progress("compared").through(takewhile(lambda key: key <= last, listed))
     return (key for key in keys if plan.spool.get(key) is not None)
+
+
+def _common_prefix(first: str, last: str) -> str:
+    pairs = zip(first, last, strict=False)
+    return "".join(same for same, _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
 
 
 def _wrote_nothing(error: BaseException) -> bool:

@@ -53,7 +53,7 @@ def test_export_and_import_move_a_state_to_a_new_node(
 
 def test_import_refuses_the_database_of_a_running_node(node: NodeProcess) -> None:
     node.bring_up()
-    status, _, told = gossip(node, "import", "-", given=b"{}")
+    status, _, told = gossip(node, "import", "-")
     assert status == 1
     assert f"process {node.pid} runs this node" in told
     assert "Traceback" not in told

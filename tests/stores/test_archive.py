@@ -94,14 +94,17 @@ def test_many_entries_are_exported_in_batches(alias: str) -> None:
 @pytest.mark.parametrize(
     ("change", "told"),
     [
-        (lambda lines: [], "does not begin"),
+        (lambda lines: [], "it is empty"),
         (lambda lines: lines[1:], "does not begin"),
-        (lambda lines: [b"\xff\n", *lines[1:]], "does not begin"),
+        (lambda lines: [b"\xff\n", *lines[1:]], "line 1 cannot be taken: it is not JSON"),
         (lambda lines: [lines[0].replace(b":1", b":2"), *lines[1:]], "release 2"),
         (lambda lines: lines[:-1], "breaks off after 3 entries"),
         (lambda lines: [*lines[:-2], lines[-1]], "holds 2 entries and says 3"),
         (lambda lines: [*lines[:-1], lines[-1][:-3]], "line 5 cannot be taken"),
-        (lambda lines: [lines[0], lines[1][:20], *lines[2:]], "line 2 cannot be taken: entry"),
+        (
+            lambda lines: [lines[0], lines[1][:20], *lines[2:]],
+            "line 2 cannot be taken: it is not JSON",
+        ),
         (lambda lines: [*lines, lines[1]], "line 6 cannot be taken"),
         (lambda lines: [*lines[:2], b"\n", b"-", *lines[2:]], "line 4 cannot be taken"),
         (

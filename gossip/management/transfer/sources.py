@@ -53,10 +53,10 @@ def _plan(file: str, options: Options, spool: Spool) -> Plan:
         else:
             with _reading(file) as source, closing(lines(source, _PART)) as parts:
                 plan = _of_text(parts, options, spool)
-        if options.prefix and not (spool or plan.left_out):
-            raise ArchiveFault(f"no key in it begins with {options.prefix!r}")
     except (ArchiveFault, Undecodable) as fault:
         raise GossipError(f"{file}: {fault}; nothing was imported") from fault
+    if options.prefix and not (spool or plan.left_out):
+        raise GossipError(f"{file}: no key begins with {options.prefix!r}; nothing was imported")
     return plan
 
 

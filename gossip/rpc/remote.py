@@ -138,6 +138,9 @@ class RemoteNode:
     async def members(self) -> list[MemberView]:
         return await self._latest(RemotePort.members)
 
+    async def absent(self) -> list[MemberView]:
+        return await self._asked(RemotePort.absent)
+
     async def overview(self) -> Overview:
         found = await self._latest(RemotePort.overview)
         reasons = tuple(dict.fromkeys((*found.reasons, *self.reasons)))

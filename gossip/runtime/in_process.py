@@ -118,6 +118,9 @@ class InProcessPort:
     async def members(self) -> list[MemberView]:
         return self._node.members()
 
+    async def absent(self) -> list[MemberView]:
+        return self._node.absent()
+
     async def overview(self) -> Overview:
         overview = self._node.overview(instant())
         # The core says more about what both know.

@@ -197,6 +197,9 @@ class NodePort(Protocol):
     async def members(self) -> list[MemberView]:
         """Return all other members, ordered by node id."""
 
+    async def absent(self) -> list[MemberView]:
+        """Return the members that left in order and are off the lists, ordered by node id."""
+
     async def overview(self) -> Overview:
         """Return the present state of this node."""
 

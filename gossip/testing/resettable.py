@@ -66,6 +66,9 @@ class ResettableNode:
         everybody = (*self._core.members(), *self.listed.values())
         return sorted(everybody, key=lambda view: view.record.node_id)
 
+    def absent(self) -> list[MemberView]:
+        return self._core.absent()
+
     def overview(self, now: Instant) -> Overview:
         return counting(self._core.overview(now), self.members())
 

@@ -368,6 +368,10 @@ async def test_a_watcher_gets_a_write_only_once_it_is_durable(
     watch.close()
 
 
+async def test_a_new_node_knows_no_absent_member(port: NodePort) -> None:
+    assert await port.absent() == []
+
+
 async def test_a_batch_is_all_or_none_and_a_refusal_names_the_key(port: NodePort) -> None:
     nothing = KeyWrite("nothing", None, skip_absent=True)
     b, a = await port.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])

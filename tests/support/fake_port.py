@@ -94,6 +94,10 @@ class FakePort:
         self._answer()
         return sorted(self.views, key=lambda view: view.record.node_id)
 
+    async def absent(self) -> list[MemberView]:
+        self._answer()
+        return []
+
     async def overview(self) -> Overview:
         self._answer()
         live = sum(not entry.deleted for entry in self._entries.values())

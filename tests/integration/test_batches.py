@@ -1,0 +1,80 @@
+"""Batches from a client process of a real node: beside a peer and watchers, and under `kill -9`."""
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.support.cluster import Cluster
+from tests.support.waiting import eventually
+
+PROGRAM = """
+import asyncio, itertools
+import django
+django.setup()
+from gossip import services
+
+def writes(prefix, value):
+    return [services.Write(f"{prefix}/{number:03}", value) for number in range(1000)]
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with Cluster(tmp_path_factory.mktemp("batches"), 2) as nodes:
+        yield nodes
+
+
+def test_full_batches_reach_a_peer_and_its_watcher_without_a_closed_link(cluster: Cluster) -> None:
+    here, there = cluster
+    watching = """
+async def main():
+    async with services.watch(prefix="full/") as changes:
+        await services.aset("watching", 1)
+        keys = set()
+        async for change in changes:
+            keys.add(change.subject)
+            if len(keys) == 6000:
+                return
+asyncio.run(main())
+"""
+    writing = """
+async def main():
+    await asyncio.gather(*(services.abatch(writes(f"full/{n}", "x" * 1030)) for n in range(6)))
+asyncio.run(main())
+"""
+    closed = [node.client.stats()["linksClosed"] for node in cluster]
+    with ThreadPoolExecutor(2) as threads:
+        watchers = []
+        for node in cluster:
+            program = watching.replace('"watching"', f'"watching/{node.port}"')
+            watchers.append(threads.submit(node.run, PROGRAM + program))
+        eventually(lambda: len(here.client.data("watching/")) == 2, within=30)
+        here.run(PROGRAM + writing)
+        for watcher in watchers:
+            watcher.result()
+    assert len(there.client.data("full/5/")) == 1_000
+    assert [node.client.stats()["linksClosed"] for node in cluster] == closed
+
+
+def test_a_killed_node_has_whole_batches_and_every_acknowledged_one(cluster: Cluster) -> None:
+    node, peer = cluster
+    # It could bring back what the disk has lost.
+    peer.kill()
+    writing = """
+for turn in itertools.count(1):
+    try:
+        services.batch(writes("turn", turn))
+    except services.GossipError:
+        break
+print(turn - 1)
+"""
+    with ThreadPoolExecutor(1) as thread:
+        writer = thread.submit(node.run, PROGRAM + writing)
+        eventually(lambda: node.client.data("turn/000").get("turn/000", 0) > 2, within=30)
+        node.kill()
+        acknowledged = int(writer.result()[-1])
+    node.bring_up()
+    values = list(node.client.data("turn/").values())
+    assert values == [values[0]] * 1_000
+    assert acknowledged <= values[0] <= acknowledged + 1

@@ -15,8 +15,30 @@ HEARTBEAT: Final = 15.0
 Common timeouts are 30 and 60."""
 RETRY: Final = 3_000
 """Milliseconds after which a refused browser connects again, as after a lost connection."""
+KEPT: Final = 2 * 1_048_576
+"""Bytes of changes whose texts are kept: as many as may wait for one reader."""
 
 _text = msgspec.json.Encoder().encode
+
+
+class _Texts:
+    """The texts of the latest events, so that a change is encoded once for all its watchers."""
+
+    def __init__(self) -> None:
+        self._by_id: dict[str, bytes] = {}
+        self._size = 0
+
+    def of(self, change: Change) -> bytes:
+        text = self._by_id.get(change.id)
+        if text is None:
+            if self._size > KEPT:
+                self._by_id, self._size = {}, 0
+            text = self._by_id[change.id] = _event(change.kind, _about(change), change.id)
+            self._size += change.size
+        return text
+
+
+_texts = _Texts()
 
 
 async def stream(
@@ -36,6 +58,8 @@ async def stream(
         try:
             while True:
                 yield await _next(watch, heartbeat)
+                # A thousand streams with much to send must not keep the event loop to themselves.
+                await asyncio.sleep(0)
         except services.WatchEnded as ended:
             yield _event("end", {"reason": ended.reason, "message": str(ended)})
 
@@ -62,7 +86,7 @@ async def _next(watch: Watch, heartbeat: float) -> bytes:
             changes = await watch.batch()
     except TimeoutError:
         return b":\n\n"
-    return b"".join(_event(change.kind, _about(change), change.id) for change in changes)
+    return b"".join(map(_texts.of, changes))
 
 
 def _about(change: Change) -> dict[str, object]:

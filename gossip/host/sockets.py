@@ -1,21 +1,16 @@
 """The accepted sockets of `rungossip`: how many there may be, and how long each may wait."""
 
 import asyncio
-from collections import Counter
 from time import monotonic
 from typing import Final
 
-from gossip.utils.log import get_logger
+from gossip.utils.rare_warnings import RareWarnings
 
-LINKS: Final = 0.6
+LINKS: Final = 0.4
 """The part of the sockets that may be WebSockets. The rest is left to clients, whatever peers do.
-Of 2,000 that is more than `Limits.links`, so the node itself decides which link to close."""
+Of 3,000 that is more than `Limits.links`, so the node itself decides which link to close."""
 IDLE_ENOUGH: Final = 30.0
 """Seconds without a request after which a full server closes a socket to accept another."""
-WARN_EVERY: Final = 60.0
-"""Seconds between two warnings of one kind: their causes come in thousands."""
-
-_log = get_logger()
 
 
 class Socket:
@@ -46,8 +41,7 @@ class Sockets:
         self._links: set[Socket] = set()
         self._idle_since: dict[Socket, float] = {}
         """The sockets between two requests, oldest first."""
-        self._unreported: Counter[str] = Counter()
-        self._quiet_until: dict[str, float] = {}
+        self._warnings = RareWarnings()
 
     def admit(self, socket: Socket) -> bool:
         """Count a new socket; return False if there is no room for it."""
@@ -79,11 +73,8 @@ class Sockets:
         self._idle_since.pop(socket, None)
 
     def warn(self, event: str, **details: object) -> None:
-        """Log a warning about clients, at most once in `WARN_EVERY`, with the count since then."""
-        self._unreported[event] += 1
-        if (now := monotonic()) >= self._quiet_until.get(event, now):
-            self._quiet_until[event] = now + WARN_EVERY
-            _log.warning(event, count=self._unreported.pop(event), **details)
+        """Log a warning about clients, unless one of its kind was logged lately."""
+        self._warnings.warn(event, **details)
 
     def _close_idle(self) -> bool:
         oldest = next(iter(self._idle_since), None)

@@ -12,54 +12,38 @@ import secrets
 from collections import deque
 from typing import Final
 
-import msgspec
-
 from gossip.core.effects import Notice
 from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import Change, ChangeKind, Interest, Watch, WatchEnded, WatchRefused
-from gossip.utils.log import get_logger
+from gossip.runtime.watchers import HELD, Watchers
+from gossip.runtime.watchers import WatchCounts as WatchCounts
 
-WATCHERS: Final = 64
-"""Maximum number of watchers: a guess. Each looks at every change, in the node's event loop.
-As many internal ones, one for each process, come on top."""
 RING: Final = 524_288
-"""Bytes of changes kept for watchers that reconnect: half of what may wait for a reader."""
+"""Bytes of changes kept for watchers that reconnect: a quarter of what may wait for a reader."""
 LINGER: Final = 60.0
 """Seconds that changes are recorded after the last watcher left: a guess, longer than browsers take
 to reconnect."""
-
-_log = get_logger()
-
-
-class WatchCounts(msgspec.Struct, frozen=True):
-    """Watchers now; and those refused for lack of room, or dropped as too slow, since the start."""
-
-    watching: int
-    refused: int
-    dropped: int
 
 
 class Feed:
     """Sends changes to watchers. Everything here runs in the node's event loop."""
 
-    def __init__(self, *, ring: int = RING, linger: float = LINGER) -> None:
+    def __init__(self, *, ring: int = RING, linger: float = LINGER, held: int = HELD) -> None:
         self.watched = False
         """Whether changes are recorded. If not, `entry` and `member` need not be called."""
         self._most_kept = ring
         self._linger = linger
-        self._watches: dict[Watch, None] = {}
+        self._watchers = Watchers(self._leave, held)
         self._ring: deque[Change] = deque()
         self._kept = 0
         self._epoch = ""
         self._number = 0
         self._forgetting: asyncio.TimerHandle | None = None
         self._closed: WatchEnded | None = None
-        self._refused = 0
-        self._dropped = 0
 
     @property
     def counts(self) -> WatchCounts:
-        return WatchCounts(self._watching(internal=False), self._refused, self._dropped)
+        return self._watchers.counts
 
     def watch(
         self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
@@ -70,17 +54,14 @@ class Feed:
         """
         if self._closed is not None:
             raise WatchRefused("the node is stopping")
-        if self._watching(internal=interest.internal) >= WATCHERS:
-            if not interest.internal:
-                self._refused += 1
-            raise WatchRefused(f"this node has as many watchers as it can, {WATCHERS}")
+        self._watchers.admit(interest)
         self._open()
         missed = None if after is None else self._since(after)
         if missed is not None:
             missed = [change for change in missed if interest.covers(change)]
         start = self._id() if after is None or missed is None else after
         watch = Watch(interest, start, self._leave, reader=reader, missed=missed)
-        self._watches[watch] = None
+        self._watchers.add(watch)
         return watch
 
     def entry(self, entry: Entry) -> None:
@@ -96,14 +77,10 @@ class Feed:
     def close(self) -> None:
         """End all watches because the node stops. Watchers still get the changes that wait."""
         self._closed = WatchEnded("stopping", "the node is stopping")
-        for watch in self._watches:
+        for watch in self._watchers:
             watch.end(self._closed)
-        self._watches.clear()
+            self._watchers.remove(watch)
         self._forget()
-
-    def _watching(self, *, internal: bool) -> int:
-        # A copy, because `counts` is read in any thread.
-        return sum(watch.interest.internal == internal for watch in tuple(self._watches))
 
     def _record(
         self, kind: ChangeKind, subject: str, entry: Entry | None = None, detail: str = ""
@@ -111,12 +88,7 @@ class Feed:
         self._number += 1
         change = Change(self._id(), kind, subject, entry, detail)
         self._keep(change)
-        for watch in tuple(self._watches):
-            if watch.interest.covers(change) and not watch.put(change):
-                if not watch.interest.internal:
-                    self._dropped += 1
-                    _log.info("watcher_dropped", reason="slow")
-                self._leave(watch)
+        self._watchers.send(change)
 
     def _keep(self, change: Change) -> None:
         self._ring.append(change)
@@ -146,10 +118,7 @@ class Feed:
             self.watched = True
 
     def _leave(self, watch: Watch) -> None:
-        if watch not in self._watches:
-            return
-        del self._watches[watch]
-        if not self._watches:
+        if self._watchers.remove(watch) and not self._watchers:
             self._forget_soon()
 
     def _forget_soon(self) -> None:

@@ -18,9 +18,9 @@ from gossip.core.effects import NoticeKind
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 
-QUEUED: Final = 1_048_576
-"""Bytes that may wait for one reader: a tenth of a second of the fastest flood. If all watchers lag
-as far as this, they take 64 MiB."""
+QUEUED: Final = 2 * 1_048_576
+"""Bytes that may wait for one reader: more than the largest batch of writes, which comes at once.
+`gossip.runtime.watchers` bounds the sum."""
 BATCH: Final = 65_536
 """Bytes after which a reader gets its batch, so that no step takes long."""
 RECORD: Final = 350
@@ -39,7 +39,7 @@ class ChangeKind(StrEnum):
     PEER_REMOVED = NoticeKind.PEER_REMOVED.value
 
 
-class Change(msgspec.Struct, frozen=True, gc=False):
+class Change(msgspec.Struct, frozen=True, gc=False, weakref=True):
     """One change of the data or of a member."""
 
     id: str
@@ -119,20 +119,36 @@ class Watch:
         self._queue = deque(missed or ())
         self._put = sum(change.size for change in self._queue)
         self._taken = 0
+        self._put_at_sweep = 0
         self._ended: WatchEnded | None = None
         self._news = asyncio.Event()
         self._batch: deque[Change] = deque()
 
     def put(self, change: Change) -> bool:
         """Append a change. If too much waits, end the watch and return False."""
+        if self._ended is not None:
+            # Changes may be missing already, so the reader must not get a later one.
+            return True
         self._put += change.size
         if self._put - self._taken > QUEUED:
-            self._queue.clear()
-            self.end(WatchEnded("slow", "the reader was too slow for what happened"))
-            return False
+            return self._give_up()
         self._queue.append(change)
-        self._wake()
+        # A reader that has yet to take an earlier change finds this one behind it.
+        if len(self._queue) == 1:
+            self._wake()
         return True
+
+    def sweep(self) -> bool:
+        """If a change still waits that did at the last call, end the watch and return False."""
+        if self._taken < self._put_at_sweep:
+            return self._give_up()
+        self._put_at_sweep = self._put
+        return True
+
+    def _give_up(self) -> bool:
+        self._queue.clear()
+        self.end(WatchEnded("slow", "the reader was too slow for what happened"))
+        return False
 
     def end(self, ended: WatchEnded) -> None:
         """End the watch. The reader still gets the changes that wait."""

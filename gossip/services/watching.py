@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 
-from gossip.runtime.feed import WatchCounts
 from gossip.runtime.watch import ChangeKind, Interest, Watch, WatchEnded
+from gossip.runtime.watchers import WatchCounts
 from gossip.services.asking import read, serving_port
 from gossip.services.checks import checked_key
 from gossip.utils.streams import STREAMS
@@ -30,7 +30,7 @@ async def watch(
 
     `prefix` selects keys, and `key` exactly one; neither filters members. `after` is the id of the
     last change that the caller knows: if `resumed` is false then, changes in between may be
-    missing. Iterating ends when the node stops. It raises `WatchEnded` if 1 MiB of changes is
+    missing. Iterating ends when the node stops. It raises `WatchEnded` if 2 MiB of changes is
     unread, or if a web process loses the worker: read everything again then. Works in any event
     loop. Raises `EntryFault` for an invalid key, `WatchRefused`, `Unavailable` and `NoEngine`.
     `internal` is for the node's own use: see `Interest`.

@@ -14,7 +14,8 @@ from gossip.api.events import HEARTBEAT
 from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
 from gossip.api.serializers import MOST, PAGE
-from gossip.runtime.feed import RING, WATCHERS
+from gossip.runtime.feed import RING
+from gossip.runtime.watchers import WATCHERS
 from gossip.runtime.watch import QUEUED
 from gossip.services import LIMITS
 from tests.api.conftest import Configure

@@ -12,7 +12,7 @@ from gossip.api.events import stream
 from gossip.api.handler import ApiHandler
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
-from gossip.runtime.feed import WATCHERS
+from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
 from gossipnode.client.events import Event, EventReader
 from tests.support.asgi import ask, scope

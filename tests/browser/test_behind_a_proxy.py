@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from gossip.runtime.feed import WATCHERS
+from gossip.runtime.watchers import WATCHERS
 from tests.support.browser import Visit
 from tests.support.nginx import Nginx, below_a_path, nginx
 from tests.support.ports import free_port

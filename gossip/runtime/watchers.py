@@ -1,0 +1,152 @@
+"""The watchers of one process: how many there may be, what they may hold, and who wants a change.
+
+Watchers share the changes that wait for them, so a bound for each says little about their sum. The
+sum has its own rule: whenever half of `HELD` has been handed out, a sweep drops each watcher that
+still has not read what waited for it at the previous sweep. No older change stays in memory.
+"""
+
+import resource
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import Final
+
+import msgspec
+
+from gossip.runtime.watch import Change, Interest, Watch, WatchRefused
+from gossip.utils.log import get_logger
+from gossip.utils.rare_warnings import RareWarnings
+
+WATCHERS: Final = 1_024
+"""Maximum number of watchers: a thousand services, and some status pages."""
+INTERNAL: Final = 64
+"""Maximum number of internal watchers, which come on top: one for each process."""
+DESCRIPTORS: Final = 4
+"""The process needs this many file descriptors for each watcher. A watcher of a web process takes
+two, and the other half is left to peers, clients and files."""
+HELD: Final = 64 * 1_048_576
+"""Bytes of changes that may wait for all readers together."""
+
+_log = get_logger()
+
+
+class WatchCounts(msgspec.Struct, frozen=True):
+    """Watchers now; and those refused for lack of room, or dropped as too slow, since the start."""
+
+    watching: int
+    refused: int
+    dropped: int
+
+
+class Watchers:
+    """A set of watches in one event loop. It calls `leave` for a watch that it drops."""
+
+    def __init__(self, leave: Callable[[Watch], None], held: int = HELD) -> None:
+        self._leave = leave
+        self._between_sweeps = held // 2
+        self._handed_out = 0
+        self._all: dict[Watch, None] = {}
+        self._by_start: dict[str, dict[Interest, dict[Watch, None]]] = {}
+        """By the text with which their keys begin, so that a change costs only its own watchers."""
+        self._lengths: Counter[int] = Counter()
+        """How many watchers have such a text of each length."""
+        self._internal = 0
+        self._refused = 0
+        self._dropped = 0
+        self._warnings = RareWarnings()
+
+    def __iter__(self) -> Iterator[Watch]:
+        return iter(tuple(self._all))
+
+    def __len__(self) -> int:
+        return len(self._all)
+
+    @property
+    def counts(self) -> WatchCounts:
+        """For any thread."""
+        return WatchCounts(len(self._all) - self._internal, self._refused, self._dropped)
+
+    def admit(self, interest: Interest, beginning: int = 0) -> None:
+        """Raise `WatchRefused` if there is no room, beside `beginning` watches not yet added."""
+        most = INTERNAL if interest.internal else _room()
+        if (self._internal if interest.internal else self.counts.watching + beginning) < most:
+            return
+        remedy = "watch at another node"
+        if not interest.internal and most < WATCHERS:
+            remedy = f"raise its `ulimit -n` to {WATCHERS * DESCRIPTORS}"
+        refusal = WatchRefused(f"this node has as many watchers as it can, {most}: {remedy}")
+        self.count_refusal(interest, refusal)
+        raise refusal
+
+    def count_refusal(self, interest: Interest, refusal: WatchRefused) -> None:
+        if not interest.internal:
+            self._refused += 1
+        self._warnings.warn("watchers_refused", detail=str(refusal))
+
+    def add(self, watch: Watch) -> None:
+        interest, start = watch.interest, _start(watch.interest)
+        self._all[watch] = None
+        self._by_start.setdefault(start, {}).setdefault(interest, {})[watch] = None
+        self._lengths[len(start)] += 1
+        self._internal += interest.internal
+
+    def remove(self, watch: Watch) -> bool:
+        """Return whether the watch was there."""
+        if watch not in self._all:
+            return False
+        interest, start = watch.interest, _start(watch.interest)
+        del self._all[watch]
+        interests = self._by_start[start]
+        del interests[interest][watch]
+        if not interests[interest]:
+            del interests[interest]
+        if not interests:
+            del self._by_start[start]
+        self._lengths -= Counter([len(start)])
+        self._internal -= interest.internal
+        return True
+
+    def send(self, change: Change) -> None:
+        """Give a change to all who want it."""
+        wanting: list[Watch] = []
+        for start in self._starts(change):
+            for interest, watches in self._by_start.get(start, {}).items():
+                if interest.covers(change):
+                    wanting += watches
+        for watch in wanting:
+            if not watch.put(change):
+                self.drop(watch)
+        if wanting:
+            self.count_change(change)
+
+    def count_change(self, change: Change) -> None:
+        """Count the memory of a change that watchers get, once for all of them."""
+        self._handed_out += change.size
+        if self._handed_out >= self._between_sweeps:
+            self._handed_out = 0
+            for watch in self:
+                if not watch.sweep():
+                    self.drop(watch)
+
+    def drop(self, watch: Watch) -> None:
+        """Count and remove a watch that has ended as too slow."""
+        if not watch.interest.internal:
+            self._dropped += 1
+            _log.info("watcher_dropped", reason="slow")
+        self._leave(watch)
+
+    def _starts(self, change: Change) -> list[str]:
+        if change.entry is None:
+            return list(self._by_start)
+        key = change.subject
+        return [key[:length] for length in self._lengths if length <= len(key)]
+
+
+def _start(interest: Interest) -> str:
+    return interest.key or interest.prefix
+
+
+def _room() -> int:
+    descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if descriptors == resource.RLIM_INFINITY:
+        return WATCHERS
+    return min(WATCHERS, descriptors // DESCRIPTORS)

@@ -5,7 +5,8 @@ only while no other machine reaches the node. So a first try with curl just work
 node, or one behind a proxy, is not open to the world. Pages of other sites may not write, even with
 a token, unless `GOSSIP_CORS_ORIGINS` has their origin.
 
-Everybody may read; with `GOSSIP_READ_ACCESS=token`, reading needs a token as well.
+Everybody may read; with `GOSSIP_READ_ACCESS=token`, reading needs a token as well: one of those, or
+one of `GOSSIP_READ_TOKENS`, which cannot write.
 """
 
 import base64
@@ -41,12 +42,13 @@ class Access(BasePermission):
 
 def admit_reader(request: HttpRequest, node: NodeSettings) -> None:
     """Return if this request may read, else raise `NotAuthenticated`, to answer with `LOGIN`."""
-    if node.reads_need_token and not (
-        _has_token(request, node.api_tokens) or _has_password(request, node.api_tokens)
-    ):
+    if not node.reads_need_token:
+        return
+    tokens = node.api_tokens | node.read_tokens
+    if not (_has_token(request, tokens) or _has_password(request, tokens)):
         raise NotAuthenticated(
-            "Reading needs a token of GOSSIP_API_TOKENS, as bearer token or as the password of any"
-            f" user{_instead(request)}"
+            "Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS, as bearer token or"
+            f" as the password of any user{_instead(request)}"
         )
 
 
@@ -60,6 +62,8 @@ def admit(request: HttpRequest, node: NodeSettings) -> None:
     origin = request.headers.get("Origin")
     if origin is not None and not _is_ours(origin, request, node):
         raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
+    if node.read_tokens and _has_token(request, node.read_tokens):
+        raise PermissionDenied("This token can only read: writing needs one of GOSSIP_API_TOKENS")
     if node.api_tokens:
         if not _has_token(request, node.api_tokens):
             raise NotAuthenticated(

@@ -9,6 +9,8 @@ from gossip.conf.variables import NAMES, suggest
 from gossip.utils.loopback import is_loopback
 
 _SHORT_TOKEN: Final = 16
+_PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
+"""Tokens that the examples of earlier releases had."""
 _OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
 _OF_CLIENTS: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
@@ -19,6 +21,7 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     yield from _deprecated_names(environ)
     yield from _unknown_names(environ)
     yield from _exposure(environ, node)
+    yield from _tokens(node)
 
 
 def _deprecated_names(environ: Mapping[str, str]) -> Iterator[str]:
@@ -48,5 +51,17 @@ def _exposure(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
                 )
     if not node.api_tokens and not node.bound_to_loopback:
         yield "no GOSSIP_API_TOKENS, and the node is not on loopback alone: writes are refused"
-    if any(len(token) < _SHORT_TOKEN for token in node.api_tokens):
-        yield f"GOSSIP_API_TOKENS has a token of less than {_SHORT_TOKEN} characters: easy to guess"
+
+
+def _tokens(node: NodeSettings) -> Iterator[str]:
+    lists = {"GOSSIP_API_TOKENS": node.api_tokens, "GOSSIP_READ_TOKENS": node.read_tokens}
+    for name, tokens in lists.items():
+        if any(len(token) < _SHORT_TOKEN for token in tokens):
+            yield f"{name} has a token of less than {_SHORT_TOKEN} characters: easy to guess"
+        if tokens & _PLACEHOLDERS:
+            yield (
+                f"{name} has the placeholder of an example, which everybody can look up:"
+                " replace it by the output of `openssl rand -hex 24`"
+            )
+    if node.read_tokens and not node.reads_need_token:
+        yield "GOSSIP_READ_TOKENS has no effect: reading is open without GOSSIP_READ_ACCESS=token"

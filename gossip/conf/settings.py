@@ -265,6 +265,12 @@ class NodeSettings:
         unset="none: only this machine can write",
         secret=True,
     )
+    read_tokens: frozenset[str] = variable(
+        "GOSSIP_READ_TOKENS",
+        parsers.set_of(parsers.token()),
+        "Tokens that can only read, separated by commas; for `GOSSIP_READ_ACCESS=token`.",
+        secret=True,
+    )
     reads_need_token: bool = variable(
         "GOSSIP_READ_ACCESS",
         parsers.mapping({"open": False, "token": True}),

@@ -46,7 +46,7 @@ from typing import Any, Final, TypeVar
 from gossip import background
 from gossip.conf import NodeSettings
 from gossip.core.errors import GossipError
-from gossip.host import client, memory, signals
+from gossip.host import client, descriptors, memory, signals
 from gossip.host.election import Election, Role, election_of
 from gossip.host.parts import Builder
 from gossip.layer import publisher
@@ -115,6 +115,9 @@ class Runner:
     async def run(self) -> None:
         """Take part in the node until `stop`. Raises `GossipError` if that fails."""
         serving.claim()
+        if self._role is not Role.GUEST:
+            # Also in a worker, which has a socket for each watcher of its web processes.
+            descriptors.raise_limit()
         living = asyncio.create_task(self._live())
         try:
             await _first(living, self._asked_to_stop.wait())

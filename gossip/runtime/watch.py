@@ -39,7 +39,7 @@ class ChangeKind(StrEnum):
     PEER_REMOVED = NoticeKind.PEER_REMOVED.value
 
 
-class Change(msgspec.Struct, frozen=True, gc=False, weakref=True):
+class Change(msgspec.Struct, frozen=True, weakref=True):
     """One change of the data or of a member."""
 
     id: str

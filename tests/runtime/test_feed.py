@@ -4,7 +4,8 @@ import pytest
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
-from gossip.runtime.feed import WATCHERS, Feed, WatchCounts
+from gossip.runtime.feed import Feed
+from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
 from gossip.runtime.watch import (
     QUEUED,
     RECORD,
@@ -176,7 +177,7 @@ async def test_a_value_larger_than_the_ring_empties_it() -> None:
 async def test_one_watcher_past_the_bound_is_refused() -> None:
     feed = Feed()
     watches = [begin(feed) for _ in range(WATCHERS)]
-    with pytest.raises(WatchRefused, match="64"):
+    with pytest.raises(WatchRefused, match=str(WATCHERS)):
         begin(feed)
     watches[0].close()
     watches[0].close()

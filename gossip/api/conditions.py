@@ -9,6 +9,8 @@ from rest_framework.exceptions import ParseError
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import Absent, All, AtVersion, OneOf, Present, Simple
 
+HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
+
 _our_tags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
 
 
@@ -23,8 +25,8 @@ def condition(
     if "If-Unmodified-Since" in headers:
         raise ParseError("`If-Unmodified-Since` is not supported for writes: use `If-Match`")
     parts: list[Simple] = []
-    if not isinstance(if_version, msgspec.UnsetType):
-        parts.append(_at_version(if_version))
+    if (version := at_version(if_version)) is not None:
+        parts.append(version)
     if "If-Match" in headers:
         parts.append(_matching(headers["If-Match"]))
     if "If-None-Match" in headers:
@@ -34,7 +36,10 @@ def condition(
     return All(tuple(parts)) if parts else None
 
 
-def _at_version(number: float) -> Simple:
+def at_version(number: float | msgspec.UnsetType) -> Simple | None:
+    """Return the condition of an `ifVersion`, if there is one."""
+    if isinstance(number, msgspec.UnsetType):
+        return None
     # 5.0 is accepted: for JavaScript it is the same as 5.
     if not 0 <= number <= MAX_VERSION or number != int(number):
         raise ParseError(f"`ifVersion` must be an integer from 0 to {MAX_VERSION}")

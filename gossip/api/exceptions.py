@@ -57,7 +57,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             status, message = error.status_code, str(error.detail)
             headers = _headers(error, context["view"])
         case EntryFault():
-            status = 413 if error.reason == "value-size" else 400
+            status = 413 if error.reason in {"value-size", "batch-size"} else 400
         case UnknownKey() | UnknownMember():
             status = 404
         case ForgetRefused():
@@ -77,7 +77,14 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             status, headers = 503, RETRY_AFTER
         case _:
             return None
-    return failure(status, message[:1].upper() + message[1:], headers=headers)
+    return failure(status, message[:1].upper() + message[1:], headers=headers, **_blamed(error))
+
+
+def _blamed(error: Exception) -> dict[str, str]:
+    """Return the field that names the key for which a write was refused, if that is known."""
+    if isinstance(error, EntryFault | WriteRefused) and error.key is not None:
+        return {"key": error.key}
+    return {}
 
 
 def _has_precondition(request: HttpRequest) -> bool:

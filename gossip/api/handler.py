@@ -23,6 +23,7 @@ from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 from django.urls import resolve, set_script_prefix, set_urlconf
 
+from gossip.api.batches import MAX_BATCH
 from gossip.api.middleware import Cors, HostCheck, readable
 from gossip.api.parsers import MAX_BODY
 from gossip.api.responses import failure
@@ -51,30 +52,24 @@ class BoundedHandler(ASGIHandler):
 
     max_body: int
 
-    async def read_body(self, receive: Receive) -> BytesIO:
-        """Return the body. Raises `BodyOverLimit` as soon as it is larger than `max_body`."""
+    async def read_body(self, receive: Receive, most: int | None = None) -> BytesIO:
+        """Return the body. Raises `BodyOverLimit` as soon as it exceeds `most`, or `max_body`."""
         body = BytesIO()
         while True:
             message = await receive()
             if message["type"] == "http.disconnect":
                 raise RequestAborted
             chunk, more = message.get("body", b""), message.get("more_body", False)
-            if body.tell() + len(chunk) > self.max_body:
+            if body.tell() + len(chunk) > (most or self.max_body):
                 raise BodyOverLimit(more=more)
             body.write(chunk)
             if not more:
                 body.seek(0)
                 return body
 
-    def check_length(self, scope: Scope) -> None:
-        """Raise `BodyOverLimit` if `Content-Length` announces a body over `max_body`."""
-        for name, value in scope["headers"]:
-            if name == b"content-length" and value.isdigit() and float(value) > self.max_body:
-                raise BodyOverLimit(more=True)
-
-    def too_large(self) -> HttpResponse:
+    def too_large(self, most: int | None = None) -> HttpResponse:
         """Return 413 and close the connection, or the rest of the body would be a request."""
-        message = f"The body is larger than {self.max_body} bytes"
+        message = f"The body is larger than {most or self.max_body} bytes"
         return failure(413, message, headers={"Connection": "close"})
 
 
@@ -98,14 +93,15 @@ class ApiHandler(BoundedHandler):
 
     # Django's stubs have a type for each scope and message; ours are plain mappings.
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        most = MAX_BATCH if _is_batch(scope) else self.max_body
         try:
-            self.check_length(scope)
-            body = await self.read_body(receive)
+            _check_length(scope, most)
+            body = await self.read_body(receive, most)
         except RequestAborted:
             return
         except BodyOverLimit as refusal:
             lingering = _lingering(receive, send) if refusal.more else send
-            await self.send_response(self._readable(scope, self.too_large()), lingering)
+            await self.send_response(self._readable(scope, self.too_large(most)), lingering)
             return
         response = await self._respond(scope, body)
         sending = self.send_response(response, send)
@@ -125,6 +121,20 @@ class ApiHandler(BoundedHandler):
     def _readable(self, scope: Scope, response: HttpResponse) -> HttpResponseBase:
         """Add the CORS headers to a refusal that never reaches the middleware."""
         return readable(self.request_class({**scope, "query_string": b""}, BytesIO()), response)
+
+
+def _is_batch(scope: Scope) -> bool:
+    if scope["method"] != "POST":
+        return False
+    path: str = scope["path"].removeprefix(get_script_prefix(scope).rstrip("/"))
+    return path.removesuffix("/") == "/gossip/batch"
+
+
+def _check_length(scope: Scope, most: int) -> None:
+    """Raise `BodyOverLimit` if `Content-Length` announces a body of more than `most` bytes."""
+    for name, value in scope["headers"]:
+        if name == b"content-length" and value.isdigit() and float(value) > most:
+            raise BodyOverLimit(more=True)
 
 
 async def _call_view(request: HttpRequest) -> HttpResponseBase:

@@ -79,7 +79,7 @@ def key_in_path(request: HttpRequest, decoded: str) -> str:
         raise ParseError("The key in the path is not valid UTF-8") from None
 
 
-def body(request: HttpRequest) -> bytes:
+def body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
     """Return the JSON text of the body in UTF-8, limited in size and not parsed."""
     coding = request.headers.get("Content-Encoding", "")
     if coding.strip().lower() not in {"", "identity"}:
@@ -87,9 +87,9 @@ def body(request: HttpRequest) -> bytes:
     media_type = request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
     if media_type != "application/json":
         raise UnsupportedMediaType(media_type, "The body must have Content-Type: application/json")
-    text = request.read(MAX_BODY + 1)
-    if len(text) > MAX_BODY:
-        raise BodyTooLarge(f"The body is larger than {MAX_BODY} bytes")
+    text = request.read(most + 1)
+    if len(text) > most:
+        raise BodyTooLarge(f"The body is larger than {most} bytes")
     try:
         text = utf8(text, (request.content_params or {}).get("charset", ""))
     except Undecodable as error:

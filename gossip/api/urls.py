@@ -11,6 +11,7 @@ VIEWS: Final[dict[str, type[NodeView]]] = {
     # The data comes first, because a request is compared with each pattern in turn.
     "gossip/data/<key>": data.KeyView,
     "gossip/data": data.DataView,
+    "gossip/batch": bulk.BatchView,
     "gossip/peers": cluster.PeersView,
     "gossip/peers/<id>": cluster.PeerView,
     "gossip/stats": cluster.StatsView,

@@ -36,7 +36,9 @@ async def watch(
     `internal` is for the node's own use: see `Interest`.
     """
     port, reader = serving_port(), asyncio.get_running_loop()
-    interest = Interest(frozenset(kinds), prefix, internal, None if key is None else checked_key(key))
+    interest = Interest(
+        frozenset(kinds), prefix, internal, None if key is None else checked_key(key)
+    )
     watching = await read(port, port.watch(interest, after, reader))
     try:
         with STREAMS.opened(lambda: watching.end(WatchEnded("stopping", "this process stops"))):

@@ -15,8 +15,8 @@ from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
 from gossip.api.serializers import MOST, PAGE
 from gossip.runtime.feed import RING
-from gossip.runtime.watchers import WATCHERS
 from gossip.runtime.watch import QUEUED
+from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
 from tests.api.conftest import Configure
 from tests.support.fake_port import FakePort
@@ -98,6 +98,6 @@ def test_the_manual_states_the_limits_of_the_code() -> None:
         f"`slow` ({QUEUED // 1_048_576} MiB waited for this client)",
         f"the latest {RING // 1_024} KiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",
-        f"A node serves {WATCHERS} streams",
+        f"A node serves {WATCHERS:,} streams",
     ):
         assert text in manual

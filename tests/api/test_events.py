@@ -12,6 +12,7 @@ from gossip.api.events import stream
 from gossip.api.handler import ApiHandler
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
+from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
 from gossipnode.client.events import Event, EventReader
@@ -176,7 +177,7 @@ async def test_the_stream_ends_with_a_reason_when_the_node_stops(port: FakePort)
 async def test_a_slow_reader_is_dropped_and_told_why(port: FakePort) -> None:
     events = stream(ALL, "", None)
     await anext(events)
-    for number in range(9):
+    for number in range(QUEUED // 131_000 + 1):
         port.hold(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 131_000)))
     [end] = parse(b"".join([text async for text in events]))
     assert (end.kind, end.data["reason"]) == ("end", "slow")

@@ -491,7 +491,8 @@ def test_reading_needs_a_token_only_if_the_operator_says_so() -> None:
     assert not settings(GOSSIP_API_TOKENS=tokens).reads_need_token
     assert settings(GOSSIP_API_TOKENS=tokens, GOSSIP_READ_ACCESS="token").reads_need_token
     assert refusal(GOSSIP_READ_ACCESS="token") == (
-        "GOSSIP_READ_ACCESS='token' needs GOSSIP_API_TOKENS: nobody could read"
+        "GOSSIP_READ_ACCESS='token' needs GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS:"
+        " nobody could read"
     )
 
 

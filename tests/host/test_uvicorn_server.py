@@ -185,7 +185,7 @@ async def test_a_full_server_closes_its_longest_idle_connection(
 async def test_links_leave_some_sockets_to_requests(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(uvicorn_server, "SOCKETS", 5)
+    monkeypatch.setattr(uvicorn_server, "SOCKETS", 7)
     await served.start()
     clients = [await served.connect() for _ in range(4)]
     assert [await client.upgrade() for client in clients] == [b"101"] * 3 + [b"503"]

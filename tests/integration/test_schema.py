@@ -9,6 +9,7 @@ import schemathesis
 from hypothesis import HealthCheck, Phase, settings
 from schemathesis.config import SchemathesisConfig
 
+from gossip.api.batches import MAX_BATCH
 from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
 from tests.support.ports import free_port
@@ -90,7 +91,8 @@ def test_every_answer_matches_the_openapi_document(
 def test_every_request_refuses_a_body_above_the_limit_as_documented(
     node: NodeProcess, method: str, path: str
 ) -> None:
-    answer = node.client.request(method.upper(), path.format(key="k"), bytes(MAX_BODY + 1))
+    most = MAX_BATCH if path == "/gossip/batch" else MAX_BODY
+    answer = node.client.request(method.upper(), path.format(key="k", id="n"), bytes(most + 1))
     assert answer.status == 413
     assert "413" in document()["paths"][path][method]["responses"]
 

@@ -5,7 +5,6 @@ import pytest
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.feed import Feed
-from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
 from gossip.runtime.watch import (
     QUEUED,
     RECORD,
@@ -16,6 +15,7 @@ from gossip.runtime.watch import (
     WatchEnded,
     WatchRefused,
 )
+from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
 from tests.support.runtime import until
 
 JOINED = Notice(NoticeKind.PEER_JOINED, "0xpeer", "ws://peer/ws")
@@ -187,7 +187,7 @@ async def test_one_watcher_past_the_bound_is_refused() -> None:
 
 async def test_internal_watchers_have_their_own_bound_and_are_not_counted() -> None:
     feed, internal = Feed(), Interest(internal=True)
-    for _ in range(WATCHERS):
+    for _ in range(INTERNAL):
         begin(feed, internal)
     with pytest.raises(WatchRefused):
         begin(feed, internal)

@@ -17,6 +17,7 @@ from drf_spectacular.utils import (
 from rest_framework.serializers import CharField, DictField, JSONField
 
 from gossip.api import serializers
+from gossip.api.fields import CountField
 from gossip.api.schema import bodies
 from gossip.api.schema.bodies import ErrorSerializer, TrueField, success
 from gossip.api.urls import VIEWS
@@ -29,7 +30,10 @@ ERRORS: Final = {
     404: "There is no such key",
     409: "The key does not have the version in `ifVersion`, at this node",
     412: "The precondition in a header failed, at this node",
-    413: f"The value is larger than {LIMITS.value} bytes, or the body is larger than any write",
+    413: (
+        f"A value is larger than {LIMITS.value} bytes, the body is larger than any write, or a"
+        f" batch has more than {LIMITS.batch_keys} keys or {LIMITS.batch_bytes} bytes"
+    ),
     415: "The body is not `application/json`, or it is compressed",
     503: (
         "Not now: the node catches up, the key is damaged, the disk fails, too many writes wait, or"
@@ -89,6 +93,20 @@ _VALUE: Final = OpenApiResponse(
     ),
     "The value; with GOSSIP_COMPAT_MISSING_200, also that there is none",
 )
+_BATCH: Final = PolymorphicProxySerializer(
+    "Batch", [bodies.WritesSerializer, bodies.EntriesSerializer], None
+)
+_BATCHED: Final = OpenApiResponse(
+    PolymorphicProxySerializer(
+        "BatchResponse",
+        [
+            success("Writes", results=bodies.ResultSerializer(many=True)),
+            success("Entries", newer=CountField(help_text="Entries that were newer than ours")),
+        ],
+        None,
+    ),
+    "All of it is on disk and on its way to the other nodes",
+)
 _EVENTS: Final = "Events `hello`, `data_set`, `data_deleted`, `peer_…`, `gap` and `end`"
 _EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if the export is whole'
 
@@ -120,6 +138,12 @@ OPERATIONS: Final = {
         {200: _WRITTEN},
         (400, 401, 403, 404, 409, 412, 503),
         (_KEY, bodies.DeleteOptionsSerializer, *_CONDITIONS),
+    ),
+    "POST /gossip/batch": Operation(
+        "data",
+        {200: _BATCHED},
+        (400, 401, 403, 409, 415, 503, 507),
+        request={"application/json": _BATCH},
     ),
     "GET /gossip/state": Operation("data", _ok("State", "The entries", state=bodies.STATE)),
     "GET /gossip/export": Operation(
@@ -234,7 +258,9 @@ class NodeSchema(AutoSchema):
 
 def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
     """Add what no annotation can say. A postprocessing hook."""
-    result["components"]["schemas"]["Write"]["additionalProperties"] = False
+    for name in ("Write", "Writes", "Entries", "BatchSet", "BatchDelete"):
+        result["components"]["schemas"][name]["additionalProperties"] = False
+    result["paths"]["/gossip/batch"]["post"]["requestBody"]["required"] = True
     result["paths"]["/gossip/data/{key}"]["put"]["requestBody"]["required"] = True
     return result
 

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from drf_spectacular.utils import (
     OpenApiExample,
+    PolymorphicProxySerializer,
     extend_schema_field,
     extend_schema_serializer,
     inline_serializer,
@@ -58,6 +59,7 @@ class AnnotatedStatsSerializer(StatsSerializer):
 class ErrorSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
+    key = serializers.CharField(required=False, help_text="The key for which a batch was refused")
 
 
 class NotReadySerializer(ErrorSerializer):
@@ -93,6 +95,61 @@ class WrittenSerializer(serializers.Serializer[Any]):
     message = serializers.CharField()
     version = _version()
     expiresAt = _version(required=False, help_text="Milliseconds since 1970, if there is a `ttl`")
+
+
+class BatchSetSerializer(WriteOptionsSerializer):
+    key = _key()
+    value = serializers.JSONField()
+    delete = FalseField(required=False)
+
+
+class BatchDeleteSerializer(DeleteOptionsSerializer):
+    key = _key()
+    delete = TrueField()
+
+
+@extend_schema_field(
+    PolymorphicProxySerializer("BatchWrite", [BatchSetSerializer, BatchDeleteSerializer], None)
+)
+class BatchWriteField(serializers.DictField):
+    pass
+
+
+@extend_schema_serializer(
+    examples=[
+        OpenApiExample(
+            "A write and a delete",
+            {"writes": [{"key": "a", "value": 1, "ttl": 60}, {"key": "b", "delete": True}]},
+        )
+    ]
+)
+class WritesSerializer(serializers.Serializer[Any]):
+    writes = serializers.ListField(
+        child=BatchWriteField(), max_length=LIMITS.batch_keys, help_text="Each key at most once"
+    )
+
+
+class ExportedSerializer(serializers.Serializer[Any]):
+    """A line of an export. It has either `value` or `deleted`."""
+
+    key = _key()
+    value = serializers.JSONField(required=False)
+    deleted = serializers.BooleanField(required=False)
+    version = _version()
+    timestamp = _version(required=False)
+    expiresAt = _version(required=False)
+    origin = serializers.CharField(required=False)
+    signature = serializers.CharField(required=False)
+
+
+class EntriesSerializer(serializers.Serializer[Any]):
+    entries = serializers.ListField(child=ExportedSerializer(), max_length=LIMITS.batch_keys)
+
+
+class ResultSerializer(serializers.Serializer[Any]):
+    key = _key()
+    version = CountField(max_value=MAX_VERSION, help_text="0: there was no value to delete")
+    expiresAt = _version(required=False)
 
 
 class EntrySerializer(serializers.Serializer[Any]):

@@ -26,7 +26,8 @@ SPECTACULAR_SETTINGS = {
                 "scheme": "bearer",
                 "description": (
                     "One of GOSSIP_API_TOKENS. Without any, only this machine may write, and only"
-                    " while the node listens on loopback. Reading needs one if GOSSIP_READ_ACCESS"
+                    " while the node listens on loopback. Reading needs one, or one of"
+                    " GOSSIP_READ_TOKENS, if GOSSIP_READ_ACCESS"
                     " says so."
                 ),
             }

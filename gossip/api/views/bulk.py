@@ -1,4 +1,4 @@
-"""Many keys in one request: the export of the state."""
+"""Many keys in one request: batches of writes, and the export of the state."""
 
 from collections.abc import AsyncIterator, Iterable
 
@@ -6,12 +6,26 @@ from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import parsers
-from gossip.api.responses import begin, chunked
+from gossip.api import batches, parsers
+from gossip.api.responses import begin, chunked, success
 from gossip.api.serializers import ExportQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
+
+
+class BatchView(NodeView):
+    """`/gossip/batch`."""
+
+    async def post(self, request: Request) -> HttpResponseBase:
+        """Write or merge many keys in one commit: all or none at this node."""
+        batch = batches.read(request)
+        if batch.writes is None:
+            return success(newer=await services.amerge(batch.entries or ()))
+        # One more than the limit is enough for the refusal.
+        writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
+        written = await services.abatch(writes)
+        return success(results=list(map(_result, writes, written)))
 
 
 class ExportView(NodeView):
@@ -26,6 +40,13 @@ class ExportView(NodeView):
         if damaged := (await services.aoverview()).damaged:
             raise services.Unavailable(f"the export would lack keys that are damaged: {damaged}")
         return chunked(_lines(found), "application/x-ndjson")
+
+
+def _result(write: services.Write, entry: Entry | None) -> dict[str, object]:
+    result: dict[str, object] = {"key": write.key, "version": 0 if entry is None else entry.version}
+    if entry is not None and entry.expires_at is not None:
+        result["expiresAt"] = entry.expires_at
+    return result
 
 
 async def _lines(slices: AsyncIterator[list[Entry]]) -> AsyncIterator[Iterable[bytes]]:

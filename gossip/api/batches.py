@@ -1,0 +1,79 @@
+"""Reads the body of `POST /gossip/batch`. The services check keys, values and their number."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+import msgspec
+from django.http import HttpRequest
+from rest_framework.exceptions import ParseError
+
+from gossip import services
+from gossip.api import conditions, parsers
+from gossip.services import LIMITS, EntryFault
+
+MAX_BATCH: Final = LIMITS.batch_bytes
+"""Bytes of the body."""
+
+
+class Batch(msgspec.Struct, forbid_unknown_fields=True):
+    """The body, which has exactly one of these lists."""
+
+    writes: list[msgspec.Raw] | None = None
+    entries: list[msgspec.Raw] | None = None
+    """Lines of an export."""
+
+
+class _Write(parsers.Terms, forbid_unknown_fields=True, kw_only=True):
+    key: str
+    value: msgspec.Raw = msgspec.Raw()
+    """Empty if there is none; `null` is a value."""
+    delete: bool = False
+
+
+class _Keyed(msgspec.Struct):
+    key: str
+
+
+_MALFORMED: Final = (msgspec.DecodeError, UnicodeDecodeError)
+_decode_batch = msgspec.json.Decoder(Batch).decode
+_decode_write = msgspec.json.Decoder(_Write).decode
+
+
+def read(request: HttpRequest) -> Batch:
+    """Return the body. Raises DRF's exceptions."""
+    parsers.refuse_options(request)
+    if any(name in request.headers for name in conditions.HEADERS):
+        raise ParseError("A batch takes no condition in a header: give a write `ifVersion`")
+    try:
+        batch = _decode_batch(parsers.body(request, MAX_BATCH))
+    except _MALFORMED as error:
+        raise ParseError(f"Invalid request body: {error}") from None
+    except RecursionError:
+        raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
+    if (batch.writes is None) == (batch.entries is None):
+        raise ParseError("Invalid request body: expected either `writes` or `entries`")
+    return batch
+
+
+def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
+    """Decode the writes one by one. Raises `EntryFault`, with the key if the write has one."""
+    for index, text in enumerate(texts):
+        try:
+            wanted = _decode_write(text)
+            only_if = conditions.at_version(wanted.if_version)
+        except (*_MALFORMED, ParseError) as error:
+            raise EntryFault("batch", f"invalid `writes[{index}]`: {error}", _key(text)) from None
+        yield services.Write(
+            wanted.key,
+            wanted.value or msgspec.UNSET,
+            delete=wanted.delete,
+            ttl=wanted.lifetime,
+            only_if=only_if,
+        )
+
+
+def _key(text: msgspec.Raw) -> str | None:
+    try:
+        return msgspec.json.decode(text, type=_Keyed).key
+    except _MALFORMED:
+        return None

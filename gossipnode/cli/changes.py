@@ -3,19 +3,22 @@
 import logging
 import signal
 import sys
-from typing import TYPE_CHECKING, Annotated
+from operator import attrgetter
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
 from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import Json, Key, Token, Url, node
+from gossipnode.cli.bursts import LONGEST_QUIET, Bursts
+from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.data import described, say_entry
 from gossipnode.cli.programs import Program
 from gossipnode.cli.progress import waiting
 from gossipnode.cli.text import as_json, as_text, say, tell
 
 if TYPE_CHECKING:
-    from gossipnode.client import Change
+    from gossipnode.client import Change, Member
 
 
 def watch(
@@ -35,9 +38,27 @@ def watch(
         bool, typer.Option("--current", help="Begin with the values that there are.")
     ] = False,
     once: Annotated[bool, typer.Option("--once", help="End after the first change.")] = False,
+    exact: Annotated[
+        bool, typer.Option("--exact", help="Follow only the key PREFIX, and no longer ones.")
+    ] = False,
+    members: Annotated[
+        bool, typer.Option("--members", help="Follow the status of members instead of keys.")
+    ] = False,
+    debounce: Annotated[
+        float | None,
+        typer.Option(
+            metavar="SECONDS",
+            help="Gather changes until none came for so long. The program runs once for them,"
+            " with a line for each key as its input.",
+        ),
+    ] = None,
     json: Json = False,
 ) -> None:
     """Print each change of the keys that begin with PREFIX, as it happens."""
+    if members and (prefix or exact):
+        raise Failure("--members takes no PREFIX and no --exact", Code.USAGE)
+    if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
+        raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", Code.USAGE)
     run = None
     if command is not None:
         run = Program(command)
@@ -45,12 +66,22 @@ def watch(
         signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     _tell_of_breaks()
     with node(url, token) as client:
-        for change in client.watch(prefix, current=current):
+        if members:
+            found = client.watch_members(current=current)
+            reports = (_of_member(member, whole=json) for member in found)
+        else:
+            changes = client.watch(prefix, current=current, exact=exact)
+            reports = (_of_change(change, whole=json) for change in changes)
+        if debounce is not None:
+            # A burst of one exact key is its last change, so the program still gets the value.
+            gathered = Bursts(reports, attrgetter("subject"), debounce)
+            reports = (burst[-1] if exact else _of_burst(burst) for burst in gathered)
+        for report in reports:
             status = 0
             if run is not None:
-                status = run(change, _line(change, whole=True) if json else _value(change))
+                status = run(report.variables, report.input)
             else:
-                say(_line(change, whole=json))
+                say(report.output)
             if once:
                 raise typer.Exit(status)
 
@@ -85,15 +116,45 @@ def _tell_of_breaks() -> None:
     logging.getLogger("gossipnode.client").addHandler(_Told())
 
 
-def _value(change: "Change") -> str:
-    return "" if change.deleted else as_text(change.value)
+class _Report(NamedTuple):
+    """What `watch` prints, or gives to its program."""
+
+    subject: str
+    output: str
+    input: str
+    variables: dict[str, str]
 
 
-def _line(change: "Change", *, whole: bool) -> str:
+def _of_change(change: "Change", *, whole: bool) -> _Report:
     event = "deleted" if change.deleted else "set"
-    if not whole:
-        return "\t".join((event, in_line(change.key), in_line(_value(change)))).rstrip("\t")
-    told = described(change)
-    if change.deleted:
-        del told["value"]
-    return as_json({"event": event, **told})
+    if whole:
+        told = described(change)
+        if change.deleted:
+            del told["value"]
+        line = given = as_json({"event": event, **told})
+    else:
+        given = "" if change.deleted else as_text(change.value)
+        line = _line(event, change.key, given)
+    version = "" if change.version is None else str(change.version)
+    return _Report(change.key, line, given, {"EVENT": event, "KEY": change.key, "VERSION": version})
+
+
+def _of_member(member: "Member", *, whole: bool) -> _Report:
+    told = {
+        "event": member.status,
+        "nodeId": member.node_id,
+        "name": member.name,
+        "apiEndpoint": member.api_endpoint,
+    }
+    line = as_json(told) if whole else _line(*(text or "-" for text in told.values()))
+    variables = {"EVENT": member.status, "MEMBER": member.node_id}
+    return _Report(member.node_id, line, f"{line}\n", variables)
+
+
+def _of_burst(reports: list[_Report]) -> _Report:
+    lines = "\n".join(report.output for report in reports)
+    return _Report("", lines, f"{lines}\n", {"EVENT": "burst", "COUNT": str(len(reports))})
+
+
+def _line(*cells: str) -> str:
+    return "\t".join(map(in_line, cells)).rstrip("\t")

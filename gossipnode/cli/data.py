@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 
 import typer
 
+from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import Json, Key, Token, Url, node
 from gossipnode.cli.codes import Code, Failure
-from gossipnode.cli.progress import counted
+from gossipnode.cli.progress import counted, waiting
 from gossipnode.cli.tables import show
 from gossipnode.cli.text import as_json, as_text, say, say_value, tell
 
@@ -70,10 +71,57 @@ def set_value(
         say_entry(entry, whole=True)
 
 
-def delete(key: Key, url: Url = None, token: Token = None, if_version: IfVersion = None) -> None:
-    """Delete a key on all nodes."""
+def delete(
+    key: Key,
+    url: Url = None,
+    token: Token = None,
+    if_version: IfVersion = None,
+    prefix: Annotated[
+        bool, typer.Option("--prefix", help="Delete all keys that begin with KEY; not atomic.")
+    ] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="With --prefix: list the keys, and delete nothing.")
+    ] = False,
+) -> None:
+    """Delete a key on all nodes, or all keys with a prefix."""
+    if prefix and if_version is not None:
+        raise Failure("--prefix and --if-version exclude each other", Code.USAGE)
+    if dry_run and not prefix:
+        raise Failure("--dry-run needs --prefix", Code.USAGE)
+    if prefix:
+        _delete_prefix(key, url, token, dry_run=dry_run)
+        return
     with node(url, token) as client:
         client.delete(key, if_version=if_version)
+
+
+def _delete_prefix(prefix: str, url: str | None, token: str | None, *, dry_run: bool) -> None:
+    from gossipnode.client import ClientError, Write, in_batches
+    from gossipnode.client.batches import checked_prefix
+
+    count = 0
+    with node(url, token) as client:
+        keys = (entry.key for entry in client.entries(checked_prefix(prefix)))
+        if dry_run:
+            for key in keys:
+                say(in_line(key))
+                count += 1
+            tell(f"would delete {_keys(count)}")
+            return
+        try:
+            with waiting("deleting") as show_progress:
+                for writes in in_batches(Write(key, delete=True) for key in keys):
+                    count += sum(bool(done.version) for done in client.batch(writes))
+                    show_progress(f"deleted {_keys(count)}")
+        except (ClientError, KeyboardInterrupt):
+            if count:
+                tell(f"stopped after deleting {_keys(count)}")
+            raise
+    tell(f"deleted {_keys(count)}")
+
+
+def _keys(count: int) -> str:
+    return "1 key" if count == 1 else f"{count:,} keys"
 
 
 def list_entries(

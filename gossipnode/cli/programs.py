@@ -4,17 +4,14 @@ import os
 import shlex
 import shutil
 import subprocess
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.text import tell
 
-if TYPE_CHECKING:
-    from gossipnode.client import Change
-
 
 class Program:
-    """A program with its arguments, run once for each change."""
+    """A program with its arguments, run once for each change or burst."""
 
     def __init__(self, text: str) -> None:
         """Raises `Failure` if there is no such program."""
@@ -25,19 +22,19 @@ class Program:
         if not self._words or shutil.which(self._words[0]) is None:
             raise Failure(f"--exec names no program: {text!r}", Code.USAGE)
 
-    def __call__(self, change: "Change", given: str) -> int:
-        """Run it with `given` as its input, and return its exit code, as a shell would."""
-        if "\0" in change.key:
-            tell(f"--exec cannot be told of {change.key!r}: a variable holds no NUL")
+    def __call__(self, about: Mapping[str, str], given: str) -> int:
+        """Run it with `given` as its input, and return its exit code, as a shell would.
+
+        `about` has its variables, without the `GOSSIP_WATCH_` of their names.
+        """
+        subject = about.get("KEY") or about.get("MEMBER")
+        if any("\0" in text for text in about.values()):
+            tell(f"--exec cannot be told of {subject!r}: a variable holds no NUL")
             return Code.FAILED
-        variables = {
-            "GOSSIP_WATCH_EVENT": "deleted" if change.deleted else "set",
-            "GOSSIP_WATCH_KEY": change.key,
-            "GOSSIP_WATCH_VERSION": "" if change.version is None else str(change.version),
-        }
+        variables = {f"GOSSIP_WATCH_{name}": text for name, text in about.items()}
         status = self._run(os.environ | variables, given.encode())
         if status != 0:
-            tell(f"--exec ended with exit code {status} for {change.key!r}")
+            tell(f"--exec ended with exit code {status}" + (f" for {subject!r}" if subject else ""))
         return status
 
     def _run(self, variables: dict[str, str], given: bytes) -> int:

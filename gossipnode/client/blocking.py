@@ -14,8 +14,9 @@ from gossipnode.client import batches, calls
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.errors import Unavailable
-from gossipnode.client.following import Following, is_stream, refusal
+from gossipnode.client.following import Following, check_stream
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.subjects import Keys, Members
 from gossipnode.client.values import Change, Entry, Health, Member, Write
 
 T = TypeVar("T")
@@ -124,9 +125,8 @@ class Client:
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         while True:
             try:
-                with closing(
-                    self._stream(attempts.begin(), export.request(), export.check)
-                ) as parts:
+                stream = self._stream(attempts.begin(), export.request(), export.check)
+                with closing(stream) as parts:
                     for received in parts:
                         yield from export.lines(received)
                 export.finish()
@@ -152,20 +152,32 @@ class Client:
         """Return the health of the node."""
         return self._ask(calls.health())
 
-    def watch(self, prefix: str = "", *, current: bool = False) -> Generator[Change, None, None]:
+    def watch(
+        self, prefix: str = "", *, current: bool = False, exact: bool = False
+    ) -> Generator[Change, None, None]:
         """Yield changes of all keys that begin with `prefix`, as they happen, without end.
 
         With `current` it begins with the current values. If the connection breaks, it connects
         again and yields what changed meanwhile: of several changes of a key perhaps only the last.
+        With `exact` it follows only the key of that name.
         """
-        return self._follow(Following(prefix, current=current, retries=self._retries))
+        keys = Keys(prefix, current=current, exact=exact, nodes=self._nodes.count)
+        return self._follow(Following(keys, self._nodes, retries=self._retries))
+
+    def watch_members(self, *, current: bool = False) -> Generator[Member, None, None]:
+        """Yield each member that appears or changes its status, without end.
+
+        With `current` it begins with all members. One that is no longer listed is `removed`.
+        """
+        return self._follow(Following(Members(current=current), self._nodes, retries=self._retries))
 
     def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
 
         Raises `WaitTimeout` after `within` seconds.
         """
-        following = Following(key, current=True, exact=True, retries=self._retries, within=within)
+        keys = Keys(key, current=True, exact=True, nodes=self._nodes.count)
+        following = Following(keys, self._nodes, retries=self._retries, within=within)
         with closing(self._follow(following)) as changes:
             while True:
                 entry = next(changes).entry
@@ -188,9 +200,9 @@ class Client:
     ) -> None:
         self.close()
 
-    def _ask(self, call: calls.Call[T]) -> T:
+    def _ask(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
         only = 0 if call.has_condition else None
-        attempts = Attempts(
+        attempts = attempts or Attempts(
             self._nodes, self._retries, self._timeout, is_read=call.is_read, only=only
         )
         while True:
@@ -224,18 +236,17 @@ class Client:
             else:
                 INHERITED.append(parts)
 
-    def _follow(self, following: Following) -> Generator[Change, None, None]:
+    def _follow(self, following: Following[T]) -> Generator[T, None, None]:
         while True:
             broken: Exception | None = None
             try:
-                with self._http.get()[0].stream(**following.request()) as response:
-                    if not is_stream(response):
-                        response.read()
-                        raise refusal(response)
-                    for received in response.iter_bytes():
+                stream = self._stream(following.node, following.request(), check_stream)
+                with closing(stream) as parts:
+                    for received in parts:
                         yield from following.receive(received)
                         while following.to_read is not None:
-                            yield from following.take(self._ask(following.to_read))
+                            read = self._ask(following.to_read, following.attempts(self._timeout))
+                            yield from following.take(read)
                         if following.is_due():
                             break
             except FAILURES as error:

@@ -13,8 +13,9 @@ from gossipnode.client import batches, calls
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.errors import Unavailable
-from gossipnode.client.following import Following, is_stream, refusal
+from gossipnode.client.following import Following, check_stream
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.subjects import Keys, Members
 from gossipnode.client.values import Change, Entry, Health, Member, Write
 
 T = TypeVar("T")
@@ -73,7 +74,7 @@ class AsyncClient:
             call = page.next
 
     async def batch(self, writes: Iterable[Write]) -> list[Change]:
-        """Write and delete up to 1,000 different keys, 1 MiB in all: all or none at this node."""
+        """Write and delete keys: all or none at this node. See `Client.batch`."""
         listed = list(writes)
         return await self._ask(batches.batch(listed)) if listed else []
 
@@ -102,9 +103,8 @@ class AsyncClient:
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         while True:
             try:
-                async with aclosing(
-                    self._stream(attempts.begin(), export.request(), export.check)
-                ) as parts:
+                stream = self._stream(attempts.begin(), export.request(), export.check)
+                async with aclosing(stream) as parts:
                     async for received in parts:
                         for line in export.lines(received):
                             yield line
@@ -128,19 +128,30 @@ class AsyncClient:
         """Return the health of the node."""
         return await self._ask(calls.health())
 
-    def watch(self, prefix: str = "", *, current: bool = False) -> AsyncGenerator[Change, None]:
+    def watch(
+        self, prefix: str = "", *, current: bool = False, exact: bool = False
+    ) -> AsyncGenerator[Change, None]:
         """Yield changes of all keys that begin with `prefix`, as they happen, without end.
 
         With `current` it begins with the current values. See `Client.watch`.
         """
-        return self._follow(Following(prefix, current=current, retries=self._retries))
+        keys = Keys(prefix, current=current, exact=exact, nodes=self._nodes.count)
+        return self._follow(Following(keys, self._nodes, retries=self._retries))
+
+    def watch_members(self, *, current: bool = False) -> AsyncGenerator[Member, None]:
+        """Yield each member that appears or changes its status, without end.
+
+        With `current` it begins with all members. One that is no longer listed is `removed`.
+        """
+        return self._follow(Following(Members(current=current), self._nodes, retries=self._retries))
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
 
         Raises `WaitTimeout` after `within` seconds.
         """
-        following = Following(key, current=True, exact=True, retries=self._retries, within=within)
+        keys = Keys(key, current=True, exact=True, nodes=self._nodes.count)
+        following = Following(keys, self._nodes, retries=self._retries, within=within)
         async with aclosing(self._follow(following)) as changes:
             while True:
                 entry = (await anext(changes)).entry
@@ -163,9 +174,9 @@ class AsyncClient:
     ) -> None:
         await self.close()
 
-    async def _ask(self, call: calls.Call[T]) -> T:
+    async def _ask(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
         only = 0 if call.has_condition else None
-        attempts = Attempts(
+        attempts = attempts or Attempts(
             self._nodes, self._retries, self._timeout, is_read=call.is_read, only=only
         )
         while True:
@@ -202,20 +213,21 @@ class AsyncClient:
             else:
                 INHERITED.append(parts)
 
-    async def _follow(self, following: Following) -> AsyncGenerator[Change, None]:
+    async def _follow(self, following: Following[T]) -> AsyncGenerator[T, None]:
         while True:
             broken: Exception | None = None
             try:
-                async with self._http.get()[0].stream(**following.request()) as response:
-                    if not is_stream(response):
-                        await response.aread()
-                        raise refusal(response)
-                    async for received in response.aiter_bytes():
-                        for change in following.receive(received):
-                            yield change
+                stream = self._stream(following.node, following.request(), check_stream)
+                async with aclosing(stream) as parts:
+                    async for received in parts:
+                        for news in following.receive(received):
+                            yield news
                         while following.to_read is not None:
-                            for change in following.take(await self._ask(following.to_read)):
-                                yield change
+                            read = await self._ask(
+                                following.to_read, following.attempts(self._timeout)
+                            )
+                            for news in following.take(read):
+                                yield news
                         if following.is_due():
                             break
             except FAILURES as error:

@@ -1,108 +1,132 @@
 """A watch that goes on over any number of connections. No I/O.
 
-The client sends `request`, passes what it receives to `receive`, makes each call in `to_read`, and
-passes the answer to `take`. Between two connections it waits for `pause_after`.
+The client sends `request` to `node`, passes what it receives to `receive`, makes each call in
+`to_read`, and passes the answer to `take`. Between two connections it waits for `pause_after`.
 
-Keys are read after the stream of events has begun, so that no change is missed in between. If they
-fit on one page, they are read again whenever the stream is silent: the process that answered first
-may have been behind the others, and has caught up by then.
+The state is read after the stream of events has begun, and at the same node, so that no change is
+missed in between. If it fits on one page, it is read again while the stream is silent: the process
+that answered first may have been behind the others, and has caught up by then.
+
+A frozen node closes no connection. So a watch of several nodes asks for frequent heartbeats, and
+connects again when they fail to come. A node that then sends no greeting is left. An older node
+sends no such heartbeats, but passes this test each time and resumes the stream.
 """
 
 import logging
 import math
 import time
+from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Any, Final
+from typing import Any, Final, Generic, TypeVar
 
 import httpx
 
 from gossipnode.client.answers import fields
-from gossipnode.client.attempts import TIMEOUT, is_passing, meaning, pause
-from gossipnode.client.calls import PAGE, Call, Page, change, checked_key, page
+from gossipnode.client.attempts import TIMEOUT, Attempts, is_passing, meaning, of_all, pause
+from gossipnode.client.calls import Call
 from gossipnode.client.errors import ClientError, Unavailable, UnexpectedAnswer, WaitTimeout
-from gossipnode.client.events import Event, EventReader
-from gossipnode.client.known import Known
-from gossipnode.client.values import Change
+from gossipnode.client.events import EventReader
+from gossipnode.client.nodes import Nodes
+from gossipnode.client.subjects import Subject
 
 SILENCE: Final = 40.0
 """Seconds without a byte after which a connection is closed: a node sends something every 15."""
+HEARTBEAT: Final = 2
+"""Seconds between the heartbeats that a watch of several nodes asks for."""
+SHORT_SILENCE: Final = HEARTBEAT + 1.0
+"""`SILENCE` for a watch of several nodes."""
+READ_AGAIN: Final = 15.0
+"""Seconds between two readings in silence, however frequent the heartbeats are."""
 LATE: Final = 0.5
-"""Seconds by which a wait may exceed its limit."""
+"""Seconds by which a wait may exceed its limit, for each node."""
+
+T = TypeVar("T")
 
 _log = logging.getLogger("gossipnode.client")
 
 
-class Following:
-    """Follows the keys with this prefix, or with `exact` only the key of that name."""
+class Following(Generic[T]):
+    """Follows a subject at one node after the other."""
 
     def __init__(
         self,
-        prefix: str,
+        subject: Subject[T],
+        nodes: Nodes,
         *,
-        current: bool,
         retries: int,
-        exact: bool = False,
         within: float | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`current`: begin with the current values; `within`: seconds until `WaitTimeout`."""
-        self.to_read: Call[Page] | None = None
-        """The call to make before reading on from the stream."""
-        self._prefix = checked_key(prefix) if exact else prefix
-        self._tells = current
+        """`within`: seconds until `WaitTimeout`."""
+        self.node = nodes.choose()
+        """The node of this connection, or of the next."""
+        self._subject = subject
+        self._nodes = nodes
+        self._has_others = nodes.count > 1
         self._retries = retries
-        self._exact = exact
         self._clock = clock
         self._end = math.inf if within is None else clock() + within
-        self._known = Known()
         self._events = EventReader()
         self._silence = SILENCE
         self._failed = 0
-        self._begun = self._greeted = self._complete = self._is_small = False
+        self._errors: deque[ClientError] = deque(maxlen=nodes.count)
+        self._begun = self._greeted = self._complete = False
+        self._next_reading = -math.inf
         self._last_id: str | None = None
 
+    @property
+    def to_read(self) -> Call[Any] | None:
+        """The call to make before reading on from the stream."""
+        return self._subject.to_read
+
     def request(self) -> dict[str, Any]:
-        """Return the arguments of `stream` of an `httpx` client for the next connection."""
-        self._events, self.to_read, self._greeted = EventReader(), None, False
-        self._silence = max(min(SILENCE, self._left()), LATE)
-        resumes = self._complete and self._last_id is not None
+        """Return the arguments of `build_request` of an `httpx` client for the next connection."""
+        resumes = self._complete and self.to_read is None and self._last_id is not None
+        self._events, self._greeted, self._complete = EventReader(), False, resumes
+        self._subject.to_read = None
+        longest = SHORT_SILENCE if self._has_others else SILENCE
+        self._silence = max(min(longest, self._left()), LATE)
+        heartbeat = {"heartbeat": str(HEARTBEAT)} if self._has_others else {}
         return {
             "method": "GET",
             "url": "gossip/events",
-            "params": {"types": "data_set,data_deleted", "prefix": self._prefix},
+            "params": self._subject.query | heartbeat,
             "headers": {"Last-Event-ID": self._last_id} if resumes else {},
             "timeout": httpx.Timeout(min(TIMEOUT, self._silence), read=self._silence),
         }
 
-    def receive(self, received: bytes) -> Iterator[Change]:
+    def attempts(self, timeout: float) -> Attempts:
+        """Return the attempts for `to_read`. If they fail, the whole watch turns to another node."""
+        retries = 0 if self._has_others else self._retries
+        timeout = min(timeout, SHORT_SILENCE) if self._has_others else timeout
+        return Attempts(self._nodes, retries, timeout, is_read=True, only=self.node)
+
+    def receive(self, received: bytes) -> Iterator[T]:
         """Yield the changes in these bytes of the stream."""
         is_silent = True
         for event in self._events.read(received):
-            is_silent = False
             self._last_id = event.id or self._last_id
-            match event.kind:
-                case "hello":
-                    self._greet(resumed=event.data["resumed"])
-                case "data_set" | "data_deleted":
-                    yield from self._told(event)
-                case "end" if event.data["reason"] == "lost":
-                    # Changes since then may be missing in the events that the node remembers.
-                    self._complete = False
-        if is_silent and self._complete and self._is_small:
-            self._compare()
+            if event.kind == "hello":
+                self._greet(resumed=event.data["resumed"])
+                # For an older node, the greeting stands in for the heartbeat.
+                is_silent = self._has_others
+                continue
+            is_silent = False
+            if event.kind == "end" and event.data["reason"] == "lost":
+                # Changes since then may be missing in the events that the node remembers.
+                self._complete = False
+            elif (news := self._subject.hear(event)) is not None:
+                yield news
+        may_read = self._complete and self._subject.is_small
+        if is_silent and may_read and self._clock() >= self._next_reading:
+            self._begin_reading()
 
-    def take(self, read: Page) -> Iterator[Change]:
+    def take(self, read: Any) -> Iterator[T]:
         """Yield the changes in the answer to `to_read`."""
-        for each in read.changes:
-            if self._concerns(each.key) and self._known.read(each, tells=self._tells):
-                yield each
-        self.to_read = None if self._exact else read.next
-        if self.to_read is not None:
-            self._is_small = False
-        else:
-            yield from self._known.finish_reading()
-            # From now on, every difference is a change.
-            self._complete = self._tells = True
+        yield from self._subject.take(read)
+        if self.to_read is None:
+            self._complete = True
+            self._failed = 0
 
     def is_due(self) -> bool:
         """Whether to connect again: if silent, this connection would outlast the time limit."""
@@ -113,56 +137,47 @@ class Following:
         left = self._left()
         is_over = left < 0.01
         if is_over and self._begun:
-            raise WaitTimeout(f"{self._prefix!r} did not come in time")
-        if error is None and self._greeted:
+            raise WaitTimeout(f"{self._subject.name!r} did not come in time")
+        if self._greeted and error is None:
             return 0.0 if self.is_due() else pause(1)
+        if self._greeted and self._has_others and isinstance(error, httpx.ReadTimeout):
+            return 0.0
         meant = meaning(error or Unavailable("the node ends the stream at once"), is_read=True)
-        self._failed += 1
-        # A time limit also covers waiting for the node to start.
-        patient = self._begun or self._end < math.inf
-        may_try = not is_over and (patient or self._failed <= self._retries)
-        if not (may_try and is_passing(meant)):
+        if not is_passing(meant):
             raise meant
+        self._failed += 1
+        self._errors.append(meant)
+        rounds, into_round = divmod(self._failed, self._nodes.count)
+        # A time limit also covers waiting for a node to start.
+        patient = self._begun or self._end < math.inf
+        if not into_round and (is_over or not (patient or rounds <= self._retries)):
+            raise of_all(self._errors)
         if patient and self._failed == 1:
-            _log.warning("%s; trying again", meant)
-        return min(pause(self._failed), left)
+            _log.warning("%s; trying %s", meant, "the next node" if self._has_others else "again")
+        if self._has_others:
+            self.node, self._complete = (self.node + 1) % self._nodes.count, False
+        return 0.0 if into_round else min(pause(rounds), left)
 
     def _greet(self, *, resumed: bool) -> None:
         self._begun = self._greeted = True
-        self._failed = 0
-        if not resumed:
+        if resumed:
+            self._failed = 0
+        else:
             self._complete = False
-            self._compare()
+            self._begin_reading()
 
-    def _compare(self) -> None:
-        self._known.begin_reading()
-        self._is_small = True
-        self.to_read = page(self._prefix, limit=1 if self._exact else PAGE)
-
-    def _told(self, event: Event) -> Iterator[Change]:
-        key = event.data["key"]
-        if self._concerns(key):
-            told = change(key, event.data)
-            if self._known.hear(told):
-                yield told
-
-    def _concerns(self, key: str) -> bool:
-        return key == self._prefix or not self._exact
+    def _begin_reading(self) -> None:
+        self._subject.begin_reading(self.node)
+        if self._has_others:
+            self._next_reading = self._clock() + READ_AGAIN
 
     def _left(self) -> float:
         return self._end - self._clock()
 
 
-def is_stream(response: httpx.Response) -> bool:
-    """Whether this answer is a stream of events."""
-    kind: str = response.headers.get("Content-Type", "")
-    return response.status_code == 200 and kind.startswith("text/event-stream")
-
-
-def refusal(response: httpx.Response) -> ClientError:
-    """Return the error for an answer without events, whose body has been read."""
-    try:
+def check_stream(response: httpx.Response) -> None:
+    """Raise `ClientError` for an answer without events. The body of a failure has been read."""
+    if not response.is_success:
         fields(response)
-    except ClientError as error:
-        return error
-    return UnexpectedAnswer(f"{response.url} brings no events")
+    if not response.headers.get("Content-Type", "").startswith("text/event-stream"):
+        raise UnexpectedAnswer(f"{response.url} brings no events")

@@ -147,3 +147,30 @@ def test_a_waiting_command_survives_a_restart_of_the_node(
         node.bring_up()
         node.client.set("after-restart", "here")
         assert process.communicate(timeout=30) == ("here\n", "")
+
+
+def test_watch_exact_ignores_longer_keys(script: Script, node: NodeProcess) -> None:
+    node.client.set("limit_old", 1)
+    with waiting(script, node, "watch", "limit", "--exact", "--current", "--once") as process:
+        node.client.set("limit_old", 2)
+        node.client.set("limit", 3)
+        assert process.communicate(timeout=30) == ("set\tlimit\t3\n", "")
+
+
+def test_watch_runs_its_program_once_for_a_burst(script: Script, node: NodeProcess) -> None:
+    for key in ("burst/a", "burst/b"):
+        node.client.set(key, 1)
+    program = "sh -c 'echo $GOSSIP_WATCH_COUNT; cat'"
+    options = ("--current", "--once", "--debounce", "0.3", "--exec", program)
+    assert script("watch", "burst/", *options) == (0, "2\nset\tburst/a\t1\nset\tburst/b\t1\n", "")
+    assert script("watch", "burst/a", "--exact", *options) == (0, "\n1", "")
+
+
+def test_watch_members_begins_with_the_node_itself(script: Script, node: NodeProcess) -> None:
+    told = json.loads(script("watch", "--members", "--current", "--once", "--json").output)
+    assert (told["event"], told["nodeId"]) == ("active", node.client.node_id())
+
+
+def test_watch_refuses_options_that_it_cannot_follow(script: Script) -> None:
+    for options in (("--members", "a"), ("--exact",), ("--debounce", "0"), ("--debounce", "nan")):
+        assert script("watch", *options).code == 2

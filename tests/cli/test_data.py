@@ -73,3 +73,14 @@ def test_each_kind_of_error_has_its_exit_code_and_one_line(script: Script, tmp_p
         assert told.startswith(f"gossipnode: {line}")
     assert script("set", "codes", "2", "--if-version", str(version)) == Ended(0, "")
     assert script("delete", "codes") == Ended(0, "")
+
+
+def test_delete_with_a_prefix_has_a_dry_run_and_never_takes_every_key(script: Script) -> None:
+    for key in ("tree", "tree/a", "tree/b"):
+        script("set", key, "1")
+    listed = script("delete", "--prefix", "tree/", "--dry-run")
+    assert listed == (0, "tree/a\ntree/b\n", "gossipnode: would delete 2 keys\n")
+    for options in (("--prefix", ""), ("tree", "--dry-run"), ("--prefix", "t", "--if-version=1")):
+        assert script("delete", *options).code == 2
+    assert script("delete", "--prefix", "tree/") == (0, "", "gossipnode: deleted 2 keys\n")
+    assert script("list", "tree").output == "tree\t1\n"

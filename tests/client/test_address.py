@@ -58,6 +58,8 @@ def test_a_client_trusts_the_authorities_that_ssl_cert_file_names(
     [
         *("localhost:3001", "node.example", "ws://node.example/ws", "http://", "http://[::1"),
         *("http://node.example:x", "http://node.example/?a=1", "http://me:secret@node.example"),
+        *(",", "http://a,b:3001", "http://me:secret,1@a"),
+        pytest.param(",".join(f"http://n{number}" for number in range(65)), id="too many"),
     ],
 )
 def test_an_invalid_url_is_refused_without_repeating_its_password(url: str) -> None:
@@ -71,3 +73,15 @@ def test_a_token_must_be_one_word_of_printable_ascii() -> None:
         with pytest.raises(BadRequest, match="token") as raised:
             options(None, token, 1.0, None)
         assert token not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        ("http://a:1, https://b/x/,http://a:1,", ["http://a:1", "https://b/x/"]),
+        (["http://a", "http://b"], ["http://a", "http://b"]),
+        ("http://a/x,y,http://b", ["http://a/x,y", "http://b"]),
+    ],
+)
+def test_several_urls_keep_their_order(given: str | list[str], expected: list[str]) -> None:
+    assert [str(node["base_url"]) for node in options(given, None, 1.0, None)] == expected

@@ -15,8 +15,17 @@ from gossipnode.client import (
     WaitTimeout,
 )
 from gossipnode.client.calls import Page
-from gossipnode.client.following import SILENCE, Following, is_stream, refusal
-from tests.client.answers import answer, refused, state
+from gossipnode.client.following import SILENCE, Following, check_stream
+from gossipnode.client.nodes import Nodes
+from gossipnode.client.subjects import Keys
+from tests.client.answers import URL, answer, refused, state
+
+
+def follow(
+    prefix: str, *, current: bool, exact: bool = False, nodes: int = 1, **options: Any
+) -> Following[Change]:
+    keys = Keys(prefix, current=current, exact=exact, nodes=nodes)
+    return Following(keys, Nodes(nodes), **options)
 
 
 def event(kind: str, number: int | None = None, **data: Any) -> bytes:
@@ -28,14 +37,14 @@ def written(key: str, value: object, version: int, number: int) -> bytes:
     return event("data_set", number, key=key, value=value, version=version)
 
 
-def connect(following: Following, *, resumed: bool = False, number: int = 0) -> str | None:
+def connect(following: Following[Change], *, resumed: bool = False, number: int = 0) -> str | None:
     """Connect, and return the id after which the node is asked to resume."""
     last: str | None = following.request()["headers"].get("Last-Event-ID")
     assert list(following.receive(event("hello", number, resumed=resumed))) == []
     return last
 
 
-def read(following: Following, *pages: httpx.Response) -> list[Change]:
+def read(following: Following[Change], *pages: httpx.Response) -> list[Change]:
     """Answer the reads that the watch asks for with these pages; return the changes."""
     told = []
     for page in pages:
@@ -46,33 +55,33 @@ def read(following: Following, *pages: httpx.Response) -> list[Change]:
 
 
 @pytest.fixture
-def following() -> Following:
+def following() -> Following[Change]:
     """A watch that has begun and knows `p/a` and `p/b`."""
-    made = Following("p/", current=False, retries=1)
+    made = follow("p/", current=False, retries=1)
     assert connect(made) is None
     assert read(made, state("p/", a=1, b=1, gone=None)) == []
     return made
 
 
 def test_a_watch_with_current_begins_with_the_present_values() -> None:
-    following = Following("p/", current=True, retries=0)
+    following = follow("p/", current=True, retries=0)
     connect(following)
     assert read(following, state("p/", a=1, gone=None)) == [Change("p/a", 1, 1)]
 
 
-def test_a_resumed_watch_continues_after_its_last_event(following: Following) -> None:
+def test_a_resumed_watch_continues_after_its_last_event(following: Following[Change]) -> None:
     assert list(following.receive(written("p/a", 2, 2, 7))) == [Change("p/a", 2, 2)]
     assert connect(following, resumed=True, number=7) == "e-7"
     assert following.to_read is None
 
 
-def test_a_watch_that_missed_events_compares_all_keys(following: Following) -> None:
+def test_a_watch_that_missed_events_compares_all_keys(following: Following[Change]) -> None:
     connect(following)
     changed = read(following, state("p/", a=1, b=None, c=1, gone=None))
     assert changed == [Change("p/b", version=1, deleted=True), Change("p/c", 1, 1)]
 
 
-def test_an_outdated_answer_does_not_revert_reported_changes(following: Following) -> None:
+def test_an_outdated_answer_does_not_revert_reported_changes(following: Following[Change]) -> None:
     """The process that answers may be behind the one that sent the events."""
     for key in ("p/a", "p/c"):
         assert list(following.receive(written(key, 2, 2, 1))) == [Change(key, 2, 2)]
@@ -85,7 +94,7 @@ def test_an_outdated_answer_does_not_revert_reported_changes(following: Followin
     ]
 
 
-def test_keys_on_several_pages_are_not_read_again_in_silence(following: Following) -> None:
+def test_keys_on_several_pages_are_not_read_again_in_silence(following: Following[Change]) -> None:
     connect(following)
     first, last = (Page((), None), Page((), None))
     assert following.to_read is not None
@@ -95,26 +104,30 @@ def test_keys_on_several_pages_are_not_read_again_in_silence(following: Followin
     assert following.to_read is None
 
 
-def test_an_event_is_reported_even_if_the_first_read_contained_it(following: Following) -> None:
+def test_an_event_is_reported_even_if_the_first_read_contained_it(
+    following: Following[Change],
+) -> None:
     """The write came after the watch began, and before the keys were read."""
     assert list(following.receive(written("p/a", 1, 1, 1))) == [Change("p/a", 1, 1)]
     assert list(following.receive(written("p/a", 1, 1, 1))) == []
 
 
 def test_an_event_is_not_reported_again_after_a_later_read_reported_it(
-    following: Following,
+    following: Following[Change],
 ) -> None:
     connect(following)
     assert read(following, state("p/", a=2, b=1)) == [Change("p/a", 2, 1)]
     assert list(following.receive(written("p/a", 2, 1, 1))) == []
 
 
-def test_two_values_with_equal_versions_are_both_reported(following: Following) -> None:
+def test_two_values_with_equal_versions_are_both_reported(following: Following[Change]) -> None:
     assert list(following.receive(written("p/a", 3, 1, 1))) == [Change("p/a", 3, 1)]
     assert list(following.receive(written("p/a", 2, 1, 2))) == [Change("p/a", 2, 1)]
 
 
-def test_an_interrupted_read_starts_again_with_the_next_connection(following: Following) -> None:
+def test_an_interrupted_read_starts_again_with_the_next_connection(
+    following: Following[Change],
+) -> None:
     connect(following, number=3)
     assert following.to_read is not None
     assert following.pause_after(Unavailable("broken")) > 0
@@ -124,15 +137,15 @@ def test_an_interrupted_read_starts_again_with_the_next_connection(following: Fo
     assert connect(following, resumed=True) == "e-4"
 
 
-def test_a_watch_compares_all_keys_after_a_lost_worker(following: Following) -> None:
+def test_a_watch_compares_all_keys_after_a_lost_worker(following: Following[Change]) -> None:
     assert list(following.receive(event("end", reason="lost", message=""))) == []
     assert connect(following) is None
 
 
 def test_a_watch_gives_up_before_its_first_connection_but_never_afterwards(
-    following: Following, caplog: pytest.LogCaptureFixture
+    following: Following[Change], caplog: pytest.LogCaptureFixture
 ) -> None:
-    first = Following("", current=False, retries=1)
+    first = follow("", current=False, retries=1)
     first.pause_after(Unavailable("full"))
     with pytest.raises(Unavailable, match="full"):
         first.pause_after(Unavailable("full"))
@@ -145,7 +158,7 @@ def test_a_watch_gives_up_before_its_first_connection_but_never_afterwards(
 
 
 def test_a_stream_that_ends_at_once_counts_as_a_failed_attempt() -> None:
-    following = Following("", current=False, retries=0)
+    following = follow("", current=False, retries=0)
     following.request()
     with pytest.raises(Unavailable, match="at once"):
         following.pause_after(None)
@@ -153,7 +166,7 @@ def test_a_stream_that_ends_at_once_counts_as_a_failed_attempt() -> None:
 
 def test_a_wait_ends_soon_after_its_timeout() -> None:
     now = 0.0
-    following = Following("k", current=True, exact=True, retries=0, within=60, clock=lambda: now)
+    following = follow("k", current=True, exact=True, retries=0, within=60, clock=lambda: now)
     assert following.request()["timeout"].read == SILENCE
     connect(following)
     now = 15.0
@@ -169,7 +182,7 @@ def test_a_wait_ends_soon_after_its_timeout() -> None:
 
 
 def test_a_wait_with_a_timeout_of_zero_reads_once() -> None:
-    following = Following("k", current=True, exact=True, retries=9, within=0)
+    following = follow("k", current=True, exact=True, retries=9, within=0)
     with pytest.raises(Unavailable):
         following.pause_after(Unavailable("full"))
     connect(following)
@@ -180,15 +193,72 @@ def test_a_wait_with_a_timeout_of_zero_reads_once() -> None:
 
 def test_a_pause_is_not_negative_if_the_timeout_ends_meanwhile() -> None:
     times = iter((0.0, 0.98, 1.02))
-    following = Following(
+    following = follow(
         "k", current=True, exact=True, retries=9, within=1, clock=lambda: next(times)
     )
     assert following.pause_after(Unavailable("full")) >= 0
 
 
 def test_an_answer_that_is_no_event_stream_raises_its_reason() -> None:
-    stream = answer(200, b"", **{"Content-Type": "text/event-stream"})
-    assert is_stream(stream)
-    assert not is_stream(answer(200, b"<html>"))
-    assert isinstance(refusal(refused(401, "Reading needs a token")), Refused)
-    assert isinstance(refusal(answer(200, {"success": True})), UnexpectedAnswer)
+    check_stream(answer(200, b"", **{"Content-Type": "text/event-stream"}))
+    with pytest.raises(Refused):
+        check_stream(refused(401, "Reading needs a token"))
+    with pytest.raises(UnexpectedAnswer):
+        check_stream(answer(200, b"<html>"))
+
+
+def listing(**entries: tuple[int, object]) -> httpx.Response:
+    """Return a page with a version and a value for each key; None stands for a delete."""
+    data = {
+        key: {"version": version} | ({} if value is None else {"value": value})
+        for key, (version, value) in entries.items()
+    }
+    return answer(200, {"success": True, "state": {"data": data}})
+
+
+@pytest.fixture
+def moved() -> Following[Change]:
+    """A watch that knew `a`, `b` and the delete of `c` when its first node failed."""
+    made = follow("", current=True, nodes=2, retries=0)
+    connect(made)
+    read(made, listing(a=(5, "new"), b=(5, "new"), c=(5, None)))
+    assert (made.pause_after(Unavailable("gone")), made.node) == (0, 1)
+    assert connect(made) is None
+    return made
+
+
+def test_a_node_that_lags_brings_no_older_version_and_no_delete(moved: Following[Change]) -> None:
+    behind = listing(a=(3, "old"), c=(3, "old"))
+    assert read(moved, behind) == []
+    connect(moved)
+    assert read(moved, behind) == []
+    catching_up = (
+        event("data_deleted", 1, key="a", version=4),
+        *(written(key, "old", 4, 2) for key in "bc"),
+        *(written(key, "new", 5, 3) for key in "abc"),
+        event("data_deleted", 4, key="c", version=5),
+    )
+    assert list(moved.receive(b"".join(catching_up))) == []
+    assert list(moved.receive(written("c", "back", 6, 5))) == [Change("c", "back", 6)]
+
+
+def test_a_key_is_deleted_if_the_node_that_showed_it_lacks_it(moved: Following[Change]) -> None:
+    assert read(moved, listing(a=(5, "new"))) == []
+    for expected in ([], [Change("a", deleted=True)]):
+        connect(moved)
+        assert read(moved, listing()) == expected
+    assert list(moved.receive(written("a", "new", 5, 1))) == [Change("a", "new", 5)]
+
+
+def test_a_silent_node_gets_one_more_connection(moved: Following[Change]) -> None:
+    read(moved, listing())
+    silence = httpx.ReadTimeout("timed out", request=httpx.Request("GET", URL))
+    assert (moved.pause_after(silence), moved.node) == (0, 1)
+    assert moved.request()["headers"] == {"Last-Event-ID": "e-0"}
+    assert (moved.pause_after(silence), moved.node) == (0, 0)
+
+
+def test_frequent_heartbeats_do_not_bring_frequent_readings(moved: Following[Change]) -> None:
+    read(moved, listing())
+    assert list(moved.receive(b":\n\n")) == []
+    assert moved.to_read is None

@@ -1,0 +1,105 @@
+"""Many keys at once, and requests that an older node lacks."""
+
+import json
+
+import pytest
+
+from gossipnode.client import (
+    BadRequest,
+    Client,
+    ConditionFailed,
+    MemberMissing,
+    UnexpectedAnswer,
+    Unsupported,
+    Write,
+    batches,
+    calls,
+    in_batches,
+)
+from tests.client.answers import refused
+from tests.client.conftest import Connect
+from tests.support.asked_node import url
+from tests.support.process import NodeProcess
+
+
+@pytest.fixture
+def client(connect: Connect, node: NodeProcess) -> Client:
+    return connect(url(node))
+
+
+def test_a_batch_writes_all_or_none(client: Client) -> None:
+    null, short, nothing = client.batch(
+        [Write("all/a", None), Write("all/b", 2, ttl=600), Write("all/none", delete=True)]
+    )
+    assert list(client.entries("all/")) == [null.entry, short.entry]
+    assert (nothing.deleted, nothing.version) == (True, 0)
+    with pytest.raises(ConditionFailed) as raised:
+        client.batch([Write("all/a", delete=True), Write("all/b", 3, if_version=0)])
+    assert raised.value.key == "all/b"
+    assert list(client.entries("all/")) == [null.entry, short.entry]
+    assert client.batch([]) == []
+
+
+def test_a_prefix_is_deleted_in_several_batches(client: Client) -> None:
+    client.set("old", "stays")
+    for writes in in_batches(Write(f"old/{number}", number) for number in range(1_001)):
+        client.batch(writes)
+    assert client.delete_prefix("old/", dry_run=True) == 1_001
+    assert client.delete_prefix("old/") == 1_001
+    assert [entry.key for entry in client.entries("old")] == ["old"]
+    with pytest.raises(BadRequest, match="prefix is empty"):
+        client.delete_prefix("")
+
+
+def test_the_lines_of_an_export_can_be_merged(client: Client) -> None:
+    client.set("saved/a", 1)
+    _, line, last = client.export("saved/")
+    assert json.loads(last) == {"entries": 1}
+    assert client.merge([line]) == 0
+    entry = json.loads(line)
+    newer = entry | {"version": entry["version"] + 1}
+    assert client.merge([json.dumps(newer).encode()]) == 1
+    assert [each.version for each in client.entries("saved/")] == [newer["version"]]
+
+
+def test_a_node_takes_the_largest_batch_that_is_cut(node: NodeProcess) -> None:
+    writes = [Write(f"large/{number}", "ü" * 60_000) for number in range(9)]
+    first, second = in_batches(writes)
+    assert first + second == writes
+    with Client(url(node)) as client:
+        assert len(client.batch(first)) == 8
+        for too_many in (writes, [Write(str(number), 1) for number in range(1_001)]):
+            with pytest.raises(BadRequest, match="in_batches"):
+                client.batch(too_many)
+
+
+def test_a_batch_is_cut_before_a_repeated_key() -> None:
+    writes = [Write("a", 1), Write("b", 1), Write("a", 2)]
+    assert list(in_batches(writes)) == [writes[:2], writes[2:]]
+    assert [len(lines) for lines in in_batches([b"{}\n"] * 1_001)] == [1_000, 1]
+
+
+@pytest.mark.parametrize("write", [Write("k", object()), Write("k", 1, delete=True)])
+def test_a_write_that_cannot_be_sent_is_named(write: Write) -> None:
+    with pytest.raises(BadRequest, match="'k'"):
+        batches.batch([write])
+
+
+def test_an_unknown_member_cannot_be_forgotten(client: Client) -> None:
+    with pytest.raises(MemberMissing):
+        client.forget("no/body")
+
+
+def test_an_older_node_is_named_as_the_cause() -> None:
+    unknown = refused(404, "Cannot POST /gossip/batch", "POST")
+    batch = batches.batch([Write("a", 1)])
+    for read in (batch.answered, calls.forget("a").answered, batches.Export("").check):
+        with pytest.raises(Unsupported, match="too old"):
+            read(unknown)
+    with pytest.raises(BadRequest, match="too old"):
+        batch.answered(refused(413, "The body is too large", "POST"))
+
+
+def test_a_page_of_another_server_is_no_export() -> None:
+    with pytest.raises(UnexpectedAnswer):
+        batches.Export("").lines(b"<html>\n")

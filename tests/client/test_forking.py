@@ -1,0 +1,66 @@
+"""Both clients in a process that forks."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.asked_node import url
+from tests.support.process import ROOT, NodeProcess, clean_environment
+
+PROGRAM = """
+import asyncio, os, sys, traceback
+from gossipnode.client import AsyncClient, Client
+
+kind, url = sys.argv[1:]
+node = Client(url) if kind == "Client" else AsyncClient(url)
+
+def loop():
+    return (lambda result: result) if kind == "Client" else asyncio.new_event_loop().run_until_complete
+
+done, step = loop(), next if kind == "Client" else anext
+for number in range(4):
+    done(node.set(f"{kind}/{number}", number))
+changes = node.watch(f"{kind}/0", current=True)
+assert done(step(changes)).value == 0
+
+def work(number):
+    done = loop()
+    assert {done(node.get(f"{kind}/{number}")).value for _ in range(30)} == {number}
+    if number == 1:
+        done(node.set(f"{kind}/0/child", "seen by both"))
+        assert done(step(changes)).value == "seen by both"
+    done(changes.close() if kind == "Client" else changes.aclose())
+    done(node.close())
+
+children = []
+for number in range(4):
+    if (pid := os.fork()) == 0:
+        try:
+            work(number)
+        except BaseException:
+            traceback.print_exc()
+        os._exit(0)
+    children.append(pid)
+for pid in children:
+    os.waitpid(pid, 0)
+print(done(step(changes)).value, done(node.get(f"{kind}/3")).value, flush=True)
+os._exit(0)
+"""
+
+
+@pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
+def test_children_neither_use_nor_close_the_connections_of_their_parent(
+    node: NodeProcess, kind: str
+) -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", PROGRAM, kind, url(node)],
+        check=False,
+        cwd=ROOT,
+        env=clean_environment(),
+        capture_output=True,
+        text=True,
+        timeout=30,
+    )
+    # A watch whose connection broke would have written a warning.
+    assert (done.stdout, done.stderr) == ("seen by both 3\n", "")

@@ -3,6 +3,8 @@
 import logging
 import signal
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from operator import attrgetter
 from typing import TYPE_CHECKING, Annotated, NamedTuple
 
@@ -64,8 +66,7 @@ def watch(
         run = Program(command)
         # This way the program that is running ends as well.
         signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
-    _tell_of_breaks()
-    with node(url, token) as client:
+    with node(url, token) as client, _telling_of_breaks():
         if members:
             found = client.watch_members(current=current)
             reports = (_of_member(member, whole=json) for member in found)
@@ -99,8 +100,7 @@ def wait(
     json: Json = False,
 ) -> None:
     """Wait until a key has a value, and print that."""
-    _tell_of_breaks()
-    with node(url, token) as client, waiting(f"waiting for {key}"):
+    with node(url, token) as client, _telling_of_breaks(), waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
     say_entry(entry, whole=json)
 
@@ -112,8 +112,15 @@ class _Told(logging.Handler):
         tell(record.getMessage())
 
 
-def _tell_of_breaks() -> None:
-    logging.getLogger("gossipnode.client").addHandler(_Told())
+@contextmanager
+def _telling_of_breaks() -> Iterator[None]:
+    log = logging.getLogger("gossipnode.client")
+    log.addHandler(_Told())
+    try:
+        yield
+    finally:
+        # The thread of `--debounce` would report that the client closes its connection.
+        log.disabled = True
 
 
 class _Report(NamedTuple):

@@ -7,7 +7,7 @@ import httpx
 
 from gossipnode.client.answers import fields, require_route
 from gossipnode.client.calls import Call, checked_key, json_text
-from gossipnode.client.errors import BadRequest, UnexpectedAnswer
+from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.events import LONGEST
 from gossipnode.client.values import Change, Write
 
@@ -80,7 +80,7 @@ class Export:
         self.has_begun = False
         """Whether the caller has got a line, so that no other node can take over."""
         self._prefix = prefix
-        self._rest = b""
+        self._rest = self._last = b""
 
     def request(self) -> dict[str, Any]:
         """Return the arguments of `build_request` of an `httpx` client."""
@@ -102,12 +102,14 @@ class Export:
             if b'"gossipnode-state"' not in lines[0]:
                 raise UnexpectedAnswer("the server sends no export of a node")
             self.has_begun = True
+        if lines:
+            self._last = lines[-1]
         return [line + b"\n" for line in lines]
 
     def finish(self) -> None:
-        """Raise `UnexpectedAnswer` if the answer was empty or ended within a line."""
-        if self._rest or not self.has_begun:
-            raise UnexpectedAnswer("the server sends no whole export")
+        """Raise `Unavailable` if the answer has ended before the last line of an export."""
+        if self._rest or not self._last.startswith(b'{"entries":'):
+            raise Unavailable("the export ends before its last line")
 
 
 def _write_text(write: Write) -> bytes:

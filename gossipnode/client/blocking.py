@@ -13,7 +13,6 @@ import httpx
 from gossipnode.client import batches, calls
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, meaning
-from gossipnode.client.errors import Unavailable
 from gossipnode.client.following import Following, check_stream
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
 from gossipnode.client.subjects import Keys, Members
@@ -218,7 +217,10 @@ class Client:
     def _stream(
         self, node: int, request: dict[str, Any], check: Callable[[httpx.Response], None]
     ) -> Generator[bytes, None, None]:
-        """Yield the parts of an answer. `check` raises the error for one that is not wanted."""
+        """Yield the parts of an answer. `check` raises the error for one that is not wanted.
+
+        In a forked process it ends early: the rest belongs to the parent.
+        """
         pid, http = os.getpid(), self._http.get()[node]
         response = http.send(http.build_request(**request), stream=True)
         parts = response.iter_bytes()
@@ -229,7 +231,7 @@ class Client:
             for part in parts:
                 yield part
                 if os.getpid() != pid:
-                    raise Unavailable("the connection belongs to the parent process")
+                    return
         finally:
             if os.getpid() == pid:
                 response.close()

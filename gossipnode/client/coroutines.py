@@ -12,7 +12,6 @@ import httpx
 from gossipnode.client import batches, calls
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts, meaning
-from gossipnode.client.errors import Unavailable
 from gossipnode.client.following import Following, check_stream
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
 from gossipnode.client.subjects import Keys, Members
@@ -94,7 +93,7 @@ class AsyncClient:
         return count
 
     async def merge(self, lines: Sequence[bytes]) -> int:
-        """Merge one batch of the entries of an export; return how many were newer than the node's."""
+        """Merge one batch of the entries of an export; return how many were newer."""
         return await self._ask(batches.merge(lines)) if lines else 0
 
     async def export(self, prefix: str = "") -> AsyncIterator[bytes]:
@@ -195,7 +194,10 @@ class AsyncClient:
     async def _stream(
         self, node: int, request: dict[str, Any], check: Callable[[httpx.Response], None]
     ) -> AsyncGenerator[bytes, None]:
-        """Yield the parts of an answer. `check` raises the error for one that is not wanted."""
+        """Yield the parts of an answer. `check` raises the error for one that is not wanted.
+
+        In a forked process it ends early: the rest belongs to the parent.
+        """
         pid, http = os.getpid(), self._http.get()[node]
         response = await http.send(http.build_request(**request), stream=True)
         parts = response.aiter_bytes()
@@ -206,7 +208,7 @@ class AsyncClient:
             async for part in parts:
                 yield part
                 if os.getpid() != pid:
-                    raise Unavailable("the connection belongs to the parent process")
+                    return
         finally:
             if os.getpid() == pid:
                 await response.aclose()

@@ -96,7 +96,7 @@ class Following(Generic[T]):
         }
 
     def attempts(self, timeout: float) -> Attempts:
-        """Return the attempts for `to_read`. If they fail, the whole watch turns to another node."""
+        """Return the attempts for `to_read`. If they fail, the watch turns to another node."""
         retries = 0 if self._has_others else self._retries
         timeout = min(timeout, SHORT_SILENCE) if self._has_others else timeout
         return Attempts(self._nodes, retries, timeout, is_read=True, only=self.node)

@@ -9,6 +9,7 @@ from gossipnode.client import (
     Client,
     ConditionFailed,
     MemberMissing,
+    Unavailable,
     UnexpectedAnswer,
     Unsupported,
     Write,
@@ -100,6 +101,10 @@ def test_an_older_node_is_named_as_the_cause() -> None:
         batch.answered(refused(413, "The body is too large", "POST"))
 
 
-def test_a_page_of_another_server_is_no_export() -> None:
+def test_a_part_of_an_export_or_another_page_is_no_export() -> None:
+    export = batches.Export("")
+    export.lines(b'{"format":"gossipnode-state","release":1}\n')
+    with pytest.raises(Unavailable, match="last line"):
+        export.finish()
     with pytest.raises(UnexpectedAnswer):
         batches.Export("").lines(b"<html>\n")

@@ -16,7 +16,9 @@ kind, url = sys.argv[1:]
 node = Client(url) if kind == "Client" else AsyncClient(url)
 
 def loop():
-    return (lambda result: result) if kind == "Client" else asyncio.new_event_loop().run_until_complete
+    if kind == "Client":
+        return lambda result: result
+    return asyncio.new_event_loop().run_until_complete
 
 done, step = loop(), next if kind == "Client" else anext
 for number in range(4):

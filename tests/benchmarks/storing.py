@@ -16,6 +16,7 @@ from tests.support.waiting import eventually
 
 VALUE = "x" * 198
 """200 bytes as JSON."""
+AT_ONCE = 50_000
 PATIENCE = 200
 NODES = 20
 IN_A_ROW = 500
@@ -30,7 +31,10 @@ def joining(keys: int = 1_000_000) -> dict[str, float]:
         newcomer.kill()
         newcomer.forget()
         version = time.time_ns() // 1_000_000
-        flood(full.port, [masked(arrays("key", keys, version, turn=1, value=VALUE))])
+        # One connection for all would be closed before its end, because it never answers.
+        for part in range(keys // AT_ONCE):
+            stream = arrays(f"key-{part}", AT_ONCE, version, turn=1, value=VALUE)
+            flood(full.port, [masked(stream)])
         settle(full)
         newcomer.start()
         newcomer.wait_ready(within=PATIENCE)

@@ -6,6 +6,7 @@ after they arrive. The admin shows nothing of a damaged row but its key.
 
 from contextlib import suppress
 from typing import Any, Final
+from urllib.parse import unquote
 
 from django.contrib import admin, messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
@@ -19,15 +20,17 @@ from django.urls import reverse
 from django.utils.html import format_html
 
 from gossip import services
+from gossip.admin import filters, search
 from gossip.admin.entry_form import EntryForm
-from gossip.admin.paging import MOST, LargeTableAdmin
+from gossip.admin.paging import MOST, IndexedChangeList, LargeTableAdmin, alias
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.dashboard.rows import moment, short_id
+from gossip.dashboard.rows import moment, preview, short_id
 from gossip.models import EntryRow
 from gossip.stores.checking import RowDamaged, entry_from_row
 from gossip.stores.damage import damaged_keys
 from gossip.stores.scanning import select_keys
+from gossip.utils.escaping import in_line, in_text, literal, visible
 
 __all__ = ["EntryAdmin", "EntryRow"]
 
@@ -35,20 +38,23 @@ PREVIEW: Final = 80
 """Characters of a value that a list shows."""
 SHOWN: Final = 100
 """Characters of a key that a list shows; a key may have 512 bytes."""
-_LAST: Final = "\U0010ffff"
+_BY_COLUMNS: Final = (filters.State, filters.Written, filters.Writer)
 
 
 # It has the name of Django's own action, which would delete rows, and so replaces it.
 @admin.action(description="Delete the selected entries, on all nodes…", permissions=["delete"])
 def delete_selected(
-    model_admin: "EntryAdmin", request: HttpRequest, rows: QuerySet[EntryRow]
+    model_admin: "EntryAdmin", request: HttpRequest, _rows: QuerySet[EntryRow]
 ) -> HttpResponse | None:
     """Ask for confirmation, then delete the selected entries through the services."""
     if request.POST.get("select_across") == "1":
         # This selects all rows of the table, also those behind the last page.
         messages.error(request, "Nothing was deleted: select the entries of one page at a time.")
         return None
-    chosen = rows.filter(value__isnull=False).only("key")
+    # Django has looked the aliases up as if they were keys.
+    keys = map(literal, request.POST.getlist(ACTION_CHECKBOX_NAME))
+    stored = EntryRow.objects.filter(key__in=keys, value__isnull=False).order_by("key")
+    chosen = [EntryRow(key=alias(key)) for key in stored.values_list("key", flat=True)]
     if request.POST.get("confirmed") != "yes":
         return _ask_first(model_admin, request, [str(row) for row in chosen])
     deleted = 0
@@ -59,7 +65,7 @@ def delete_selected(
                 model_admin.delete_model(request, row)
                 deleted += 1
     except GossipError as error:
-        messages.error(request, f"Not all was done: {error}")
+        messages.error(request, in_line(f"Not all was done: {error}"))
     were = "entry was" if deleted == 1 else "entries were"
     messages.info(request, f"{deleted} {were} deleted.")
     return None
@@ -76,21 +82,44 @@ def _ask_first(model_admin: "EntryAdmin", request: HttpRequest, keys: list[str])
     return TemplateResponse(request, "gossip/admin/delete_entries.html", context)
 
 
+class EntryList(IndexedChangeList):
+    """The first `MOST` keys that match the search and the filters."""
+
+    def get_results(self, request: HttpRequest) -> None:
+        """Find the keys once, so that counting and paging read no others."""
+        try:
+            prefixes = search.spellings(literal(self.query))
+        except search.TooManySpellings:
+            messages.warning(request, "Keys have too many spellings of this, so case counts.")
+            prefixes = [literal(self.query)]
+        chosen = request.GET.keys() & {each.parameter_name for each in _BY_COLUMNS}
+        keys = search.first_keys(
+            self.queryset if chosen else None,
+            prefixes,
+            literal(request.GET.get("key__gt", "")),
+            MOST,
+            descending=self.get_ordering(request, self.queryset)[0] == "-key",
+        )
+        self.queryset = self.queryset.filter(key__in=keys)
+        super().get_results(request)
+
+
 class EntryAdmin(LargeTableAdmin):
     """The entries, in order of keys."""
 
     form = EntryForm
     list_per_page = 100
-    lookups = ("key__gt",)
-    list_display = ("shown_key", "preview", "listed_version", "listed_time", "writer")
+    list_filter = (filters.Behind, *_BY_COLUMNS)
+    lookups = tuple(each.parameter_name for each in list_filter)
+    list_display = ("shown_key", "preview", "listed_version", "listed_time", "listed_end", "writer")
     list_display_links = ("shown_key",)
     # Only the column with an index: any other would sort the whole table.
     sortable_by = ("shown_key",)
     ordering = ("key",)
     search_fields = ("key",)
     search_help_text = (
-        f"Keys that begin with this. A list ends after {MOST:,} keys; below its last page"
-        " is a link to those behind."
+        f"Keys that begin with this, in any case. A list ends after {MOST:,} keys; below its last"
+        " page is a link to those behind."
     )
     actions = (delete_selected,)
     change_list_template = "gossip/admin/entries.html"
@@ -105,37 +134,40 @@ class EntryAdmin(LargeTableAdmin):
             return rows.only("key")
         return rows
 
+    def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[ChangeList]:  # noqa: ARG002
+        """Use `EntryList`."""
+        return EntryList
+
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         """Return the list, with the checked columns of the rows on its page."""
         page = super().get_changelist_instance(request)
-        sound = _sound_entries([row.key for row in page.result_list])
+        sound = _sound_entries([literal(row.key) for row in page.result_list])
         for row in page.result_list:
-            row.entry = sound.get(row.key)
+            row.entry = sound.get(literal(row.key))
         return page
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
         """Return the row of a key, or None. Raises `Unavailable` if the key is damaged."""
-        if _is_damaged(object_id):
+        if _is_damaged(literal(object_id)):
             raise services.Unavailable(f"the stored entry of {object_id!r} is damaged")
-        return super().get_object(request, object_id, from_field)
+        row = super().get_object(request, object_id, from_field)
+        if row is not None and row.value is not None:
+            row.value = in_text(row.value)
+        return row
 
     def get_search_results(
-        self, _request: HttpRequest, queryset: QuerySet[EntryRow], search_term: str
+        self, _request: HttpRequest, queryset: QuerySet[EntryRow], _search_term: str
     ) -> tuple[QuerySet[EntryRow], bool]:
-        """Search by prefix, with the index on keys; `LIKE` would read the whole table."""
-        if not search_term:
-            return queryset, False
-        found = queryset.filter(key__gte=search_term)
-        behind = following(search_term)
-        return (found if behind is None else found.filter(key__lt=behind)), False
+        """Leave the search to `EntryList`; Django's would read the whole table."""
+        return queryset, False
 
     @admin.display(description="key", ordering="key")
     def shown_key(self, row: EntryRow) -> str:
         """Return the key, cut to `SHOWN` characters."""
-        key: str = row.key
+        key = literal(row.key)
         if len(key) <= SHOWN:
-            return key
-        return format_html('<span title="{}">{}…</span>', key, key[:SHOWN])
+            return visible(key)
+        return format_html('<span title="{}">{}…</span>', visible(key), visible(key[:SHOWN]))
 
     @admin.display(description="value")
     def preview(self, row: EntryRow) -> str:
@@ -143,8 +175,9 @@ class EntryAdmin(LargeTableAdmin):
         entry = _listed(row)
         if entry is None or entry.value is None:
             return format_html("<em>{}</em>", "damaged" if entry is None else "deleted")
-        text = entry.value.decode()
-        return text if len(text) <= PREVIEW else f"{text[:PREVIEW]}…"
+        if not entry.lasts(filters.now()):
+            return format_html("<em>{}</em>", "expired")
+        return preview(entry.value, PREVIEW)
 
     @admin.display(description="version")
     def listed_version(self, row: EntryRow) -> int | None:
@@ -159,24 +192,40 @@ class EntryAdmin(LargeTableAdmin):
     @admin.display(description="written")
     def written(self, row: EntryRow | Entry) -> str:
         """Return when it was written, by the writer's clock."""
-        return format_html('<span class="nowrap">{}</span>', moment(row.timestamp))
+        return _time(row.timestamp)
+
+    @admin.display(description="expires", empty_value="")
+    def listed_end(self, row: EntryRow) -> str | None:
+        """Return `expires` for a list, where it is empty for entries that stay."""
+        entry = _listed(row)
+        return None if entry is None or entry.expires_at is None else self.expires(entry)
+
+    @admin.display(description="expires")
+    def expires(self, row: EntryRow | Entry) -> str:
+        """Return when it expires."""
+        return "never" if row.expires_at is None else _time(row.expires_at)
 
     @admin.display(description="writer")
     def writer(self, row: EntryRow) -> str:
         """Return the writer's id, shortened; the form of the entry has all of it."""
         entry = _listed(row)
         origin = "" if entry is None else entry.origin or ""
-        return format_html('<span title="{}">{}</span>', origin, short_id(origin))
+        return format_html('<span title="{}">{}</span>', visible(origin), short_id(origin))
+
+    @admin.display(description="writer")
+    def whole_writer(self, row: EntryRow) -> str:
+        """Return the writer's id."""
+        return visible(row.origin or "unknown")
 
     def get_readonly_fields(self, _request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
         """Return the fields that cannot change: all but the value, once the entry exists."""
-        return () if obj is None else ("key", "version", "written", "origin", "expires_at")
+        return () if obj is None else ("key", "version", "written", "whole_writer", "expires")
 
     def get_fields(self, _request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
         """Return the fields; a new entry has only a key and a value."""
         if obj is None:
             return ("key", "value", "seen")
-        return ("key", "value", "seen", "version", "written", "origin", "expires_at")
+        return ("key", "value", "seen", "version", "written", "whole_writer", "expires")
 
     # Writing. Django would run these views in a transaction, which holds SQLite's only write lock.
     # The services wait for the journal, and the journal needs that lock.
@@ -190,6 +239,9 @@ class EntryAdmin(LargeTableAdmin):
     ) -> Any:
         """Add or change an entry, outside a transaction."""
         view: Any = self._changeform_view  # type: ignore[attr-defined]  # left out of the stubs
+        # The link in Django's message about a saved entry is percent-encoded twice. A `%` of the
+        # key itself is `_25` here.
+        object_id = object_id and unquote(object_id)
         try:
             return view(request, object_id, form_url, extra_context)
         except services.Unavailable as error:
@@ -215,13 +267,13 @@ class EntryAdmin(LargeTableAdmin):
             return self._report(request, error)
 
     def save_model(self, _request: HttpRequest, obj: EntryRow, _form: Any, change: bool) -> None:
-        """Save nothing: the form has written the entry. Reload a changed one."""
-        if change:
-            obj.refresh_from_db()
+        """Save nothing: the form has written the entry. A new one gets its alias."""
+        if not change:
+            obj.key = alias(obj.key)
 
     def delete_model(self, request: HttpRequest, obj: EntryRow) -> None:
         """Write a tombstone, which spreads to all nodes."""
-        services.delete(obj.key)
+        services.delete(literal(obj.key))
         log: Any = super().log_deletions
         log(request, [obj])
 
@@ -232,9 +284,13 @@ class EntryAdmin(LargeTableAdmin):
     def _report(self, request: HttpRequest, error: GossipError) -> HttpResponse:
         # The outcome of an unanswered write is unknown, and its message says so.
         known = "" if isinstance(error, WriteUnanswered) else "Nothing was changed: "
-        messages.error(request, f"{known}{error}")
+        messages.error(request, in_line(f"{known}{error}"))
         entries = reverse("admin:gossip_entryrow_changelist", current_app=self.admin_site.name)
         return HttpResponseRedirect(entries)
+
+
+def _time(millis: int) -> str:
+    return format_html('<span class="nowrap">{}</span>', moment(millis))
 
 
 def _listed(row: EntryRow) -> Entry | None:
@@ -255,16 +311,3 @@ def _is_damaged(key: str) -> bool:
     if EntryRow.objects.filter(key=key).exists():
         return key not in _sound_entries([key])
     return damaged_keys(router.db_for_read(EntryRow)).filter(key=key).exists()
-
-
-def following(prefix: str) -> str | None:
-    """Return the first text after all that begin with this prefix; None if there is none.
-
-    Texts are in order of code points. SQLite orders by the bytes of UTF-8, which is the same.
-    """
-    head = prefix.rstrip(_LAST)
-    if not head:
-        return None
-    # Between these two are only surrogates, which UTF-8 cannot encode.
-    successor = "\ue000" if head[-1] == "\ud7ff" else chr(ord(head[-1]) + 1)
-    return head[:-1] + successor

@@ -11,6 +11,7 @@ from gossip import services
 from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnanswered
 from gossip.core.replica.values import normalise
 from gossip.models import EntryRow
+from gossip.utils.escaping import in_line, in_text, literal
 
 READABLE: Final = 100_000
 """Characters of a value that may be shown indented, which makes deeply nested ones far longer."""
@@ -25,7 +26,9 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     """
 
     # Spaces at the ends belong to the key.
-    key = forms.CharField(strip=False, widget=forms.TextInput(attrs={"size": 80}))
+    key = forms.CharField(
+        strip=False, widget=forms.TextInput(attrs={"size": 80, "autocapitalize": "none"})
+    )
 
     value = forms.CharField(
         label="Value, as JSON",
@@ -44,7 +47,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         super().__init__(*args, **kwargs)
         self.initial["seen"] = self.instance.version or 0
         if self.instance.value is not None:
-            self.initial["value"] = indented(self.instance.value)
+            self.initial["value"] = in_text(indented(self.instance.value))
 
     def clean_key(self) -> str:
         """Return the key if it is valid."""
@@ -67,12 +70,14 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         given: dict[str, Any] = super().clean() or {}
         if self.errors:
             return given
+        # The row of an existing entry has an alias: see `gossip.admin.paging`.
+        key = given.get("key") or literal(self.instance.key)
         try:
-            self._write(given.get("key", self.instance.key), given["value"], given["seen"])
+            self._write(key, given["value"], given["seen"])
         except WriteUnanswered as unknown:
             raise forms.ValidationError(str(unknown)) from None
         except GossipError as error:
-            raise forms.ValidationError(f"Nothing was changed: {error}") from None
+            raise forms.ValidationError(in_line(f"Nothing was changed: {error}")) from None
         return given
 
     def validate_unique(self) -> None:
@@ -108,8 +113,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         else:
             holds = f"it is now {_quoted(now.value.decode())}, by {now.origin or 'somebody'}"
         return forms.ValidationError(
-            f"Nothing was saved: somebody else wrote this entry, and {holds}. What you typed is"
-            " still here: save again to put it in the place of that."
+            f"Nothing was saved: somebody else wrote this entry, and {in_line(holds)}. What you"
+            " typed is still here: save again to put it in the place of that."
         )
 
 

@@ -4,7 +4,7 @@ They work in any `AdminSite`. That of a standalone node lists them on its index;
 below the tables of `gossip.admin.stored`.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
@@ -21,14 +21,23 @@ from gossip import services
 from gossip.core.errors import GossipError
 from gossip.core.stats import MemberView
 from gossip.dashboard import chronicle
-from gossip.dashboard.rows import ago, called, last_sign
+from gossip.dashboard.rows import called, member_row
 from gossip.dashboard.words import REFUSED
+from gossip.utils.escaping import literal
 
 PER_PAGE: Final = 100
 FORGET_AT_ONCE: Final = 500
 """Members in one form; Django takes 1,000 fields."""
 
 T = TypeVar("T")
+
+_STATUSES: Final[dict[str, Callable[[MemberView], bool]]] = {
+    "active": lambda view: view.status == "active",
+    "suspected": lambda view: view.status == "suspected",
+    "lost": lambda view: view.status == "lost",
+    "inactive": lambda view: view.status == "inactive",
+}
+_KINDS: Final[dict[str, Callable[[chronicle.Line], bool]]] = {"trouble": lambda line: line.trouble}
 
 
 class Page(NamedTuple):
@@ -67,8 +76,8 @@ def members(request: HttpRequest, site: AdminSite) -> HttpResponse:
     def context() -> dict[str, Any]:
         now = services.overview().me.last_seen
         everybody = services.members("all")
-        found = _found(request, everybody, _texts_of_member)
-        rows = [(view, called(view.record), ago(now - last_sign(view))) for view in found["page"]]
+        found = _found(request, everybody, _texts_of_member, _STATUSES)
+        rows = [(view, member_row(view, now)) for view in found["page"]]
         lost = sum(view.status == "lost" for view in everybody)
         return {**found, "rows": rows, "lost": lost}
 
@@ -121,7 +130,7 @@ def history(request: HttpRequest, site: AdminSite) -> HttpResponse:
 
     def context() -> dict[str, Any]:
         lines = [chronicle.line(record) for record in services.history()]
-        found = _found(request, lines, lambda line: (line.text, line.detail, line.clock))
+        found = _found(request, lines, lambda line: (line.text, line.detail, line.clock), _KINDS)
         return {**found, "embedded": settings.GOSSIP.embedded}
 
     return _render(request, site, HISTORY, context)
@@ -142,14 +151,29 @@ ASIDE = Page("aside", "Deferred updates", "now/aside/", aside, "gossip.view_entr
 PAGES: Final = (MEMBERS, FORGET, HISTORY, REFUSED_INPUT, ASIDE)
 
 
+def contains(texts: Iterable[str | None], wanted: str) -> bool:
+    """Whether one of the texts contains what somebody typed, in any case."""
+    folded = literal(wanted).casefold()
+    return any(folded in (text or "").casefold() for text in texts)
+
+
 def _found(
-    request: HttpRequest, items: Iterable[T], texts: Callable[[T], tuple[str, ...]]
+    request: HttpRequest,
+    items: Iterable[T],
+    texts: Callable[[T], tuple[str, ...]],
+    filters: Mapping[str, Callable[[T], bool]],
 ) -> dict[str, Any]:
-    """Return the template's context: one page of the items that match the search."""
-    wanted = request.GET.get("q", "").strip()
-    found = [item for item in items if any(wanted in text for text in texts(item))]
-    page = Paginator(found, PER_PAGE).get_page(request.GET.get("page"))
-    return {"page": page, "wanted": wanted, "query": urlencode({"q": wanted})}
+    """Return the template's context: one page of the items that match search and filter."""
+    wanted, only = request.GET.get("q", "").strip(), request.GET.get("only", "")
+    chosen = filter(filters[only], items) if only in filters else items
+    found = [item for item in chosen if contains(texts(item), wanted)]
+    return {
+        "page": Paginator(found, PER_PAGE).get_page(request.GET.get("page")),
+        "wanted": wanted,
+        "only": only,
+        "filters": list(filters),
+        "query": urlencode({"q": wanted, "only": only}),
+    }
 
 
 def _texts_of_member(view: MemberView) -> tuple[str, ...]:

@@ -1,20 +1,37 @@
-"""Admin lists for tables that are too large to be counted or sorted."""
+"""Admin lists for tables that are too large to be counted or sorted.
+
+Django puts a row's primary key into URLs, forms, messages and its log, where not every text
+survives: a browser turns a line break into CRLF and resolves `..`, and PostgreSQL refuses U+0000.
+So the rows that Django gets have an `alias` as primary key, and `literal` returns the stored one.
+"""
 
 from functools import cached_property
 from typing import Any, Final
-from urllib.parse import urlencode
 
 from django.contrib import admin
-from django.contrib.admin.views.main import SEARCH_VAR, ChangeList
+from django.contrib.admin.views.main import ChangeList
 from django.core.paginator import Paginator
 from django.db import DatabaseError
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
+
+from gossip.utils.escaping import literal, visible
 
 MOST: Final = 1_000
 """Rows that the pages of one list reach. Others need a prefix or a first key, because the database
 reads all rows that an offset skips."""
+
+
+def alias(key: str) -> str:
+    """Return the text that stands for a primary key; for most keys, the key itself."""
+    return key.replace(".", "\\u002e") if key in {".", ".."} else visible(key)
+
+
+def _aliased(row: Model) -> Model:
+    if isinstance(row.pk, str):
+        row.pk = alias(row.pk)
+    return row
 
 
 class BoundedPaginator(Paginator):  # type: ignore[type-arg]  # not generic at run time
@@ -48,8 +65,7 @@ class IndexedChangeList(ChangeList):
         if not (full and ascending):
             return ""
         last = getattr(self.result_list[len(self.result_list) - 1], self.pk_attname)
-        search = {SEARCH_VAR: self.query} if self.query else {}
-        return urlencode({f"{self.pk_attname}__gt": last, **search})
+        return self.get_query_string({f"{self.pk_attname}__gt": last})
 
 
 class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at run time
@@ -60,10 +76,11 @@ class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generi
 
     paginator = BoundedPaginator
     show_full_result_count = False
+    show_facets = admin.ShowFacets.NEVER
 
     lookups: tuple[str, ...] = ()
-    """Lookups that a URL may name; each has an index. Django takes any: a regular expression would
-    hold the interpreter's lock, and so block the node."""
+    """Lookups that a URL may name. Django takes any: a regular expression would hold the
+    interpreter's lock, and so block the node."""
 
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
@@ -75,6 +92,18 @@ class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generi
             context = self.admin_site.each_context(request) | (extra_context or {})
             context["message"] = str(error)
             return TemplateResponse(request, "gossip/admin/no_node.html", context, status=503)
+
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        """Return the list; its rows have aliases."""
+        page = super().get_changelist_instance(request)
+        for row in page.result_list:
+            _aliased(row)
+        return page
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
+        """Return the row that has this alias, or None."""
+        row = super().get_object(request, literal(object_id), from_field)
+        return row and _aliased(row)
 
     def lookup_allowed(self, lookup: str, value: str, request: HttpRequest) -> bool:  # noqa: ARG002
         """Whether a URL may name this lookup."""

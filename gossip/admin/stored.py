@@ -3,11 +3,13 @@
 from typing import Any
 
 from django.contrib import admin
+from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern
 
-from gossip.admin.pages import FORGET, HISTORY, MEMBERS, REFUSED_INPUT, Page
-from gossip.admin.paging import LargeTableAdmin
+from gossip.admin import filters
+from gossip.admin.pages import FORGET, HISTORY, MEMBERS, REFUSED_INPUT, Page, contains
+from gossip.admin.paging import MOST, LargeTableAdmin
 from gossip.admin.site import NodeAdminSite
 from gossip.dashboard.rows import moment
 from gossip.models import NodeRow, PeerRow
@@ -50,9 +52,26 @@ class PeerAdmin(_ReadOnly):
 
     related_pages = (MEMBERS, FORGET)
     list_display = ("node_id", "gossip_endpoint", "seen", "region", "version")
-    search_fields = ("node_id", "gossip_endpoint")
+    fields = (
+        *("node_id", "public_key", "gossip_endpoint", "api_endpoint", "region", "capabilities"),
+        *("version", "incarnation", "seen", "row"),
+    )
+    list_filter = (filters.Seen, "region")
+    lookups = ("seen", "region")
+    search_fields = ("node_id", "gossip_endpoint", "region")
     ordering = ("node_id",)
     sortable_by = ("node_id",)
+
+    def get_search_results(
+        self, _request: HttpRequest, queryset: QuerySet[PeerRow], search_term: str
+    ) -> tuple[QuerySet[PeerRow], bool]:
+        """Find peers with all words, in any case: the databases know that of ASCII only."""
+        if not search_term.strip():
+            return queryset, False
+        texts = queryset.values_list(*self.search_fields)
+        words = search_term.split()
+        found = [its[0] for its in texts if all(contains(its, word) for word in words)]
+        return queryset.filter(node_id__in=found[:MOST]), False
 
     @admin.display(description="last seen")
     def seen(self, row: PeerRow) -> str:
@@ -65,3 +84,9 @@ class NodeAdmin(_ReadOnly):
 
     related_pages = (HISTORY, REFUSED_INPUT)
     list_display = ("node_id", "incarnation")
+    fields = ("node_id", "incarnation", "floor", "epoch")
+
+    @admin.display(description="clock floor")
+    def floor(self, row: NodeRow) -> str:
+        """Return the wall time that was stored last."""
+        return moment(row.clock_floor)

@@ -8,6 +8,7 @@ from django.template.defaultfilters import pluralize
 from gossip.dashboard.rows import duration, iso, moment, short_id
 from gossip.dashboard.words import reason_word
 from gossip.services import Record
+from gossip.utils.escaping import in_line
 
 ABOUT_MEMBERS: Final = {
     "peer_joined": "joined",
@@ -53,7 +54,7 @@ def _counted(record: Record, what: str) -> str:
 
 
 def line(record: Record) -> Line:
-    text, detail = _told(record)
+    text, detail = map(in_line, _told(record))
     trouble = record.kind in TROUBLE or bool(record.kind == "started" and record.detail)
     return Line(record.number, iso(record.at), moment(record.at), text, detail, trouble)
 

@@ -10,11 +10,14 @@ from gossip import services
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import EntryRow, MemberRow, called, entry_row, member_row
+from gossip.utils.escaping import literal
 
 ROWS: Final = 25
 """Rows of a list on one page, so that it stays readable in a cluster of any size."""
 TEXT: Final = 512
 """Characters of a filter that are used: no key and no id is longer."""
+PREFIX: Final = 6 * TEXT
+"""Characters of a prefix that are used: it may be a key of nothing but escapes."""
 STATUSES: Final = ("all", "active", "suspected", "lost", "inactive")
 _WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "active": 3}
 _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
@@ -66,7 +69,7 @@ class Data(NamedTuple):
 def parse(given: QueryDict) -> Query:
     status, sort = given.get("status", "all"), given.get("sort", "trouble")
     return Query(
-        prefix=given.get("prefix", "")[:TEXT],
+        prefix=given.get("prefix", "")[:PREFIX],
         after=given.get("after", "")[:TEXT],
         member=given.get("member", "")[:TEXT],
         status=status if status in STATUSES else "all",
@@ -89,7 +92,8 @@ def members(query: Query, everybody: list[MemberView], now: int) -> Members:
 
 async def data(query: Query, now: int) -> Data:
     """Return one page of the data; other tasks run meanwhile."""
-    steps = services.aslices(prefix=query.prefix, after=query.after, limit=ROWS + 1)
+    prefix = literal(query.prefix)[:TEXT]
+    steps = services.aslices(prefix=prefix, after=query.after, limit=ROWS + 1)
     found: list[Entry] = []
     async for step in steps:
         found += step
@@ -101,10 +105,10 @@ async def data(query: Query, now: int) -> Data:
 def _matches(view: MemberView, query: Query) -> bool:
     if query.status not in {"all", view.status}:
         return False
-    text = query.member.lower()
+    text = literal(query.member).casefold()
     record = view.record
     texts = (record.name, record.node_id, record.api_endpoint or "", record.gossip_endpoint or "")
-    return any(text in each.lower() for each in texts)
+    return any(text in each.casefold() for each in texts)
 
 
 def _number(text: str, digits: int) -> int:

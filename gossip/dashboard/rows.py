@@ -1,4 +1,4 @@
-"""Members and entries as rows of the page: texts of limited length, not yet escaped."""
+"""Members and entries as rows of the page: visible texts of limited length, not yet HTML."""
 
 from datetime import UTC, datetime
 from typing import NamedTuple
@@ -9,6 +9,7 @@ import msgspec
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
+from gossip.utils.escaping import in_text, visible
 
 SHORT_ID = 20
 """Characters of the longest id that is shown in full; ours have 66."""
@@ -62,10 +63,10 @@ def member_row(view: MemberView, now: int) -> MemberRow:
         status=view.status,
         since=iso(since),
         ago=ago(now - since),
-        address=address,
+        address=visible(address),
         href=address if address.startswith(("http://", "https://")) else "",
-        region=record.region,
-        software=record.software or f"protocol {record.version}",
+        region=visible(record.region),
+        software=visible(record.software or f"protocol {record.version}"),
         data=_DATA[view.same_data],
     )
 
@@ -84,24 +85,37 @@ def entry_row(entry: Entry, now: int) -> EntryRow:
         # Deep nesting can make it thirty times as long.
         shown = text
     return EntryRow(
-        key=entry.key,
-        preview=text[: 4 * PREVIEW].decode(errors="ignore")[:PREVIEW],
-        value=shown.decode(errors="ignore"),
+        key=visible(entry.key),
+        preview=preview(text, PREVIEW),
+        value=in_text(shown.decode(errors="ignore")),
         rest="" if whole else f"The first {SHOWN:,} of {len(text):,} bytes.",
-        href=f"gossip/data/{quote(entry.key, safe='')}",
+        href=path_of(entry.key),
         tag=entry.tag,
         ttl=0 if entry.expires_at is None else max(1, (entry.expires_at - now) // 1000),
     )
 
 
+def preview(value: bytes, length: int) -> str:
+    """Return the first characters of a value, and `…` if it has more."""
+    text = value[: 4 * (length + 1)].decode(errors="ignore")
+    return in_text(text if len(text) <= length else f"{text[:length]}…")
+
+
+def path_of(key: str) -> str:
+    """Return the path of a key in the HTTP interface, as a browser can send it."""
+    # Browsers resolve the segments `.` and `..`, even as `%2E`. The node decodes the slash.
+    slash = "%2F" if key in {".", ".."} else "/"
+    return f"gossip/data{slash}{quote(key, safe='')}"
+
+
 def called(record: PeerRecord) -> str:
     """Return the name of a node, else its host and port, else its shortened id."""
-    return short_id(record.node_id) if record.called == record.node_id else record.called
+    return short_id(record.node_id) if record.called == record.node_id else visible(record.called)
 
 
 def short_id(node_id: str) -> str:
     """Shorten an id to its two ends, which people compare."""
-    return node_id if len(node_id) <= SHORT_ID else f"{node_id[:10]}…{node_id[-6:]}"
+    return visible(node_id if len(node_id) <= SHORT_ID else f"{node_id[:10]}…{node_id[-6:]}")
 
 
 def ago(millis: int) -> str:

@@ -8,7 +8,7 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from django.conf import settings
 
@@ -16,6 +16,8 @@ from gossip import services
 from gossip.core.errors import GossipError
 from gossip.utils.escaping import in_line
 
+ABSENT: Final = "absent"
+"""The status of a member that left in order, and that other lists show no more."""
 _WITHIN: Final = 10.0
 """Seconds for an answer over HTTP."""
 _ANYWHERE: Final = {"0.0.0.0", "::", ""}  # noqa: S104  # addresses that are bound, not one to bind
@@ -27,38 +29,55 @@ class Holder(NamedTuple):
     keys: Sequence[str]
     status: str
     node_id: str
+    name: str
 
 
 def holders() -> Iterator[str]:
-    """Yield a line for each member: names of its keys, status, id. Raises `GossipError`."""
+    """Yield a line for each member: names of its keys, status, id, name. Raises `GossipError`."""
     try:
         found = _of_this_node()
     except services.NoEngine as missing:
         # The command may know only the port of the node, and not its data directory.
         found = _at_the_port(missing)
-    for keys, status, node_id in sorted(found, key=lambda holder: tuple(holder.keys)):
-        yield f"{in_line(','.join(keys) or 'none')}\t{status}\t{in_line(node_id)}"
+    # A member that becomes absent between the two questions is in both answers.
+    for holder in sorted({holder.node_id: holder for holder in found}.values(), key=_order):
+        # A node that starts knows only the address of a member that it has not found yet.
+        keys = ",".join(holder.keys) or ("unknown" if holder.status == "lost" else "none")
+        yield "\t".join(map(in_line, (keys, holder.status, holder.node_id, holder.name or "-")))
+
+
+def _order(holder: Holder) -> tuple[tuple[str, ...], str]:
+    return tuple(holder.keys), holder.name
 
 
 def _of_this_node() -> list[Holder]:
-    others = [(view.record, view.status) for view in services.members("all")]
-    everybody = [(services.overview().me, "active"), *others]
-    return [Holder(record.cluster_keys, status, record.node_id) for record, status in everybody]
+    everybody = [
+        (services.overview().me, "active"),
+        *((view.record, view.status) for view in services.members("all")),
+        *((view.record, ABSENT) for view in services.members(ABSENT)),
+    ]
+    return [Holder(it.cluster_keys, status, it.node_id, it.name) for it, status in everybody]
 
 
 def _at_the_port(missing: GossipError) -> list[Holder]:
+    try:
+        listed, absent = _ask("all"), _ask(ABSENT)
+    except (OSError, HTTPException, ValueError):
+        raise missing from None
+    if not listed.get("success"):
+        raise GossipError(f"the node does not say: {listed.get('message')}")
+    # A node of an earlier release refuses the second question.
+    peers = [*listed["peers"], *(peer | {"status": ABSENT} for peer in absent.get("peers", ()))]
+    return [
+        Holder(peer.get("clusterKeys", []), peer["status"], peer["nodeId"], peer.get("name", ""))
+        for peer in peers
+    ]
+
+
+def _ask(status: str) -> Any:
     node = settings.GOSSIP
     host = "127.0.0.1" if node.host in _ANYWHERE else node.host
     headers = {"Authorization": f"Bearer {min(node.api_tokens)}"} if node.api_tokens else {}
-    try:
-        with closing(HTTPConnection(host, node.port, timeout=_WITHIN)) as connection:
-            connection.request("GET", "/gossip/peers?status=all", headers=headers)
-            answer = json.loads(connection.getresponse().read())
-    except (OSError, HTTPException, ValueError):
-        raise missing from None
-    if not answer.get("success"):
-        raise GossipError(f"the node does not say: {answer.get('message')}")
-    return [
-        Holder(peer.get("clusterKeys", []), peer["status"], peer["nodeId"])
-        for peer in answer["peers"]
-    ]
+    with closing(HTTPConnection(host, node.port, timeout=_WITHIN)) as connection:
+        connection.request("GET", f"/gossip/peers?status={status}", headers=headers)
+        return json.loads(connection.getresponse().read())

@@ -1,8 +1,10 @@
 r"""Writes control characters as escapes such as `\u001b`.
 
-Text from other nodes and from clients must not direct a terminal, nor look like lines of ours.
+Text from other nodes and from clients must not direct a terminal, nor look like lines of ours. And
+two keys that differ must look different.
 """
 
+import json
 import re
 from typing import Final
 
@@ -12,6 +14,17 @@ _CONTROLS: Final = (
 """Characters that move the cursor, or change colours or the direction of text, and invalid ones."""
 _of_text: Final = re.compile(f"[{_CONTROLS}]").sub
 _of_line: Final = re.compile(f"[{_CONTROLS}\t\n]").sub
+
+_of_key: Final = re.compile(r"[^ -~]|\A | \Z| (?= )|(?<= ) |\\(?=u[0-9a-f]{4})").sub
+"""Finds all but printable ASCII, spaces that a page drops, and a backslash that looks like ours."""
+_is_blank: Final = re.compile(
+    r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0"
+    r"\U000e0100-\U000e01ef]"
+).match
+"""Letters and marks without a shape: fillers, variation selectors, the empty Braille pattern."""
+_escapes: Final = re.compile(
+    r"\\ud[89ab][0-9a-f]{2}\\ud[c-f][0-9a-f]{2}|\\u(?!d[89a-f])[0-9a-f]{4}"
+).sub
 
 
 def in_text(text: str) -> str:
@@ -24,5 +37,27 @@ def in_line(text: str) -> str:
     return _of_line(_escape, text)
 
 
+def visible(key: str) -> str:
+    """Return a key or a name with an escape for each character that a reader could not see.
+
+    Different keys give different results: `literal` reverses this.
+    """
+    return _of_key(_escape_unseen, key)
+
+
+def literal(shown: str) -> str:
+    """Return the text that `visible` shows like this. Half a surrogate pair stays as it is."""
+    return _escapes(lambda found: json.loads(f'"{found[0]}"'), shown)
+
+
+def _escape_unseen(found: re.Match[str]) -> str:
+    character = found[0]
+    if character.isprintable() and not character.isascii() and not _is_blank(character):
+        return character
+    return _escape(found)
+
+
 def _escape(found: re.Match[str]) -> str:
-    return f"\\u{ord(found[0]):04x}"
+    """Return the escape of JSON: beyond U+FFFF, a surrogate pair."""
+    code = ord(found[0])
+    return f"\\u{code:04x}" if code <= 0xFFFF else json.dumps(found[0]).strip('"')

@@ -1,5 +1,6 @@
 """The list of entries in the admin: its queries, its search and its permissions."""
 
+import re
 import time
 from types import SimpleNamespace
 from urllib.parse import quote
@@ -14,14 +15,15 @@ from django.test.utils import CaptureQueriesContext
 from pytest_django import Settings
 
 from gossip import services
-from gossip.admin.entries import following
+from gossip.admin import search
 from gossip.admin.entry_form import EntryForm
 from gossip.admin.logins import ATTEMPTS, FailedLogins
 from gossip.admin.paging import MOST, IndexedChangeList
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
-from gossip.models import EntryRow
+from gossip.models import EntryRow, NodeRow
 from gossip.stores.rows import upsert_entries
+from gossip.utils.escaping import visible
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("gossip.admin.urls")]
 
@@ -60,12 +62,12 @@ def listed(client: Client, query: str = "") -> tuple[str, list[str]]:
     "query",
     ["", "?p=9", "?q=key/012", "?key__gt=key/01100", "?o=-1", "?o=3", "?o=-4.1", "?q=nothing"],
 )
-def test_a_list_takes_four_queries_and_none_reads_the_whole_table(
+def test_a_list_takes_few_queries_and_none_reads_the_whole_table(
     client: Client, query: str
 ) -> None:
     _, queries = listed(client, query)
-    # One each for the user, the number of entries, the keys of the page and their rows.
-    assert len(queries) == (3 if "nothing" in query else 4)
+    # The user, some spellings, the keys of the list, their number, the page and its rows.
+    assert len(queries) <= 10
     for sql in queries:
         with connection.cursor() as cursor:
             cursor.execute(f"EXPLAIN QUERY PLAN {sql}")
@@ -88,8 +90,8 @@ def test_the_last_page_links_to_the_entries_after_it(client: Client) -> None:
     assert "?key__gt=key%2F00999&amp;q=key%2F" in page
     page, _ = listed(client, "?key__gt=key/00999&q=key/")
     assert "key/01000" in page
-    assert "key/00999<" not in page
-    assert "deleted" not in page
+    assert "key_2F00999" not in page
+    assert "<em>deleted" not in page
 
 
 @pytest.mark.parametrize("query", ["?p=9", "?q=deleted", "?o=-1&p=10"])
@@ -111,13 +113,57 @@ def test_a_search_finds_every_character_after_the_prefix(client: Client, odd: st
     upsert_entries("default", [Entry(key, 1, b"1") for key in [*keys, "odd ", "pdd"]])
     page, _ = listed(client, f"?q={quote(f'odd{odd}')}")
     assert "3 entries" in page
-    assert all(key in page for key in keys)
+    assert all(visible(key) in page for key in keys)
 
 
-def test_the_bound_after_a_prefix_is_valid_text_or_none() -> None:
-    assert following("\U0010ffff") is None
-    assert following("a\U0010ffff") == "b"
-    assert following("a\ud7ff") == "a\ue000"
+def keys_of(client: Client, query: str) -> list[str]:
+    return re.findall(r'name="_selected_action" value="([^"]*)"', listed(client, query)[0])
+
+
+def test_a_search_ignores_case_and_reads_escapes(client: Client) -> None:
+    keys = ["STRASSE/Ü", "Straße/ü\n", "strasse/u"]
+    upsert_entries("default", [Entry(key, 1, b"1") for key in keys])
+    assert keys_of(client, "?q=strasse/Ü") == ["STRASSE/Ü", r"Straße/ü\u000a"]
+    assert keys_of(client, "?q=strasse/Ü&o=-1") == [r"Straße/ü\u000a", "STRASSE/Ü"]
+    assert keys_of(client, r"?q=Straße/ü\u000a") == [r"Straße/ü\u000a"]
+
+
+def test_a_search_with_too_many_spellings_says_that_case_counts(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(search, "JUMPS", 2)
+    upsert_entries("default", [Entry(key, 1, b"1") for key in ("AB", "Ab", "aB", "ab")])
+    assert "so case counts" in listed(client, "?q=aB")[0]
+    assert keys_of(client, "?q=aB") == ["aB"]
+
+
+def test_filters_choose_entries_by_state_age_and_writer(client: Client) -> None:
+    now = int(time.time() * 1_000)
+    NodeRow.objects.create(node_id="0xme", incarnation=1, clock_floor=1)
+    rows = [
+        Entry("f/ended", 1, b"1", 1_000, now - 7_200_000, "0xother"),
+        Entry("f/ending", 1, b"1", 4_102_444_800_000, now, "0xme"),
+        Entry("f/gone", 1, None),
+        Entry("f/stays", 1, b"1", None, now, "0xother"),
+    ]
+    upsert_entries("default", rows)
+    for query, wanted in {
+        "state=live": "ending stays",
+        "state=expiring": "ending",
+        "state=deleted": "ended gone",
+        "written=hour": "ending stays",
+        "written=day": "ended ending stays",
+        "written=earlier": "gone",
+        "writer=here": "ending",
+        "writer=others": "ended gone stays",
+        "writer=others&state=live": "stays",
+    }.items():
+        assert keys_of(client, f"?q=f/&{query}") == [f"f/{name}" for name in wanted.split()], query
+    assert client.get(f"{LIST}?state=other").status_code == 302
+    assert "?key__gt=key%2F00999&amp;state=live" in listed(client, "?state=live&p=10&key__gt=g")[0]
+    for path in ("?q=f/", "f_2Fending/change/"):
+        page = client.get(LIST + path).content.decode()
+        assert ("2100-01-01 00:00:00 UTC" in page, "4102444800000" in page) == (True, False)
 
 
 def test_a_list_shows_only_the_beginning_of_a_value(client: Client) -> None:

@@ -8,7 +8,9 @@ from django.contrib.auth.models import User
 from django.test import Client
 
 from gossip.core.errors import WriteRefused
+from gossip.core.members.record import PeerRecord
 from gossip.runtime.ports import Unavailable
+from gossip.stores.rows import upsert_peers
 from tests.support.fake_port import FakePort
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("gossip.admin.urls")]
@@ -107,3 +109,32 @@ def test_an_action_says_that_the_node_is_unavailable_and_changes_nothing(
     answer = client.post("/admin/now/members/forget/", {"node_id": "0xa"}, follow=True)
     assert "the view does not answer" in answer.content.decode()
     assert [view.record.node_id for view in port.views] == ["0xa"]
+
+
+def test_members_are_found_in_any_case_and_by_status(client: Client, port: FakePort) -> None:
+    port.know("0xa", region="Zürich")
+    port.know("0xb", "lost", region="zürich\u202e")
+    page = client.get("/admin/now/members/?q=ZÜR").content.decode()
+    assert ("2 members" in page, r"zürich\u202e" in page) == (True, True)
+    page = client.get("/admin/now/members/?q=ZÜR&only=lost").content.decode()
+    assert ("0xa" in page, "0xb" in page) == (False, True)
+
+
+def test_the_history_can_show_only_trouble(client: Client, port: FakePort) -> None:
+    port.past.add(1, "peer_removed", "0xa", "node3")
+    port.past.add(2, "peer_joined", "0xa", "node3")
+    page = client.get("/admin/now/history/?q=NODE3&only=trouble").content.decode()
+    assert ("node3 is lost" in page, "node3 joined" in page) == (True, False)
+
+
+def test_peers_are_found_in_any_case_and_show_their_times(client: Client) -> None:
+    peers = [
+        PeerRecord(node_id=node_id, region=region, last_seen=946_684_800_000)
+        for node_id, region in (("0xa", "Zürich"), ("0xb", "north"))
+    ]
+    upsert_peers("default", peers)
+    for query in ("q=ZÜR", "region=Zürich&seen=earlier"):
+        page = client.get(f"/admin/gossip/peerrow/?{query}").content.decode()
+        assert ("0xa" in page, "0xb" in page) == (True, False)
+    page = client.get("/admin/gossip/peerrow/0xa/change/").content.decode()
+    assert "2000-01-01 00:00:00 UTC" in page

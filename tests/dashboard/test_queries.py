@@ -36,9 +36,9 @@ def test_an_invalid_parameter_counts_as_not_given(given: str) -> None:
 
 
 def test_texts_in_a_query_are_cut_to_their_bound() -> None:
-    long = "x" * (TEXT + 1)
+    long = "x" * (queries.PREFIX + 1)
     query = queries.parse(QueryDict(f"prefix={long}&after={long}&member={long}"))
-    assert {len(query.prefix), len(query.after), len(query.member)} == {TEXT}
+    assert (len(query.prefix), len(query.after), len(query.member)) == (queries.PREFIX, TEXT, TEXT)
 
 
 async def test_members_are_selected_by_status_text_and_page(port: FakePort) -> None:

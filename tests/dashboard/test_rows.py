@@ -74,7 +74,7 @@ def test_a_large_value_is_cut_with_a_note() -> None:
 
 def test_a_cut_within_a_character_omits_the_character() -> None:
     row = entry_row(Entry("k", 1, b'"%b"' % ("€" * SHOWN).encode()), NOW)
-    assert row.preview == '"' + "€" * (PREVIEW - 1)
+    assert row.preview == '"' + "€" * (PREVIEW - 1) + "…"
     assert row.value == '"' + "€" * ((SHOWN - 1) // 3)
 
 

@@ -100,7 +100,7 @@ def test_the_keys_command_lists_which_member_accepts_which_key(closed: Cluster) 
     assert status == 0
     name = read_key(keys_file(node).read_text()).name
     ids = {client.node_id() for client in closed.clients}
-    assert {tuple(line.split("\t")) for line in output.decode().splitlines()} == {
+    assert {tuple(line.split("\t")[:3]) for line in output.decode().splitlines()} == {
         (name, "active", node_id) for node_id in ids
     }
 

@@ -173,7 +173,7 @@ def test_the_commands_of_a_node_work_in_a_project(made: Path, tmp_path: Path) ->
         site.wait_ready()
         manage(made, "shell", "-c", "from catalogue import flags; flags.switch('x', True)", **its)
         [me] = site.client.get("/cluster/gossip/peers").json["peers"]
-        assert manage(made, "gossip", "keys", **its) == f"none\tactive\t{me['nodeId']}\n"
+        assert manage(made, "gossip", "keys", **its).startswith(f"none\tactive\t{me['nodeId']}\t")
         manage(made, "gossip", "backup", str(tmp_path / "backup"), **its)
     finally:
         site.stop()

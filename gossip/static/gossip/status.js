@@ -119,7 +119,7 @@ function search(form) {
   const wanted = new URLSearchParams(location.search);
   for (const name of ["page", "after"]) wanted.delete(name);
   for (const [name, text] of new FormData(form)) {
-    if (text && text !== "all") wanted.set(name, text); else wanted.delete(name);
+    if (text && !(name === "status" && text === "all")) wanted.set(name, text); else wanted.delete(name);
   }
   show(`?${wanted}`);
 }
@@ -147,6 +147,9 @@ document.addEventListener("focusin", ({ target }) => {
   if (form && !seen.has(form)) seen.set(form, form.dataset.tag);
 });
 
+// Browsers resolve the segments "." and "..", even as "%2E". The node decodes the slash.
+const pathOf = (key) => `gossip/data${key === "." || key === ".." ? "%2F" : "/"}${encodeURIComponent(key)}`;
+
 async function write(form, removes) {
   const tag = seen.get(form) ?? form.dataset.tag;
   const token = sessionStorage.getItem(TOKEN);
@@ -154,7 +157,7 @@ async function write(form, removes) {
   if (token) headers.Authorization = `Bearer ${token}`;
   if (tag) headers["If-Match"] = `"${tag}"`; else headers["If-None-Match"] = "*";
   // A PUT without the `ttl` of the address would make the value last for ever.
-  const path = form.dataset.href ?? `gossip/data/${encodeURIComponent(form.elements.key.value)}`;
+  const path = form.dataset.href ?? pathOf(form.elements.key.value);
   if (removes) return fetch(address(path.split("?")[0]), { method: "DELETE", headers });
   return fetch(address(path), { method: "PUT", headers, body: form.elements.value.value });
 }

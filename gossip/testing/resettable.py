@@ -59,12 +59,15 @@ class ResettableNode:
     def get(self, key: str) -> Entry | None:
         return self._core.get(key)
 
-    def entries(self) -> Iterator[Entry]:
-        return self._core.entries()
+    def entries(self, prefix: str = "", after: str = "") -> Iterator[Entry]:
+        return self._core.entries(prefix, after)
 
     def members(self) -> list[MemberView]:
         everybody = (*self._core.members(), *self.listed.values())
         return sorted(everybody, key=lambda view: view.record.node_id)
+
+    def absent(self) -> list[MemberView]:
+        return self._core.absent()
 
     def overview(self, now: Instant) -> Overview:
         return counting(self._core.overview(now), self.members())

@@ -77,7 +77,8 @@ def _at_the_port(missing: GossipError) -> list[Holder]:
 def _ask(status: str) -> Any:
     node = settings.GOSSIP
     host = "127.0.0.1" if node.host in _ANYWHERE else node.host
-    headers = {"Authorization": f"Bearer {min(node.api_tokens)}"} if node.api_tokens else {}
+    tokens = node.read_tokens or node.api_tokens
+    headers = {"Authorization": f"Bearer {min(tokens)}"} if tokens else {}
     with closing(HTTPConnection(host, node.port, timeout=_WITHIN)) as connection:
         connection.request("GET", f"/gossip/peers?status={status}", headers=headers)
         return json.loads(connection.getresponse().read())

@@ -27,6 +27,8 @@ x-node: &node
     PUBLIC_URL: https://node.example
     GOSSIP_PUBLIC_URL: wss://node.example/ws
     GOSSIP_API_TOKENS: ${GOSSIP_API_TOKENS:?set it in .env beside this file}
+    GOSSIP_READ_ACCESS: ${GOSSIP_READ_ACCESS:-open}
+    GOSSIP_READ_TOKENS: ${GOSSIP_READ_TOKENS:-}
     GOSSIP_BOOTSTRAP_PEERS: ${GOSSIP_BOOTSTRAP_PEERS:-}
   depends_on:
     migrate:

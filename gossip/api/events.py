@@ -16,7 +16,7 @@ Common timeouts are 30 and 60."""
 RETRY: Final = 3_000
 """Milliseconds after which a refused browser connects again, as after a lost connection."""
 KEPT: Final = 2 * 1_048_576
-"""Bytes of changes whose texts are kept: as many as may wait for one reader."""
+"""Bytes of changes whose texts are kept: more than the largest batch of writes."""
 
 _text = msgspec.json.Encoder().encode
 

@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from rest_framework import serializers
 from rest_framework.request import Request
 
+from gossip.api.events import HEARTBEAT
 from gossip.api.fields import (
     CountField,
     PositiveParameter,
@@ -67,6 +68,14 @@ class EventsQuerySerializer(QuerySerializer):
     )
     prefix = TextParameter(help_text="Only keys that begin with this; members are not filtered")
     key = TextParameter(default=None, help_text="Only exactly this key; members are not filtered")
+
+    heartbeat = PositiveParameter(
+        default=int(HEARTBEAT),
+        help_text=f"Seconds of silence before a comment is sent, and never over {HEARTBEAT:.0f}",
+    )
+
+    def validate_heartbeat(self, seconds: int) -> float:
+        return min(seconds, HEARTBEAT)
 
     def validate_types(self, text: str) -> frozenset[ChangeKind]:
         try:

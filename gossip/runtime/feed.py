@@ -15,11 +15,10 @@ from typing import Final
 from gossip.core.effects import Notice
 from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import Change, ChangeKind, Interest, Watch, WatchEnded, WatchRefused
-from gossip.runtime.watchers import HELD, Watchers
-from gossip.runtime.watchers import WatchCounts as WatchCounts
+from gossip.runtime.watchers import HELD, WatchCounts, Watchers
 
-RING: Final = 524_288
-"""Bytes of changes kept for watchers that reconnect: a quarter of what may wait for a reader."""
+RING: Final = 2 * 1_048_576
+"""Bytes of changes kept for watchers that reconnect: more than the largest batch of writes."""
 LINGER: Final = 60.0
 """Seconds that changes are recorded after the last watcher left: a guess, longer than browsers take
 to reconnect."""

@@ -18,8 +18,8 @@ from gossip.core.effects import NoticeKind
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 
-QUEUED: Final = 2 * 1_048_576
-"""Bytes that may wait for one reader: more than the largest batch of writes, which comes at once.
+QUEUED: Final = 4 * 1_048_576
+"""Bytes that may wait for one reader: the largest batches of writes come at once, two or three.
 `gossip.runtime.watchers` bounds the sum."""
 BATCH: Final = 65_536
 """Bytes after which a reader gets its batch, so that no step takes long."""
@@ -138,9 +138,14 @@ class Watch:
             self._wake()
         return True
 
-    def sweep(self) -> bool:
-        """If a change still waits that did at the last call, end the watch and return False."""
-        if self._taken < self._put_at_sweep:
+    @property
+    def unread(self) -> int:
+        """Bytes that wait for the reader."""
+        return self._put - self._taken
+
+    def sweep(self, *, strict: bool) -> bool:
+        """If `strict` and a change has waited since the last call, end the watch; return False."""
+        if strict and self._taken < self._put_at_sweep:
             return self._give_up()
         self._put_at_sweep = self._put
         return True

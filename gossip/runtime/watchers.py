@@ -1,8 +1,8 @@
 """The watchers of one process: how many there may be, what they may hold, and who wants a change.
 
 Watchers share the changes that wait for them, so a bound for each says little about their sum. The
-sum has its own rule: whenever half of `HELD` has been handed out, a sweep drops each watcher that
-still has not read what waited for it at the previous sweep. No older change stays in memory.
+sum has its own rule: a sweep comes after every `HELD / 2` bytes of changes. If more than that is
+unread, it drops each watcher that still has not read what waited for it at the previous sweep.
 """
 
 import resource
@@ -115,16 +115,17 @@ class Watchers:
         for watch in wanting:
             if not watch.put(change):
                 self.drop(watch)
-        if wanting:
-            self.count_change(change)
+        # Also if nobody wants it: a watcher that resumes may.
+        self.count_change(change)
 
     def count_change(self, change: Change) -> None:
-        """Count the memory of a change that watchers get, once for all of them."""
+        """Count the memory of a change, once for all its watchers."""
         self._handed_out += change.size
         if self._handed_out >= self._between_sweeps:
             self._handed_out = 0
+            crowded = sum(watch.unread for watch in self) > self._between_sweeps
             for watch in self:
-                if not watch.sweep():
+                if not watch.sweep(strict=crowded):
                     self.drop(watch)
 
     def drop(self, watch: Watch) -> None:

@@ -298,3 +298,17 @@ async def test_health_probes_of_orchestrators_need_no_token(
 
 async def test_a_peer_that_requests_no_upgrade_gets_426(closed: httpx.AsyncClient) -> None:
     assert (await closed.get("/ws")).status_code == 426
+
+
+@pytest.mark.parametrize("writers", [TOKENS, frozenset()])
+async def test_a_read_token_reads_and_cannot_write(
+    configure: Configure, port: FakePort, writers: frozenset[str]
+) -> None:
+    client = configure(api_tokens=writers, read_tokens=frozenset({"reader"}), reads_need_token=True)
+    for header in (password("reader"), "Bearer reader"):
+        client.headers["Authorization"] = header
+        assert (await client.get("/metrics")).status_code == 200
+    for method, path in (("PUT", "data/k"), ("POST", "batch"), ("DELETE", "peers/0xa")):
+        refused = await client.request(method, f"/gossip/{path}", json=1)
+        assert refused.status_code == 403
+        assert "can only read" in refused.json()["message"]

@@ -96,7 +96,7 @@ def test_the_manual_states_the_limits_of_the_code() -> None:
         f"the value is over {LIMITS.value // 1_024} KiB, or the body over {MAX_BODY // 1_024} KiB",
         f"`?limit=` ({PAGE}, at most {MOST:,})",
         f"`slow` ({QUEUED // 1_048_576} MiB waited for this client)",
-        f"the latest {RING // 1_024} KiB of changes",
+        f"the latest {RING // 1_048_576} MiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",
         f"A node serves {WATCHERS:,} streams",
     ):

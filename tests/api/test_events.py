@@ -165,6 +165,25 @@ async def test_a_silent_stream_sends_comments_as_heartbeats(port: FakePort) -> N
     assert [event.kind for event in parse(text)] == ["hello", "data_set"]
 
 
+async def test_a_client_can_ask_for_earlier_heartbeats(port: FakePort) -> None:
+    async with browsing(b"heartbeat=1") as browser:
+        await until(lambda: browser.body.endswith(b"\n:\n\n"))
+
+
+@pytest.mark.parametrize("query", [b"key=limit", b"key=limit&prefix=limit"])
+async def test_a_stream_can_follow_exactly_one_key(port: FakePort, query: bytes) -> None:
+    async with browsing(query) as browser:
+        port.hold(*(Entry(key, 1, b"1") for key in ("limit_old", "lim", "limit")))
+        port.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
+        written, left = await heard(browser, 2)
+    assert (written.data["key"], left.kind) == ("limit", "peer_left")
+
+
+@pytest.mark.parametrize("query", ["key=", "key=" + "k" * 513, "heartbeat=0"])
+async def test_an_impossible_option_is_refused(client: httpx.AsyncClient, query: str) -> None:
+    assert (await client.get(f"/gossip/events?{query}")).status_code == 400
+
+
 async def test_the_stream_ends_with_a_reason_when_the_node_stops(port: FakePort) -> None:
     async with browsing() as browser:
         port.hold(Entry("a", 1, b"1"))
@@ -197,6 +216,7 @@ async def test_one_watcher_too_many_is_refused(client: httpx.AsyncClient, port: 
     answer = await client.get("/gossip/events")
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
+    assert "as many watchers as it can" in answer.json()["message"]
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert (stats["watchers"], stats["watchersRefused"]) == (WATCHERS, 1)
     assert stats["watchersDropped"] == 0

@@ -124,3 +124,10 @@ async def test_other_requests_are_answered_while_thousands_of_members_are_listed
         answered += (await asyncio.create_task(client.get("/healthz"))).is_success
     assert answered >= 5
     assert [peer["nodeId"] for peer in listing.result().json()["peers"]][-len(ids) :] == ids
+
+
+@pytest.mark.usefixtures("cluster")
+async def test_only_a_listed_member_without_a_link_is_forgotten(client: httpx.AsyncClient) -> None:
+    answers = [await client.delete(f"/gossip/peers/{name}") for name in ("0xd/", "0xd", "0xa")]
+    assert [answer.status_code for answer in answers] == [200, 404, 409]
+    assert (await client.get("/gossip/peers?status=lost")).json()["peers"] == []

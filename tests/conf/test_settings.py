@@ -504,6 +504,7 @@ def test_a_short_token_warns() -> None:
 
 def test_secrets_appear_in_no_refusal_and_no_repr() -> None:
     assert set(SECRET_NAMES) == {
+        "GOSSIP_READ_TOKENS",
         *("DATABASE_URL", "DJANGO_SECRET_KEY", "DJANGO_SUPERUSER_PASSWORD"),
         *("GOSSIP_API_TOKENS", "GOSSIP_REDIS_URL"),
     }
@@ -657,3 +658,19 @@ def test_help_names_every_variable_once() -> None:
     heads = [line.split()[0] for line in lines if not line.startswith(" ")]
     assert heads == [variable.name for variable in VARIABLES]
     assert max(map(len, lines)) <= 100
+
+
+def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() -> None:
+    token = "0123456789abcdef"
+    assert settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings == ()
+    [warning] = settings(GOSSIP_READ_TOKENS=token).warnings
+    assert "has no effect" in warning
+    with pytest.raises(ConfigurationError, match="shares a token") as refused:
+        settings(GOSSIP_READ_TOKENS=token, GOSSIP_API_TOKENS=token)
+    assert token not in str(refused.value)
+
+
+@pytest.mark.parametrize("token", ["change-me-to-something-long", "replace-this-by-a-long-token"])
+def test_the_placeholder_of_an_example_gets_a_warning(token: str) -> None:
+    [warning] = settings(GOSSIP_API_TOKENS=f"0123456789abcdef,{token}").warnings
+    assert warning.startswith("GOSSIP_API_TOKENS has the placeholder")

@@ -38,6 +38,7 @@ class Stage:
             double.set(f"written/{name}", number)
 
     def _local(self, text: str) -> str:
+        text = text.replace("$TOKEN", "the-token-of-the-operator")
         return re.sub(
             r"(node\d)\.example:300\d", lambda match: f"localhost:{self._ports[match[1]]}", text
         )

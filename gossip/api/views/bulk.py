@@ -12,6 +12,7 @@ from gossip.api.serializers import ExportQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
+from gossip.formats.export import FIRST_LINE, last_line
 
 
 class BatchView(NodeView):
@@ -50,10 +51,10 @@ def _result(write: services.Write, entry: Entry | None) -> dict[str, object]:
 
 
 async def _lines(slices: AsyncIterator[list[Entry]]) -> AsyncIterator[Iterable[bytes]]:
-    """Yield the format of `gossip.stores.archive`. After an error, the last line is missing."""
-    yield [b'{"format":"gossipnode-state","release":1}\n']
+    """Yield the lines of an export. After an error, the last line is missing."""
+    yield [FIRST_LINE]
     count = 0
     async for entries in slices:
         count += len(entries)
         yield (encode_entry(entry) + b"\n" for entry in entries)
-    yield [b'{"entries":%d}\n' % count]
+    yield [last_line(count)]

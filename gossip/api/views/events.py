@@ -34,7 +34,9 @@ class EventsView(NodeView):
             return failure(501, "Events need an ASGI server")
         query = self.query.read(request)
         after = request.headers.get("Last-Event-ID") or None
-        stream = events.stream(query["types"], query["prefix"], after, key=query["key"])
+        stream = events.stream(
+            query["types"], query["prefix"], after, query["heartbeat"], key=query["key"]
+        )
         # The watch begins before the answer, so that a refusal can still set the status.
         try:
             first = await anext(stream)

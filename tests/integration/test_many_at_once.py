@@ -1,0 +1,71 @@
+"""The largest batch and the most watchers, under each server and through a web process."""
+
+import json
+from collections.abc import Iterator
+
+import pytest
+
+from gossip.api.batches import MAX_BATCH
+from gossip.runtime.watchers import WATCHERS
+from tests.support.client import Client
+from tests.support.nginx import NAME, below_a_path, nginx
+from tests.support.ports import free_port
+from tests.support.process import Launch, NodeProcess
+from tests.support.scaled import ScaledNode
+from tests.support.tls_client import TlsClient
+from tests.support.waiting import eventually
+from tests.support.watchers import read_until, watchers
+
+TOKEN = "a-token-of-the-test"
+SETTINGS = {"GOSSIP_API_TOKENS": TOKEN, "PUBLIC_URL": f"https://{NAME}/node1"}
+HEADERS = {"Authorization": f"Bearer {TOKEN}"}
+USUAL_LIMIT = ("sh", "-c", 'ulimit -S -n 1024; exec "$@"', "sh")
+
+
+@pytest.fixture(scope="module", params=["rungossip", "daphne", "web process"])
+def node(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[NodeProcess]:
+    directory = tmp_path_factory.mktemp("many") / "node"
+    whole: NodeProcess | ScaledNode
+    if request.param == "web process":
+        whole = ScaledNode(directory, web=1, workers=1, settings=SETTINGS)
+        processes = [*whole.web, *whole.workers]
+    else:
+        whole = NodeProcess(free_port(), directory, launch=Launch(request.param), settings=SETTINGS)
+        processes = [whole]
+    for process in processes:
+        process.prefix = USUAL_LIMIT
+    with whole:
+        yield processes[0]
+
+
+def takes_a_mebibyte_only_as_a_batch(client: Client, root: str) -> None:
+    writes = [{"key": f"large/{number}", "value": "x" * 1_000} for number in range(1_000)]
+    body = json.dumps({"writes": writes}).encode().ljust(MAX_BATCH)
+    sent = (("batch", body), ("batch", body + b" "), ("data", body))
+    answers = [client.request("POST", f"{root}/gossip/{to}", text, **HEADERS) for to, text in sent]
+    assert [answer.status for answer in answers] == [200, 413, 413]
+    assert len(answers[0].json["results"]) == len(writes)
+    assert str(MAX_BATCH) in answers[1].json["message"]
+
+
+def test_only_a_batch_may_have_a_mebibyte(node: NodeProcess) -> None:
+    takes_a_mebibyte_only_as_a_batch(node.client, "")
+
+
+def test_the_shipped_proxy_passes_the_largest_batch_on(node: NodeProcess) -> None:
+    with nginx([node.port], below_a_path) as proxy:
+        takes_a_mebibyte_only_as_a_batch(TlsClient(proxy), "/node1")
+
+
+def test_all_watchers_hear_of_a_write_and_one_more_is_refused(node: NodeProcess) -> None:
+    with watchers(node.port, ["key=config"] * WATCHERS) as streams:
+        refused = node.client.get("/gossip/events")
+        assert refused.status == 503
+        assert "as many watchers as it can" in refused.json["message"]
+        assert "event=watchers_refused" in node.output.read_text()
+        assert node.client.request("PUT", "/gossip/data/config", b"4711", **HEADERS).status == 201
+        for stream in streams:
+            read_until(stream, b'"value":4711')
+    eventually(lambda: node.client.stats()["watchers"] == 0)

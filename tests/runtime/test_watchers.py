@@ -1,0 +1,76 @@
+"""The bounds on all watchers of a process, and who gets a change."""
+
+import resource
+
+import pytest
+from structlog.testing import capture_logs
+
+from gossip.core.replica.entries import Entry
+from gossip.runtime.feed import Feed
+from gossip.runtime.watch import Interest, WatchEnded, WatchRefused
+from gossip.services import LIMITS
+from tests.runtime.test_feed import begin
+
+VALUE = b"1" * 10_000
+
+
+async def test_each_watcher_gets_its_own_keys_while_others_come_and_go() -> None:
+    feed = Feed()
+    wanted = {
+        Interest(): ["a", "ab", "abc", "b"],
+        Interest(prefix="ab"): ["ab", "abc"],
+        Interest(key="ab"): ["ab"],
+        Interest(key="b"): ["b"],
+    }
+    watches = [begin(feed, interest) for interest in wanted]
+    for interest in wanted:
+        begin(feed, interest).close()
+    for key in wanted[Interest()]:
+        feed.entry(Entry(key, 1, b"1"))
+    for watch in watches:
+        assert [change.subject for change in await watch.batch()] == wanted[watch.interest]
+
+
+async def test_the_largest_batch_drops_nobody_and_can_be_resumed() -> None:
+    feed = Feed()
+    watch = begin(feed)
+    for number in range(LIMITS.batch_keys):
+        feed.entry(Entry(f"k{number}", 1, b"1" * (LIMITS.batch_bytes // LIMITS.batch_keys)))
+    assert feed.counts.dropped == 0
+    assert begin(feed, after=watch.start).resumed
+
+
+async def test_stalled_watchers_of_different_keys_share_one_bound() -> None:
+    held = 20 * len(VALUE)
+    feed = Feed(held=held)
+    prompt = begin(feed)
+    stalled = [begin(feed, Interest(key=f"k{number}")) for number in range(100)]
+    for number in range(100):
+        feed.entry(Entry(f"k{number}", 1, VALUE))
+        assert len(await prompt.batch()) == 1
+        assert sum(watch.has_changes for watch in stalled) * len(VALUE) <= held
+    with pytest.raises(WatchEnded, match="too slow"):
+        await stalled[0].batch()
+
+
+async def test_a_watcher_that_holds_little_outlasts_a_flood_of_other_keys() -> None:
+    feed = Feed(held=20 * len(VALUE))
+    watch = begin(feed, Interest(key="quiet"))
+    for key in ("quiet", *["busy"] * 100):
+        feed.entry(Entry(key, 1, VALUE))
+    assert len(await watch.batch()) == 1
+
+
+async def test_few_descriptors_admit_few_watchers_and_the_log_says_so_once(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (8, 8))
+    feed = Feed()
+    begin(feed)
+    begin(feed)
+    with capture_logs() as logged:
+        for _ in range(3):
+            with pytest.raises(WatchRefused, match="2: raise its `ulimit -n` to 4096"):
+                begin(feed)
+    assert [line["event"] for line in logged] == ["watchers_refused"]
+    assert feed.counts.refused == 3

@@ -1,0 +1,36 @@
+"""Many event streams at one node, on plain sockets that cost their client next to nothing."""
+
+import socket
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+
+from gossip.host.descriptors import raise_limit
+
+TIMEOUT = 30.0
+
+
+@contextmanager
+def watchers(port: int, queries: Sequence[str]) -> Iterator[list[socket.socket]]:
+    """Open a stream for each query, all at once, and wait until each has begun."""
+    raise_limit()
+    with ExitStack() as stack:
+        streams = []
+        for query in queries:
+            stream = stack.enter_context(socket.create_connection(("127.0.0.1", port), TIMEOUT))
+            request = f"GET /gossip/events?{query} HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            stream.sendall(request.encode())
+            streams.append(stream)
+        for stream in streams:
+            read_until(stream, b"event: hello")
+        yield streams
+
+
+def read_until(stream: socket.socket, text: bytes) -> None:
+    """Read until this text has come. Fails at a refusal, and at the end of the stream."""
+    seen = b""
+    while text not in seen:
+        more = stream.recv(1_048_576)
+        seen = seen[-len(text) :] + more
+        assert more, "the node closed the connection"
+        assert b"event: end" not in seen, seen[-300:]
+        assert b'"success":false' not in seen, seen[-300:]

@@ -29,15 +29,14 @@ def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
     keys: set[str] = set()
     size = 0
     for item in items:
-        length = len(item if isinstance(item, bytes) else _write_text(item)) + len(b",")
-        is_repeated = isinstance(item, Write) and item.key in keys
-        if found and (len(found) == KEYS or size + length > _ROOM or is_repeated):
+        key, length = _measure(item)
+        if found and (len(found) == KEYS or size + length > _ROOM or key in keys):
             yield found
             found, keys, size = [], set(), 0
         found.append(item)
         size += length
-        if isinstance(item, Write):
-            keys.add(item.key)
+        if key is not None:
+            keys.add(key)
     if found:
         yield found
 
@@ -110,6 +109,13 @@ class Export:
         """Raise `Unavailable` if the answer has ended before the last line of an export."""
         if self._rest or not self._last.startswith(b'{"entries":'):
             raise Unavailable("the export ends before its last line")
+
+
+def _measure(item: Write | bytes) -> tuple[str | None, int]:
+    """Return the key of a write, and the bytes that an item takes in a body, with its comma."""
+    if isinstance(item, bytes):
+        return None, len(item) + 1
+    return item.key, len(_write_text(item)) + 1
 
 
 def _write_text(write: Write) -> bytes:

@@ -38,8 +38,9 @@ class Known:
         self._several_nodes = several_nodes
         self._values: dict[str, _Value] = {}
         self._deletes: OrderedDict[str, int] = OrderedDict()
-        self._silent: set[str] = set()
-        """Keys that were read but not reported: an event is news even if it says the same."""
+        self._silent: dict[str, int] = {}
+        """Keys that were read but not reported, with the node: an event is news even if it says
+        the same."""
         self._unseen: set[str] = set()
         self._missing: set[str] = set()
         self._node = 0
@@ -48,10 +49,10 @@ class Known:
         """Remember the change in an event; return whether to report it."""
         was_silent = change.key in self._silent
         # The first reading may be ahead of the events of its own node, which are still news.
-        is_early = was_silent and self._values[change.key].node == self._node
+        is_early = self._silent.get(change.key) == self._node
         if self._several_nodes and self._is_outdated(change) and not is_early:
             return False
-        self._silent.discard(change.key)
+        self._silent.pop(change.key, None)
         return self._learn(change) or was_silent
 
     def begin_reading(self, node: int) -> None:
@@ -69,20 +70,21 @@ class Known:
         if self._is_outdated(change):
             return False
         had_value = change.key in self._values
-        if not self._learn(change) or (change.deleted and not had_value):
+        if not self._learn(change):
             return False
-        if tells or had_value:
-            self._silent.discard(change.key)
+        if had_value or (tells and not change.deleted):
+            self._silent.pop(change.key, None)
             return True
-        self._silent.add(change.key)
+        if not tells and (change.key in self._values or change.key in self._deletes):
+            self._silent[change.key] = self._node
         return False
 
     def finish_reading(self) -> list[Change]:
         """Return the deletions of keys that are gone, without a tombstone in the state."""
         gone = sorted(self._unseen & self._missing)
         self._missing, self._unseen = self._unseen, set()
-        self._silent.difference_update(gone)
         for key in gone:
+            self._silent.pop(key, None)
             # The node may have lost the entry, so the same version must be able to return.
             self._remember_delete(key, self._values.pop(key).version - 1)
         return [Change(key, deleted=True) for key in gone]
@@ -112,4 +114,5 @@ class Known:
             self._deletes[key] = version
             self._deletes.move_to_end(key)
             if len(self._deletes) > DELETES:
-                self._deletes.popitem(last=False)
+                oldest, _ = self._deletes.popitem(last=False)
+                self._silent.pop(oldest, None)

@@ -74,6 +74,12 @@ def test_a_node_takes_the_largest_batch_that_is_cut(node: NodeProcess) -> None:
                 client.batch(too_many)
 
 
+def test_a_value_that_is_too_large_is_blamed_on_its_key(client: Client) -> None:
+    with pytest.raises(BadRequest) as raised:
+        client.batch([Write("small", 1), Write("huge", "x" * 140_000)])
+    assert raised.value.key == "huge"
+
+
 def test_a_batch_is_cut_before_a_repeated_key() -> None:
     writes = [Write("a", 1), Write("b", 1), Write("a", 2)]
     assert list(in_batches(writes)) == [writes[:2], writes[2:]]

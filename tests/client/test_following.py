@@ -46,7 +46,7 @@ def connect(following: Following[Change], *, resumed: bool = False, number: int 
 
 def read(following: Following[Change], *pages: httpx.Response) -> list[Change]:
     """Answer the reads that the watch asks for with these pages; return the changes."""
-    told = []
+    told: list[Change] = []
     for page in pages:
         assert following.to_read is not None
         told += following.take(following.to_read.answered(page))
@@ -262,3 +262,11 @@ def test_frequent_heartbeats_do_not_bring_frequent_readings(moved: Following[Cha
     read(moved, listing())
     assert list(moved.receive(b":\n\n")) == []
     assert moved.to_read is None
+
+
+def test_a_delete_is_reported_even_if_the_first_read_contained_it() -> None:
+    following = follow("", current=False, nodes=2, retries=0)
+    connect(following)
+    assert read(following, listing(a=(5, None))) == []
+    deleted = event("data_deleted", 1, key="a", version=5)
+    assert list(following.receive(deleted * 2)) == [Change("a", version=5, deleted=True)]

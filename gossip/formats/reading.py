@@ -26,7 +26,7 @@ Placed: TypeAlias = tuple[int, Entry]
 """An entry, after the line at which it begins."""
 
 _CAUSES: Final = {
-    "entry": "a text is not valid Unicode, or a value is not valid JSON",
+    "entry": "a text is not valid Unicode, or a number is out of range",
     "version": "`version` must be a whole number from 1 to 2^53 - 1",
     "expiry": "`expiresAt` must be a whole number of milliseconds since 1970",
     "deleted-value": "it has both `value` and `deleted`",

@@ -70,9 +70,9 @@ def _of_object(scanner: Scanner) -> Format:
         return Format.CONSUL
     if "key" in names and (not alone or (names <= ENTRY_FIELDS and "version" in names)):
         return Format.LIST
-    if names == {"key", "value"}:
+    if {"key", "value"} <= names <= ENTRY_FIELDS | {"flags"}:
         raise ArchiveFault(
-            "it may be one entry or two keys: say which with --format list or --format object"
+            "it may be one entry or several keys: say which with --format list, consul or object"
         )
     if names >= {"header", "kvs"}:
         raise ArchiveFault("it looks like the output of etcdctl, which is no known format")

@@ -18,7 +18,6 @@ _TOKEN: Final = 16
 
 # Files that were joined have a byte-order mark at each seam.
 _after_space = re.compile(r"[^ \t\r\n\ufeff]").search
-_decode = json.JSONDecoder().raw_decode
 
 
 class ArchiveFault(GossipError):
@@ -28,6 +27,17 @@ class ArchiveFault(GossipError):
 def refuse(line: int, problem: str) -> NoReturn:
     """Raise `ArchiveFault` for this line."""
     raise ArchiveFault(f"line {line} cannot be taken: {problem}")
+
+
+class _NoNumber(Exception):
+    """NaN or Infinity, which Python's encoder writes."""
+
+
+def _no_number(name: str) -> NoReturn:
+    raise _NoNumber(name)
+
+
+_decode = json.JSONDecoder(parse_constant=_no_number).raw_decode
 
 
 class Value(NamedTuple):
@@ -84,6 +94,8 @@ class Scanner:
             data, self._at = _decode(self._text, start)
         except json.JSONDecodeError as error:
             self._malformed(error)
+        except _NoNumber as number:
+            refuse(line, f"JSON cannot say {number}")
         except RecursionError:
             refuse(line, "the value is nested too deep")
         except ValueError:
@@ -142,6 +154,10 @@ class Scanner:
             refuse(self.line, f"the file breaks off here{where}")
         if "\0" in found:
             refuse(self.line, "it holds a NUL, as UTF-16 without a byte-order mark does")
+        if found.startswith(("//", "/*", "#")):
+            problem = "a comment"
+        elif found[0] in ",]}" and self._text[: self._at + 1].rstrip("]} \t\r\n").endswith(","):
+            problem = "a comma too many"
         shown = found[0] + found[1:].partition("\n")[0]
         refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}")
 

@@ -1,0 +1,247 @@
+"""`gossipnode import` and `export`, by URL and on a local directory."""
+
+import json
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from gossipnode.cli.codes import Code
+from gossipnode.cli.main import main
+from gossipnode.cli.operating import BY_URL, OPERATIONS
+from gossipnode.cli.transfer import FEW
+from gossipnode.client import Client
+from tests.support.asked_node import url
+from tests.support.command import Ended, Script
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+
+LATER = 4_000_000_000_000
+Run = Callable[..., Ended]
+
+
+@pytest.fixture
+def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run:
+    """Runs the command in this process, in the directory of the test."""
+    monkeypatch.chdir(tmp_path)
+    for name in ("GOSSIP_URL", "GOSSIP_TOKEN"):
+        # The command sets them, and the fixture takes them away afterwards.
+        monkeypatch.setenv(name, "")
+
+    def run(*arguments: str) -> Ended:
+        code = main(arguments)
+        return Ended(code, *capsys.readouterr())
+
+    return run
+
+
+def saved(*documents: Any) -> str:
+    Path("given.json").write_text("".join(f"{json.dumps(each)}\n" for each in documents))
+    return "given.json"
+
+
+def export_of(*entries: dict[str, Any]) -> list[Any]:
+    return [{"format": "gossipnode-state", "release": 1}, *entries, {"entries": len(entries)}]
+
+
+def test_an_export_merges_by_url_with_its_versions_deletes_and_expiries(
+    run: Run, node: NodeProcess, tmp_path: Path
+) -> None:
+    old = node.client.set("merge/gone", 1)
+    node.client.set("merge/kept", "later")
+    entries = [
+        {"key": "merge/gone", "version": old + 1, "timestamp": old + 1, "deleted": True},
+        {"key": "merge/kept", "value": "earlier", "version": 5},
+        {"key": "merge/new", "value": None, "version": 5, "timestamp": 5, "expiresAt": LATER},
+    ]
+    file = saved(*export_of(*entries))
+    tried = run("import", file, "--dry-run", "--url", url(node))
+    assert (tried.code, tried.output) == (0, "merge/gone\nmerge/new\n")
+    assert node.client.data("merge/") == {"merge/gone": 1, "merge/kept": "later"}
+    done = run("--url", url(node), "import", file)
+    assert "imported 3 entries: 2 were newer" in done.errors
+    assert node.client.data("merge/") == {"merge/kept": "later", "merge/new": None}
+    assert run("export", "out", "--prefix", "merge/", "--url", url(node)).code == 0
+    first, gone, _, new, last = map(json.loads, Path("out").read_text().splitlines())
+    assert [first, gone, new, last["entries"]] == [export_of()[0], entries[0], entries[2], 3]
+    assert sorted(path.name for path in tmp_path.iterdir()) == [file, "out"]
+
+
+@pytest.mark.parametrize("count", [2, FEW + 1_000])
+def test_other_formats_write_only_absent_keys_unless_told_to_overwrite(
+    run: Run, node: NodeProcess, count: int
+) -> None:
+    prefix = f"absent{count}/"
+    values = {f"{prefix}{number}": number for number in range(count)}
+    node.client.set(f"{prefix}1", "held")
+    arguments = ("import", saved(values), "--url", url(node))
+    assert f"{count:,} keys from a JSON object, 1 of which have a value" in (
+        run(*arguments, "--overwrite", "--dry-run").errors
+    )
+    assert f"wrote {count - 1:,} keys from a JSON object; skipped 1 " in run(*arguments).errors
+    assert node.client.data(prefix) == values | {f"{prefix}1": "held"}
+    assert run(*arguments, "--overwrite").code == 0
+    assert node.client.data(prefix) == values
+
+
+@pytest.mark.parametrize("source", ["export", "backup"])
+def test_one_command_brings_a_deleted_prefix_back(
+    run: Run, node: NodeProcess, script: Script, source: str
+) -> None:
+    lost, other = f"{source}/lost/", f"{source}/other"
+    with Client(url(node)) as client:
+        for key in (f"{lost}a", f"{lost}changed", f"{lost}deleted", other):
+            client.set(key, "saved")
+        ends = client.set(f"{lost}lease", "saved", ttl=600).expires_at
+        client.delete(f"{lost}deleted")
+        local = Script("", script.directory, GOSSIP_DATA_DIR=str(node.data_dir))
+        assert local(source, "copy").code == 0
+        client.delete_prefix(f"{source}/")
+        client.set(f"{lost}changed", "since")
+        assert run("import", "copy", "--restore", "--prefix", lost, "--url", url(node)).code == 0
+        found = {entry.key.removeprefix(lost): entry for entry in client.entries(f"{source}/")}
+    values = {key: entry.value for key, entry in found.items()}
+    assert values == {"a": "saved", "changed": "since", "lease": "saved"}
+    assert found["lease"].expires_at == pytest.approx(ends, abs=60_000)
+
+
+def test_a_fault_in_the_last_line_leaves_the_node_unchanged(run: Run, node: NodeProcess) -> None:
+    good = [{"key": f"fault/{number}", "value": 1} for number in range(1_500)]
+    done = run("import", saved(*good, {"key": "fault/x"}), "--url", url(node))
+    assert done.code == Code.FAILED
+    assert "given.json: line 1501 cannot be taken: it has neither `value`" in done.errors
+    assert node.client.data("fault/") == {}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "told"),
+    [
+        (["missing"], "missing: No such file"),
+        (["."], "no backup"),
+        (["given.json", "--prefix", "typo/"], "no key begins with 'typo/'"),
+    ],
+)
+def test_a_source_without_keys_is_an_error(
+    run: Run, node: NodeProcess, arguments: list[str], told: str
+) -> None:
+    saved({"a": 1})
+    done = run("import", *arguments, "--url", url(node))
+    assert (done.code, told in done.errors) == (Code.FAILED, True)
+
+
+@contextmanager
+def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[Any]]]:
+    """Yield the URL of a server with these answers, and the bodies that it gets. None hangs up."""
+    left, bodies = list(answers), []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            if (answer := left.pop(0)) is not None:
+                status, body = answer
+                self.send_response(status)
+                self.send_header("Content-Type", "application/json")
+                self.end_headers()
+                self.wfile.write(body if isinstance(body, bytes) else json.dumps(body).encode())
+
+        def do_POST(self) -> None:
+            bodies.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.do_GET()
+
+        def log_message(self, *_: Any) -> None:
+            pass
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}", bodies
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize(
+    ("failure", "code", "doubt"),
+    [
+        (None, Code.UNKNOWN, "; the next 1,000 may have been written"),
+        ((507, {"success": False, "message": "full"}), Code.REFUSED, ""),
+    ],
+)
+def test_a_node_that_fails_halfway_leaves_an_account_of_what_was_written(
+    run: Run, failure: Any, code: Code, doubt: str
+) -> None:
+    entries = [{"key": f"{number:04}", "value": 1, "version": 1} for number in range(2_500)]
+    with failing_node((200, {"success": True, "newer": 1_000}), failure) as (address, bodies):
+        done = run("import", saved(*export_of(*entries)), "--url", address)
+    assert (done.code, len(bodies)) == (code, 2)
+    assert f"imported 1,000 of 2,500 entries, up to the key '0999'{doubt}; run the" in done.errors
+
+
+@pytest.mark.parametrize(
+    ("key", "status", "told"),
+    [("a", 409, "skipped 1 that have a value"), (f"@0x{'0' * 64}/a", 403, "only their own node")],
+)
+def test_a_key_that_was_taken_meanwhile_or_belongs_to_another_node_is_skipped(
+    run: Run, key: str, status: int, told: str
+) -> None:
+    absent = [(404, {"success": False, "message": f"Key '{k}' not found"}) for k in (key, "b")]
+    refused = status, {"success": False, "message": "no", "key": key}
+    taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
+    with failing_node(*absent, refused, taken) as (address, bodies):
+        done = run("import", saved({key: 1, "b": 2}), "--url", address)
+    assert (done.code, "wrote 1 keys" in done.errors, told in done.errors) == (0, True, True)
+    assert bodies[-1] == {"writes": [{"key": "b", "value": 2, "ifVersion": 0}]}
+
+
+def test_an_export_that_breaks_off_leaves_the_old_file(run: Run) -> None:
+    Path("out").write_text("before")
+    cut = b'{"format":"gossipnode-state","release":1}\n{"key":"a","value":1,"version":1}\n'
+    with failing_node((200, cut)) as (address, _):
+        done = run("export", "out", "--url", address)
+    assert (done.code, Path("out").read_text()) == (Code.FAILED, "before")
+
+
+def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_path: Path) -> None:
+    directory = tmp_path / "local"
+    local = Script(f"http://localhost:{free_port()}", tmp_path, GOSSIP_DATA_DIR=str(directory))
+    tried = local("import", "-", "--dry-run", given='{"a": 1}')
+    assert (tried.output, "GOSSIP_URL is set" in tried.errors) == ("a\n", True)
+    assert local("import", "-", given='{"a": }').code == 1
+    assert not directory.exists()
+    ahead = int(time.time() * 1_000) + 10**9
+    held = export_of(
+        {"key": "a", "value": "held", "version": 5}, {"key": "b", "deleted": True, "version": ahead}
+    )
+    assert local("import", "-", given=json.dumps(held)).code == 0
+    assert local("import", "-", "--dry-run", given='{"a": 1, "b": 2}').output == "b\n"
+    assert "wrote 1 keys" in local("import", "-", given='{"a": 1, "b": 2}').errors
+    assert "wrote 1 keys" in local("import", "-", "--overwrite", given='{"b": 3}').errors
+    _, *entries, _ = map(json.loads, local("export", "-").output.splitlines())
+    assert [entry["value"] for entry in entries] == ["held", 3]
+    assert "exported 1 entries" in local("export", "-", "--prefix", "b").errors
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        *(
+            [option, "x", name, *["new"] * (name == "backup")]
+            for option in ("--url", "--token")
+            for name in OPERATIONS
+            if name not in BY_URL
+        ),
+        ["backup", "new", "--url", "x"],
+        ["--token", "x", "import", "-"],
+        ["export", "-", "--token", "x"],
+        ["--url", "", "import", "-"],
+        ["import", "-", "--url", ""],
+    ],
+    ids=" ".join,
+)
+def test_no_command_ignores_a_url_or_token(run: Run, arguments: list[str]) -> None:
+    done = run(*arguments)
+    assert (done.code, done.output) == (Code.USAGE, "")
+    assert "--url" in done.errors or "--token" in done.errors

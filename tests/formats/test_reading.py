@@ -1,0 +1,184 @@
+"""Each format as people save it gives the same entries, or a message that names the cause."""
+
+import json
+import tracemalloc
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from io import BufferedReader, BytesIO
+from typing import Any
+
+import pytest
+
+from gossip.core.limits import Limits
+from gossip.formats import scanning
+from gossip.formats.reading import Reader
+from gossip.formats.recognizing import Format
+from gossip.formats.scanning import ArchiveFault
+from gossip.utils.texts import Undecodable, lines
+
+VALUES = {"a/ä": "Grüße", "b": '{"n": 1}'}
+FIRST = {"format": "gossipnode-state", "release": 1}
+LISTED = [{"key": key, "value": value, "version": 7} for key, value in VALUES.items()]
+STATE = {key: {"value": value, "version": 7, "timestamp": 7} for key, value in VALUES.items()}
+DOCUMENTS: dict[Format, list[Any]] = {
+    Format.EXPORT: [FIRST, *LISTED, {"entries": 2}],
+    Format.LIST: LISTED,
+    Format.OBJECT: [VALUES],
+    Format.DATA: [{"success": True, "data": VALUES}],
+    Format.STATE: [{"success": True, "state": {"nodeId": "n", "dataCount": 2, "data": STATE}}],
+    Format.CONSUL: [
+        [
+            {"key": "a/", "flags": 0, "value": ""},
+            {"key": "a/ä", "flags": 0, "value": "R3LDvMOfZQ=="},
+            {"key": "b", "flags": 42, "value": "eyJuIjogMX0="},
+        ]
+    ],
+}
+
+
+def text(documents: list[Any], **layout: Any) -> str:
+    return "".join(
+        json.dumps(each, **{"ensure_ascii": False} | layout) + "\n" for each in documents
+    )
+
+
+SAVED: dict[str, Callable[[list[Any]], bytes]] = {
+    "plain": lambda each: text(each).encode(),
+    "no last line break": lambda each: text(each).strip().encode(),
+    "escaped": lambda each: text(each, ensure_ascii=True).encode(),
+    "indented and sorted": lambda each: text(each, indent="\t", sort_keys=True).encode(),
+    "Notepad": lambda each: text(each, indent=2).replace("\n", "\r\n").encode("utf-8-sig"),
+    "PowerShell": lambda each: text(each).replace("\n", "\r\n").encode("utf-16"),
+    "big-endian": lambda each: f"\ufeff\n\n{text(each)}\n".encode("utf-16-be"),
+}
+
+
+def read(given: bytes | str, **options: Any) -> tuple[Format, dict[str, Any]]:
+    data = given.encode() if isinstance(given, str) else given
+    with closing(lines(BufferedReader(BytesIO(data)), 50)) as parts:
+        reader = Reader(parts, Limits(), 10**13, **options)
+        return reader.format, {entry.key: entry.data for _, entry in reader}
+
+
+@pytest.mark.parametrize("way", SAVED)
+@pytest.mark.parametrize("known", Format)
+def test_each_format_is_recognized_and_read_however_it_was_saved(known: Format, way: str) -> None:
+    assert read(SAVED[way](DOCUMENTS[known])) == (known, VALUES)
+
+
+@pytest.mark.parametrize("known", Format)
+def test_a_prefix_selects_keys(known: Format) -> None:
+    assert read(text(DOCUMENTS[known]), prefix="a/") == (known, {"a/ä": "Grüße"})
+
+
+@pytest.mark.parametrize("known", Format)
+def test_no_beginning_of_a_file_passes_for_the_whole(known: Format) -> None:
+    whole = text(DOCUMENTS[known]).strip()
+    for end in range(len(whole)):
+        # A list has no end mark, so its whole lines are a list too.
+        if known is not Format.LIST or not whole[:end].strip().endswith("7}"):
+            with pytest.raises(ArchiveFault):
+                read(whole[:end])
+
+
+@pytest.mark.parametrize(
+    ("documents", "known"),
+    [
+        ([DOCUMENTS[Format.EXPORT]], Format.EXPORT),
+        ([LISTED], Format.LIST),
+        (DOCUMENTS[Format.CONSUL][0], Format.CONSUL),
+        ([[{k.title(): v for k, v in e.items()} for e in DOCUMENTS[Format.CONSUL][0]]], "consul"),
+        ([{"success": True, "data": {key: value}} for key, value in VALUES.items()], Format.DATA),
+        ([DOCUMENTS[Format.STATE][0]["state"]], Format.STATE),
+    ],
+)
+def test_what_jq_and_curl_make_of_the_formats_is_read(documents: list[Any], known: str) -> None:
+    assert read(text(documents)) == (known, VALUES)
+
+
+@pytest.mark.parametrize(
+    "plain", [{}, {"data": {"a": 1}}, {"success": True, "data": {}, "b": 1}, {"key": 1, "b": 2}]
+)
+def test_an_object_whose_keys_resemble_a_format_stays_an_object(plain: dict[str, Any]) -> None:
+    assert read(text([plain])) == (Format.OBJECT, plain)
+
+
+def test_the_format_option_settles_a_file_that_fits_two() -> None:
+    pairs = '[{"key": "a", "value": "dGV4dA=="}]'
+    assert read(pairs, known=Format.CONSUL)[1] == {"a": "text"}
+    assert read(pairs, known=Format.LIST)[1] == {"a": "dGV4dA=="}
+
+
+@pytest.mark.parametrize(
+    ("given", "told"),
+    [
+        (" \n", "it is empty"),
+        ("a=1", "line 1 .* not JSON: expecting value at 'a=1'"),
+        ("\n5", "line 2 .* object or array"),
+        ('{\n"a": 1,\n}', "line 3 .* a comma too many"),
+        ('{\n// why\n"a": 1}', "line 2 .* a comment"),
+        ('{"a": 1,\n"b": NaN}', "line 2 .* cannot say NaN"),
+        ('{"a": 1}\n{"b": 1}', "line 2 .* after the end"),
+        ('{"a": 1,\n"": 1}', "line 2 .* 1 to 512 bytes"),
+        ('{"\\ud800": 1}', "line 1 .* bytes of Unicode"),
+        ('{"a": "\\ud800"}', r"line 1 .* not valid JSON.* \(key 'a'\)"),
+        pytest.param(json.dumps({"a": "x" * 131_071}), "larger than 131072", id="large"),
+        pytest.param('{"a":' + "[" * 33 + "]" * 33 + "}", "deeper than 32", id="deep"),
+        pytest.param('{"a":' + "[" * 10**6, "nested too deep", id="deeper"),
+        pytest.param('{"a":' + "1" * 5_000 + "}", "out of range", id="digits"),
+        (text(LISTED) + '{"key": "c"\n{}', "line 4 .* begins at line 3"),
+        (text(LISTED) + '{"key": "c", "value": 1, "ttl": 5}', "line 3 .* `ttl` is no field"),
+        (text(LISTED) + '{"key": "c", "value": 1, "expiresAt": "x"}', "line 3 .* `expiresAt`"),
+        (text([*LISTED, {"entries": 2}]), "line 3 .* first line of that is missing"),
+        (text([FIRST, {"key": "a", "value": 1}]), "line 2 .* `version` must be"),
+        ('[{"key":"a","flags":0,"value":"/w=="}]', r"line 1 .* binary.* \(key 'a'\)"),
+        ('[{"key":"a","flags":0,"value":"a b"}]', "line 1 .* not Base64"),
+        ('[{"key": "a", "value": "dGV4dA=="}]', "--format list or --format consul"),
+        ('{"key": "a", "value": 1}', "one entry or several keys"),
+        ('{"success":false,"message":"Unauthorized"}', "saved error of a node: 'Unauthorized'"),
+        ('{"success":true,"data":5}', "`data` is no object"),
+        ('{"header": {}, "kvs": []}', "etcdctl"),
+        ('{"a": 1}'.encode("utf-16-le"), "UTF-16 without a byte-order mark"),
+        ('{"a": 1}'.encode("utf-16-be"), "UTF-16 without a byte-order mark"),
+        ('{\n"a": "ä"}'.encode("cp1252"), "line 2 is not UTF-8"),
+    ],
+)
+def test_a_fault_is_named_with_line_and_cause(given: bytes | str, told: str) -> None:
+    with pytest.raises((ArchiveFault, Undecodable), match=told):
+        read(given)
+
+
+@pytest.fixture
+def short_sight(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scanning, "LONGEST", 200)
+
+
+@pytest.mark.usefixtures("short_sight")
+def test_values_and_lines_are_right_across_the_ends_of_the_buffer() -> None:
+    many = {f"key/{number}": number * 1_001 for number in range(500)}
+    saved = text([{"success": True, "data": many}], indent=1, sort_keys=True)
+    assert read(saved) == (Format.DATA, many)
+    line = saved.count("\n", 0, saved.index('"key/77"')) + 1
+    with pytest.raises(ArchiveFault, match=f"line {line} "):
+        read(saved.replace('"key/77"', "key/77"))
+
+
+@pytest.mark.usefixtures("short_sight")
+def test_a_value_beyond_the_buffer_is_refused() -> None:
+    with pytest.raises(ArchiveFault, match=r"line 2 .* more than 200 characters"):
+        read('{"a": 1,\n"b": "%s"}' % ("x" * 500))
+
+
+@pytest.mark.usefixtures("short_sight")
+def test_memory_does_not_grow_with_a_file_of_one_line() -> None:
+    def parts() -> Iterator[bytes]:
+        yield b'{"success":true,"data":{"first":0'
+        yield from (b',"%d":"%b"' % (number, b"x" * 100) for number in range(5_000))
+        yield b"}}"
+
+    tracemalloc.start()
+    try:
+        assert sum(1 for _ in Reader(parts(), Limits(), 1)) == 5_001
+        assert tracemalloc.get_traced_memory()[1] < 100_000
+    finally:
+        tracemalloc.stop()

@@ -5,6 +5,7 @@ one that they get when they are written.
 """
 
 import json
+import re
 from base64 import b64decode
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -32,6 +33,8 @@ _CAUSES: Final = {
     "deleted-value": "it has both `value` and `deleted`",
 }
 """For those faults of `decode_entry` that have only a word."""
+
+_has_surrogate = re.compile(r"[\ud800-\udfff]").search
 
 
 class _Fields(msgspec.Struct):
@@ -176,7 +179,7 @@ class Reader:
             refuse(line, "it has no `key` that is a text")
         if not key.startswith(self._prefix):
             return False
-        if not fields.is_text(key, self._limits.key):
+        if _has_surrogate(key) or not fields.is_text(key, self._limits.key):
             refuse(line, f"the key {key[:40]!r} must be 1 to {self._limits.key} bytes of Unicode")
         return True
 

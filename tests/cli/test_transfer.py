@@ -201,7 +201,7 @@ def test_an_export_that_breaks_off_leaves_the_old_file(run: Run) -> None:
     cut = b'{"format":"gossipnode-state","release":1}\n{"key":"a","value":1,"version":1}\n'
     with failing_node((200, cut)) as (address, _):
         done = run("export", "out", "--url", address)
-    assert (done.code, Path("out").read_text()) == (Code.FAILED, "before")
+    assert (done.code, Path("out").read_text()) == (Code.UNREACHABLE, "before")
 
 
 def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_path: Path) -> None:

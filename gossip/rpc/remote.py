@@ -1,11 +1,10 @@
 """The node as a process uses it that does not run it."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, aclosing
 from math import inf
 from time import monotonic
-from typing import Any
 
 import msgspec
 
@@ -13,19 +12,20 @@ from gossip.core.events import KeyWrite
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
-from gossip.rpc.calls import Batch, Method, P, RemotePort, T
+from gossip.rpc.calls import Method, P, RemotePort, T
 from gossip.rpc.client import NO_WORKER, SILENT, RpcClient
 from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.server import Address
 from gossip.rpc.stored import StoredEntries
 from gossip.rpc.view import View
-from gossip.runtime.feed import WatchCounts
+from gossip.rpc.watches import RemoteWatches
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import CATCH_UP_WITHIN
 from gossip.runtime.ports import Hub, NodePort, Unavailable, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
-from gossip.runtime.watch import Interest, Watch, WatchEnded, WatchRefused
+from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watchers import WatchCounts
 
 
 class RemoteNode:
@@ -45,9 +45,7 @@ class RemoteNode:
         self._hub = ForwardingHub(self.client)
         self._conditions: dict[str, None] = {}
         self._loop = asyncio.get_running_loop()
-        self._watches: dict[Watch, asyncio.Task[None]] = {}
-        self._refused = 0
-        self._dropped = 0
+        self._watches = RemoteWatches(self.client)
         self._view: View | None = None
         self._view_at = -inf
         """When the worker took `_view`, by the monotonic clock of this process."""
@@ -62,10 +60,7 @@ class RemoteNode:
         """Close all connections."""
         # First, because this may take a second, in which requests go on.
         await self._hub.close()
-        for watch in tuple(self._watches):
-            # Otherwise its reader would wait for ever, and some servers for the reader.
-            watch.end(WatchEnded("stopping", "this process is stopping"))
-            self._leave(watch)
+        self._watches.close()
         await self.client.close()
         self._stored.close()
         await self.held.aclose()
@@ -196,45 +191,11 @@ class RemoteNode:
         if not self.client.connected:
             raise Unavailable(NO_WORKER)
 
-    # Watches
-
     async def watch(
         self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
-        """See `NodePort.watch`. The node keeps the latest changes, so any process can resume."""
-        batches = self.client.stream(None, RemotePort.changes, interest, after)
-        try:
-            begun = await anext(batches)
-        except WatchRefused:
-            if not interest.internal:
-                self._refused += 1
-            raise
-        missed: list[Any] | None = [] if begun.resumed else None
-        watch = Watch(interest, begun.start, self._leave, reader=reader, missed=missed)
-        self._watches[watch] = asyncio.create_task(self._follow(watch, batches))
-        return watch
-
-    async def _follow(self, watch: Watch, batches: AsyncGenerator[Batch, None]) -> None:
-        try:
-            async with aclosing(batches):
-                async for batch in batches:
-                    for change in batch.changes:
-                        if not watch.put(change):
-                            if not watch.interest.internal:
-                                self._dropped += 1
-                            return
-        except WatchEnded as ended:
-            watch.end(ended)
-        except Unavailable as error:
-            watch.end(WatchEnded("lost", f"what happened may be lost: {error}"))
-        finally:
-            self._leave(watch)
-
-    def _leave(self, watch: Watch) -> None:
-        if (following := self._watches.pop(watch, None)) is not None:
-            following.cancel()
+        return await self._watches.watch(interest, after, reader)
 
     @property
     def watch_counts(self) -> WatchCounts:
-        watching = sum(not watch.interest.internal for watch in tuple(self._watches))
-        return WatchCounts(watching, self._refused, self._dropped)
+        return self._watches.counts

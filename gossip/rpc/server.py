@@ -251,6 +251,8 @@ _library_log.setLevel(logging.WARNING)
 _OPTIONS: Final[dict[str, Any]] = {
     "logger": _library_log,
     "compression": None,
+    # All watchers of the other processes may return at once.
+    "backlog": 1_024,
     "max_size": MESSAGE_LIMIT,
     "ping_interval": PING_INTERVAL,
     "ping_timeout": PING_TIMEOUT,

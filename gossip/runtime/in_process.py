@@ -17,12 +17,12 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime.driver import Core, Driver
-from gossip.runtime.feed import WatchCounts
 from gossip.runtime.history import Record
 from gossip.runtime.ports import STEP, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watchers import WatchCounts
 
 CATCH_UP_WITHIN = 3.0
 """Seconds that a request waits for the node to catch up: enough for a small state, or to find out

@@ -19,11 +19,11 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
 from gossip.core.stats import MemberView, Overview
-from gossip.runtime.feed import WatchCounts
 from gossip.runtime.histogram import Histogram
 from gossip.runtime.history import Record
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watchers import WatchCounts
 
 
 class Wire(Protocol):

@@ -17,10 +17,8 @@ from gossip.core.replica.entries import Entry
 
 SMALL_KEYS: Final = 50
 """Keys of a batch that needs no turn, unless it is larger than a single value may be."""
-LARGE_AT_ONCE: Final = 2
-"""Large batches under way: the node judges one while the journal commits the other."""
 LARGE_WAITING: Final = 100
-"""Large batches that may wait for their turn; beyond it one is refused as `overloaded`."""
+"""Large batches that may wait, for their turn or commit; beyond it one is refused as `overloaded`."""
 PAUSE: Final = 0.5
 """Seconds that a large batch waits for congested links: a frozen peer must not stop an import."""
 _POLL: Final = 0.005
@@ -46,7 +44,7 @@ class Writers:
         self._most = most
         self._replies: dict[RequestId, asyncio.Future[tuple[Entry, ...]]] = {}
         self._request_ids = count(1)
-        self._turns = asyncio.Semaphore(LARGE_AT_ONCE)
+        self._turns = asyncio.Lock()
         self._large = 0
         self._open = True
         self.committing: set[RequestId] = set()
@@ -63,7 +61,7 @@ class Writers:
         """
         if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _SMALL_BYTES):
             return await self._ask(writes)
-        self._check(self._large, LARGE_AT_ONCE + LARGE_WAITING)
+        self._check(self._large, LARGE_WAITING)
         self._large += 1
         try:
             async with self._turns:

@@ -22,12 +22,12 @@ from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnans
 from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present, Simple
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
-from gossip.runtime.feed import WatchCounts
 from gossip.runtime.histogram import Distribution
 from gossip.runtime.history import SAMPLE, Record, Sample
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Change, ChangeKind, Watch, WatchEnded, WatchRefused
+from gossip.runtime.watchers import WatchCounts
 from gossip.services.batches import (
     Write,
     abatch,

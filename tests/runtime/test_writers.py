@@ -8,7 +8,7 @@ from gossip.core.effects import Reply
 from gossip.core.errors import WriteRefused
 from gossip.core.events import KeyWrite, WriteRequested
 from gossip.runtime import writers as module
-from gossip.runtime.writers import LARGE_AT_ONCE, LARGE_WAITING, SMALL_KEYS, Writers
+from gossip.runtime.writers import LARGE_WAITING, SMALL_KEYS, Writers
 from tests.support.runtime import until
 
 LARGE = [KeyWrite(str(number), b"1") for number in range(SMALL_KEYS + 1)]
@@ -17,14 +17,14 @@ LARGE = [KeyWrite(str(number), b"1") for number in range(SMALL_KEYS + 1)]
 async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> None:
     asked: list[WriteRequested] = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10)
-    batches = [*[LARGE] * (LARGE_AT_ONCE + LARGE_WAITING), LARGE[1:]]
+    batches = [*[LARGE] * LARGE_WAITING, LARGE[1:]]
     tasks = [asyncio.create_task(writers.write(batch)) for batch in batches]
     await until(lambda: asked)
-    assert [list(each.writes) for each in asked] == [*[LARGE] * LARGE_AT_ONCE, LARGE[1:]]
+    assert [list(each.writes) for each in asked] == [LARGE, LARGE[1:]]
     with pytest.raises(WriteRefused, match="too many"):
         await writers.write(LARGE)
     writers.reply(Reply(asked[0].request))
-    await until(lambda: len(asked) == LARGE_AT_ONCE + 2)
+    await until(lambda: len(asked) == 3)
     writers.dismiss()
     done, *others = await asyncio.gather(*tasks, return_exceptions=True)
     assert (done, {error.reason for error in others}) == ((), {"stopping"})

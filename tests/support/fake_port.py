@@ -14,11 +14,12 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
-from gossip.runtime.feed import Feed, WatchCounts
+from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
 from gossip.runtime.ports import STEP, Unavailable, Unsure
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watchers import WatchCounts
 from gossip.testing.resettable import counting
 from tests.support.runtime import overview, vitals
 

@@ -20,10 +20,11 @@ def waiting(
 
     A command that asked the node again and again would not be among its watchers.
     """
-    before = node.client.stats()["watchers"]
+    # The node may still count the command of the last test.
+    eventually(lambda: node.client.stats()["watchers"] == 0)
     with script.start(*arguments) as process:
         try:
-            eventually(lambda: node.client.stats()["watchers"] > before)
+            eventually(lambda: node.client.stats()["watchers"] > 0)
             yield process
         finally:
             process.kill()

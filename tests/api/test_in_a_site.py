@@ -14,6 +14,7 @@ from django.core.handlers.asgi import ASGIHandler
 from django.test import AsyncClient
 
 from gossip import services
+from gossip.api.batches import MAX_BATCH
 from gossip.core.replica.entries import Entry
 from tests.support.asgi import ask, scope
 from tests.support.fake_port import FakePort
@@ -170,3 +171,17 @@ async def test_events_pass_gzip_middleware_change_by_change(port: FakePort) -> N
         for number in range(2):
             await services.aset("k", number)
             assert b'"value":%d' % number in await anext(events)
+
+
+async def test_only_a_batch_may_have_a_mebibyte_whatever_the_site_allows(
+    port: FakePort, settings: Any
+) -> None:
+    settings.DATA_UPLOAD_MAX_MEMORY_SIZE = 1_000
+    body = b'{"writes":[{"key":"k","value":1}]}'.ljust(MAX_BATCH)
+    for path, text, status in (
+        (b"/gossip/batch", body, 200),
+        (b"/gossip/batch", body + b" ", 413),
+        (b"/gossip/data", body, 413),
+    ):
+        request = scope("POST", path, headers={"content-type": "application/json"})
+        assert (await ask(ASGIHandler(), request, text)).status == status

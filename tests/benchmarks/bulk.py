@@ -6,6 +6,7 @@ from collections.abc import Callable
 from gossipnode.client import Client, Write, in_batches
 from tests.benchmarks import nodes
 from tests.support.cluster import Cluster
+from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 from tests.support.watchers import read_until, watchers
 
@@ -43,11 +44,16 @@ def _seconds(cluster: Cluster, write: Callable[[Client], None], keys: int) -> fl
         began = time.perf_counter()
         write(client)
         eventually(
-            lambda: all(each.health()["data"]["count"] == keys for each in cluster.clients),
+            lambda: all(_count(node) == keys for node in cluster),
             within=120,
             pause=0.05,
         )
         return time.perf_counter() - began
+
+
+def _count(node: NodeProcess) -> int:
+    count: int = node.client.get("/gossip/state?limit=1").json["state"]["dataCount"]
+    return count
 
 
 def many_watchers() -> dict[str, float]:

@@ -504,9 +504,8 @@ def test_a_short_token_warns() -> None:
 
 def test_secrets_appear_in_no_refusal_and_no_repr() -> None:
     assert set(SECRET_NAMES) == {
-        "GOSSIP_READ_TOKENS",
         *("DATABASE_URL", "DJANGO_SECRET_KEY", "DJANGO_SUPERUSER_PASSWORD"),
-        *("GOSSIP_API_TOKENS", "GOSSIP_REDIS_URL"),
+        *("GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_REDIS_URL"),
     }
     for name in SECRET_NAMES:
         line = refusal(**{name: "hush h"})

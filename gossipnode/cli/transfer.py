@@ -11,7 +11,6 @@ from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
-from gossip.formats.export import last_line
 from gossip.management.terminating import exit_at_sigterm
 from gossip.management.transfer.options import Options
 from gossip.management.transfer.plan import Plan, owner_of
@@ -28,7 +27,6 @@ from gossipnode.client import (
     ConditionFailed,
     Refused,
     StateFull,
-    UnexpectedAnswer,
     Write,
     in_batches,
 )
@@ -59,20 +57,11 @@ def transfer(name: str, given: Namespace) -> None:
 def _export(client: Client, file: str, prefix: str) -> str:
     progress, count = Progress("exported"), 0
     with replacing(file) as target:
-        for count, line in _whole_export(client, prefix):
+        for line in client.export(prefix):
             target.write(line)
+            count += _is_entry(line)
             progress.at(count)
     return f"exported {count:,} entries"
-
-
-def _whole_export(client: Client, prefix: str) -> Iterator[tuple[int, bytes]]:
-    """Yield the lines of an export, each with the count of entries so far."""
-    count, line = 0, b""
-    for line in client.export(prefix):
-        count += _is_entry(line)
-        yield count, line
-    if line != last_line(count):
-        raise UnexpectedAnswer(f"the node's export breaks off after {count:,} entries")
 
 
 def _is_entry(line: bytes) -> bool:
@@ -99,8 +88,8 @@ def _import(client: Client, plan: Plan) -> str:
 
 
 def _compare_versions(client: Client, plan: Plan) -> None:
-    lines = _whole_export(client, _common_prefix(*plan.spool.span()))
-    for _, line in Progress("compared").through(lines):
+    lines = client.export(_common_prefix(*plan.spool.span()))
+    for line in Progress("compared").through(lines):
         if _is_entry(line):
             held = decode_entry(line, Limits())
             if (entry := plan.spool.get(held.key)) is not None:

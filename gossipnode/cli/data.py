@@ -36,7 +36,7 @@ def get(
     if entry is None:
         raise Failure(f"Key '{key}' not found", Code.NOT_FOUND)
     if version:
-        say(_version(entry, whole=as_json))
+        say(str(entry.version))  # A number is JSON too, and scripts rely on it.
     else:
         say_entry(entry, whole=as_json)
 
@@ -152,10 +152,6 @@ def described(entry: "Entry | Change") -> dict[str, Any]:
     """Return an entry with the field names of the HTTP interface."""
     told = {"key": entry.key, "value": entry.value, "version": entry.version}
     return told if entry.expires_at is None else told | {"expiresAt": entry.expires_at}
-
-
-def _version(entry: "Entry", *, whole: bool) -> str:
-    return as_json({"key": entry.key, "version": entry.version} if whole else entry.version)
 
 
 def _input() -> str:

@@ -36,7 +36,7 @@ def test_json_output_has_all_fields_of_an_entry(script: Script) -> None:
     assert json.loads(script("get", "entry", "--json").output) == entry
     assert script("get", "entry", "--version").output == f"{entry['version']}\n"
     told = json.loads(script("get", "entry", "--version", "--json").output)
-    assert told == {"key": "entry", "version": entry["version"]}
+    assert told == entry["version"]
     assert script("get", "entry").output == '{"a":[1,null]}\n'
 
 

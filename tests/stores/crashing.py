@@ -15,6 +15,7 @@ from functools import partial
 from typing import Any
 
 import django
+from django.db import transaction
 
 DIES_IN = 3
 WRITES = 5
@@ -35,7 +36,7 @@ def main(step: str) -> None:
     prepare_database()
     life = begin_life("me", 1)
     reach = _Reach(step)
-    reach.replace_transaction(journal)
+    reach.replace_transaction()
     asyncio.run(_write(partial(journal.DatabaseJournal, epoch=life.epoch), reach))
 
 
@@ -55,9 +56,9 @@ class _Reach:
         if step == self._step and self._transactions == DIES_IN:
             os.kill(os.getpid(), signal.SIGKILL)
 
-    def replace_transaction(self, journal: Any) -> None:
+    def replace_transaction(self) -> None:
         """Wrap the journal's transaction so that it reports the steps around a commit."""
-        atomic, reach = journal.transaction.atomic, self
+        atomic, reach = transaction.atomic, self
 
         class Stepped:
             def __init__(self, inner: Any) -> None:
@@ -77,7 +78,7 @@ class _Reach:
             # Only the journal's own transaction is durable; Django's are nested in it.
             return Stepped(inner) if options.get("durable") else inner
 
-        journal.transaction.atomic = stepped
+        transaction.atomic = stepped
 
 
 async def _write(make: Callable[..., Any], reach: _Reach) -> None:

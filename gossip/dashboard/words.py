@@ -45,8 +45,8 @@ LOST = Word(
     "Members are lost",
     "A lost member fell silent and did not come back. It may have stopped, or it may be cut off and"
     " hold writes that this node lacks.",
-    "Look at its machine, and start it again. If it will not return, forget it in the"
-    " administration, under Members; `manage.py createsuperuser` makes a user for that.",
+    "Look at its machine, and start it again. If it will not return, forget it: with"
+    " `gossipnode forget`, or in the administration, under Members.",
 )
 OTHER = Word(
     "other",

@@ -13,7 +13,8 @@ PAGES = {
     "admin_list": LIST,
     "admin_deep": f"{LIST}?p=10",
     "admin_behind": f"{LIST}?key__gt=key/9",
-    "admin_search": f"{LIST}?q=key/77",
+    "admin_search": f"{LIST}?q=KEY/77",
+    "admin_filter": f"{LIST}?state=live",
 }
 
 

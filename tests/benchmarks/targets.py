@@ -343,6 +343,7 @@ TARGETS: dict[str, tuple[Target, ...]] = {
         Target("admin_deep", "last page that a list reaches", Unit.MILLISECONDS, 0.3),
         Target("admin_behind", "first page behind a late key", Unit.MILLISECONDS, 0.3),
         Target("admin_search", "search for a prefix", Unit.MILLISECONDS, 0.3),
+        Target("admin_filter", "filter that all entries match", Unit.MILLISECONDS, 0.3),
         Target("admin_memory", "memory that the first login takes", Unit.MEGABYTES),
     ),
     "100,000 keys of 200 bytes": (

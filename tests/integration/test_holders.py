@@ -1,0 +1,35 @@
+"""`gossip keys` names every member that a change of the cluster key would keep out."""
+
+from pathlib import Path
+
+from gossip.conf.cluster_key import new_key, write_key
+from tests.integration.test_admission import give
+from tests.integration.test_archive import gossip
+from tests.support.cluster import Cluster
+from tests.support.process import NodeProcess
+from tests.support.waiting import eventually
+
+SETTINGS = {
+    "GOSSIP_INTERVAL": "200",
+    "GOSSIP_HEARTBEAT_INTERVAL": "200",
+    "GOSSIP_SUSPICION_TIMEOUT": "1000",
+    "GOSSIP_CLEANUP_TIMEOUT": "1000",
+}
+
+
+def test_the_list_has_names_and_a_member_that_stopped_long_ago(tmp_path: Path) -> None:
+    key = new_key()
+    cluster = Cluster(tmp_path, 2, settings=SETTINGS)
+    give(cluster, write_key(key))
+    here, away = cluster.nodes
+    here.settings["GOSSIP_NODE_NAME"], away.settings["GOSSIP_NODE_NAME"] = "here", "away"
+    with cluster:
+        here_id, away_id = here.client.node_id(), away.client.node_id()
+        assert away.stop() == 0
+        eventually(lambda: away_id not in here.client.statuses(), within=30)
+        by_port = NodeProcess(here.port, tmp_path / "elsewhere")
+        for asking in (here, by_port):
+            assert gossip(asking, "keys")[1].decode().splitlines() == [
+                f"{key.name}\tabsent\t{away_id}\taway",
+                f"{key.name}\tactive\t{here_id}\there",
+            ]

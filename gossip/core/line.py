@@ -51,6 +51,8 @@ class Line(msgspec.Struct, kw_only=True):
     pace: Pace = msgspec.field(default_factory=Pace)
     round_trip: float = 0.0
     """Seconds that the answer to a probe takes on average; 0 before the first."""
+    relayed_at: float = -inf
+    """When we first pinged the peer for another member, after its last frame."""
     announces: bool = False
     """The peer announces its long frames. Those of earlier releases do not."""
     announced: int = 0

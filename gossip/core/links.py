@@ -164,6 +164,10 @@ class Links:
             self._linked = {each for each in self._by_peer if self.to(each)}
         return peer in self._linked
 
+    def heard_at(self, peer: str) -> float:
+        """Monotonic seconds of the last frame on a link to this peer; `-inf` without a link."""
+        return max((link.received for link in self.to(peer)), default=-inf)
+
     def known(self, peer: str) -> bool:
         """Whether there is a link to this peer, even a closing one."""
         return peer in self._by_peer

@@ -4,7 +4,7 @@
     table                    all rows, and what changes them
     member_list, verdicts    parts of the table: who is listed, and how long a verdict lasts
     own                      our own row, and how we refute what others say
-    probes                   asks members with a link to us whether they are alive
+    probes, turns            asks members with a link to us whether they are alive, and whom when
     slow                     keeps slow and busy lines from looking silent
     contacts                 what failed dials and broken links tell
     dials, degree            whom we dial when, and how many links we keep

@@ -1,6 +1,6 @@
 """Failure detection: probes members, and finds those that fail within seconds.
 
-Theory of operation. Each period the next member of a shuffled list gets a `ping` on its link. Any
+Theory of operation. Each period one member gets a `ping` on its link (`turns` says which). Any
 frame that it sends since then is an answer. If none comes in time, all other members with a link to
 us are asked to ping it as well, and it is dialed anew: perhaps only the connection was lost, not
 the member. If neither brings an answer within another time-out, it is suspected.
@@ -8,7 +8,8 @@ the member. If neither brings an answer within another time-out, it is suspected
     asker ── ping {target} ──▶ helper ── ping {asker} ──▶ member
     asker ◀── ack {target} ─── helper ◀── ack {asker} ─── member
 
-A helper forwards ping and answer, and remembers nothing.
+A helper forwards ping and answer. If the suspicion follows, its ping counts as a probe of its own,
+so all helpers agree at once, unless they doubt themselves or the network.
 
 A slow node must not accuse others. So each node keeps its *local health*. It gets worse if all
 helpers of a failed probe are silent too, and with each late timer. It gets better with each probe
@@ -27,14 +28,17 @@ step is removal. Here a member has a minute to refute it, whoever else confirms 
     Dadgar, Phillips, Currey: Lifeguard (2017), section IV-A (local health).
 """
 
+from math import inf
+
 import msgspec
 
-from gossip.core.context import Context, following
+from gossip.core.context import Context
 from gossip.core.links import Link
 from gossip.core.members.dials import Dials
 from gossip.core.members.member import Status, Verdict
 from gossip.core.members.slow import SlowLines
 from gossip.core.members.table import Table
+from gossip.core.members.turns import Turns
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
@@ -63,11 +67,14 @@ class _Probe(msgspec.Struct):
     asked_at: float
     """Monotonic seconds."""
     deadline: float
+    links: list[Link]
+    """The links to the member when it was asked."""
     helpers: tuple[str, ...] | None = None
     """The members that were asked to help, because it did not answer in time."""
     helped_at: float = 0.0
     excused: bool = False
-    """It got more time because of a long frame, so a late answer is no sign of lost packets."""
+    """A late answer is no sign of lost packets: a long frame is in its way, its link has closed, or
+    the member was found silent before."""
 
 
 class Probes:
@@ -82,21 +89,19 @@ class Probes:
         self._slow = slow
         self._probes: dict[str, _Probe] = {}
         """By node id."""
-        self._turn: list[str] = []
-        """Members to probe before the list is shuffled again."""
-        self._period_due = 0.0
-        """Monotonic seconds when the next period begins."""
+        self._turns = Turns(context)
+        self._stalled_at = -inf
+        """Monotonic seconds when the timer last fired late."""
         self._due = 0.0
-        """When the timer fires: for that, or for a deadline before it."""
+        """When the timer fires: for the next turn, or for a deadline before it."""
         self.self_doubt = 0
         """Our local health: 0 is good, 8 is worst."""
 
     def start(self) -> float:
-        """Start after a random delay, so that nodes differ. Returns the delay in seconds."""
-        first = self._context.rng.uniform(0, self._interval)
-        self._period_due = self._context.now.monotonic + first
+        """Start with the next period."""
+        self._turns.plan(1)
         self._sleep()
-        return first
+        return self._context.rng.uniform(0, self._interval)
 
     @property
     def timeout(self) -> float:
@@ -118,7 +123,7 @@ class Probes:
     def _sleep(self) -> None:
         """Set the timer for the next deadline or period."""
         deadlines = [probe.deadline for probe in self._probes.values()]
-        self._due = min([*deadlines, self._period_due])
+        self._due = min([*deadlines, self._turns.due])
         self._context.set_timer(PERIOD_TIMER, self._due - self._context.now.monotonic, self._wake)
 
     def _wake(self) -> None:
@@ -127,37 +132,24 @@ class Probes:
         late = now - self._due > self.timeout / 2
         if late:
             # This node was paused, and answers may still be unread.
+            self._stalled_at = now
             self._judge_ourselves(+1)
             for node_id in self._probes:
                 self._begin(node_id)
-        if now >= self._period_due:
-            silent = self._next()
+        if self._turns.has_come():
+            silent = next((each for each in self._turns.silent() if each not in self._probes), None)
             if silent is not None:
                 self._begin(silent)
             elif not late:
                 # All members send something without being asked.
                 self._judge_ourselves(-1)
-            periods = self.self_doubt + 1
-            self._period_due = following(self._period_due, self._interval, now, periods)
+            self._turns.plan(self.self_doubt + 1)
         for node_id, probe in list(self._probes.items()):
             if now >= probe.deadline:
                 self._settle(node_id, probe)
         self._sleep()
 
     # Probes
-
-    def _next(self) -> str | None:
-        """The next member that was silent for a period."""
-        since = self._context.now.monotonic - self._interval
-        for _ in range(2):
-            while self._turn:
-                node_id = self._turn.pop()
-                silent = self._links.linked(node_id) and not self._is_heard(node_id, since)
-                if silent and node_id not in self._probes:
-                    return node_id
-            self._turn = [link.peer for link in self._links.native() if link.peer]
-            self._context.rng.shuffle(self._turn)
-        return None
 
     def doubt(self, node_id: str) -> None:
         """Probe a member with a link to us now, since others find it silent."""
@@ -166,11 +158,21 @@ class Probes:
             # The node that found it silent has asked helpers.
             self._probes[node_id].helpers = ()
             self._probes[node_id].deadline += self.timeout
-            self._sleep()
+        relayed = max((link.line.relayed_at for link in self._links.to(node_id)), default=-inf)
+        calm = self.timeout <= self._interval / 2
+        if calm and relayed > self._stalled_at and not self._is_heard(node_id, relayed):
+            # We were one of them, and our ping has had no answer either.
+            probe, ends = self._probes[node_id], relayed + self._timeout_of(node_id)
+            probe.helpers = probe.helpers or ()
+            probe.deadline = max(self._context.now.monotonic, ends)
+        self._sleep()
 
     def _begin(self, node_id: str) -> None:
         now = self._context.now.monotonic
-        self._probes[node_id] = _Probe(now, now + self._timeout_of(node_id))
+        member = self._table.get(node_id)
+        silent = member is not None and not member.answers
+        deadline = now + self._timeout_of(node_id)
+        self._probes[node_id] = _Probe(now, deadline, self._links.to(node_id), excused=silent)
         self._send(node_id, Ping())
 
     def _send(self, node_id: str, exchange: Ping | Ack) -> None:
@@ -181,7 +183,7 @@ class Probes:
 
     def _is_heard(self, node_id: str, since: float) -> bool:
         """Whether a link to it has carried a frame since then: any frame is an answer."""
-        return any(link.received > since for link in self._links.to(node_id))
+        return self._links.heard_at(node_id) > since
 
     # Messages
 
@@ -191,6 +193,9 @@ class Probes:
         if not ping.target:
             return
         self._send(ping.target, Ping(asker=link.peer or ""))
+        for each in self._links.to(ping.target):
+            if each.line.relayed_at < max(each.received, self._stalled_at):
+                each.line.relayed_at = self._context.now.monotonic
         # Our ping may wait behind much else. A frame that came while the asker waited is as good.
         waited = max(self._interval / 2, self._allowance(ping.target))
         if self._is_heard(ping.target, self._context.now.monotonic - waited):
@@ -223,6 +228,9 @@ class Probes:
             # Its link broke meanwhile; `Contacts` handles that.
             del self._probes[node_id]
         elif self._is_heard(node_id, probe.asked_at):
+            if not probe.helpers and any(link.closing for link in probe.links):
+                # The ack went with a link that the member replaced.
+                probe.excused = True
             self._answered(node_id, probe)
         elif self._is_excused(node_id, probe):
             probe.excused, probe.deadline = True, self._context.now.monotonic + self.timeout

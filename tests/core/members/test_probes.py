@@ -75,12 +75,23 @@ def test_a_legacy_node_is_not_probed() -> None:
     assert subject.statuses() == {"plain": "active"}
 
 
-def test_an_idle_node_wakes_once_a_period() -> None:
+def test_a_member_is_pinged_a_period_after_its_last_frame() -> None:
     subject = asking("a")
-    for _ in range(10):
-        until(subject, "ping", 1)
+    until(subject, "ping", 1)
+    subject.receive(1, exchange("a", "ack"))
+    subject.wait(0.5)
+    subject.receive(1, heartbeat("a"))
+    assert "ping" not in kinds(subject.wait(0.99))
+    assert "ping" in kinds(subject.wait(0.07))
+
+
+@pytest.mark.parametrize("step", [-3_600_000, 3_600_000])
+def test_probes_go_on_when_the_clock_is_set(step: int) -> None:
+    subject = asking("a")
+    subject.skew += step
+    for _ in range(4):
+        until(subject, "ping", 1, within=2.1)
         subject.receive(1, exchange("a", "ack"))
-        assert subject.timers[PERIOD_TIMER].at == pytest.approx(subject.timers["tick"].at, abs=1e-6)
 
 
 def test_a_stall_worsens_local_health_only_by_one() -> None:
@@ -206,6 +217,18 @@ def test_a_member_that_answers_is_not_suspected_on_the_word_of_others() -> None:
     assert subject.statuses()["b"] == "active"
 
 
+@pytest.mark.parametrize(("answers", "status"), [(False, "suspected"), (True, "active")])
+def test_a_helper_agrees_at_once_if_its_own_ping_had_no_answer(answers: bool, status: str) -> None:
+    subject = idle("a", "b")
+    subject.receive(2, exchange("b", "ping", target="a"))
+    subject.wait(0.5)
+    if answers:
+        subject.receive(1, exchange("a", "ack", asker="b"))
+    tell(subject, suspicion("a"), link=2)
+    subject.wait(0.01)
+    assert subject.statuses()["a"] == status
+
+
 def test_repeated_suspicions_cause_one_probe_at_a_time() -> None:
     subject = idle("a", "b")
     effects = [effect for _ in range(50) for effect in tell(subject, suspicion("b"))]
@@ -231,14 +254,15 @@ def test_late_timers_make_probes_less_frequent() -> None:
     subject = asking("a")
     stall(subject, 3)
     assert doubt(subject) > 1
-    subject.receive(1, heartbeat("a", timestamp=subject.wall))
+    until(subject, "ping", 1)
+    subject.receive(1, exchange("a", "ack"))
     assert "ping" not in kinds(subject.wait(1.5))
 
 
 def test_answers_and_quiet_periods_restore_local_health() -> None:
     subject = asking("a")
     stall(subject, 2)
-    spoken(subject, 5, a=1)
+    spoken(subject, 7, a=1)
     assert doubt(subject) == 0
 
 

@@ -19,11 +19,11 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
 from gossip.core.stats import MemberView, Overview
-from gossip.runtime.feed import WatchCounts
 from gossip.runtime.histogram import Histogram
 from gossip.runtime.history import Record
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watchers import WatchCounts
 
 
 class Wire(Protocol):
@@ -196,6 +196,9 @@ class NodePort(Protocol):
 
     async def members(self) -> list[MemberView]:
         """Return all other members, ordered by node id."""
+
+    async def absent(self) -> list[MemberView]:
+        """Return the members that left in order and are off the lists, ordered by node id."""
 
     async def overview(self) -> Overview:
         """Return the present state of this node."""

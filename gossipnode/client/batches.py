@@ -7,7 +7,7 @@ import httpx
 
 from gossipnode.client.answers import fields, require_route
 from gossipnode.client.calls import Call, checked_key, json_text
-from gossipnode.client.errors import BadRequest, UnexpectedAnswer
+from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.events import LONGEST
 from gossipnode.client.values import Change, Write
 
@@ -29,15 +29,14 @@ def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
     keys: set[str] = set()
     size = 0
     for item in items:
-        length = len(item if isinstance(item, bytes) else _write_text(item)) + len(b",")
-        is_repeated = isinstance(item, Write) and item.key in keys
-        if found and (len(found) == KEYS or size + length > _ROOM or is_repeated):
+        key, length = _measure(item)
+        if found and (len(found) == KEYS or size + length > _ROOM or key in keys):
             yield found
             found, keys, size = [], set(), 0
         found.append(item)
         size += length
-        if isinstance(item, Write):
-            keys.add(item.key)
+        if key is not None:
+            keys.add(key)
     if found:
         yield found
 
@@ -80,7 +79,7 @@ class Export:
         self.has_begun = False
         """Whether the caller has got a line, so that no other node can take over."""
         self._prefix = prefix
-        self._rest = b""
+        self._rest = self._last = b""
 
     def request(self) -> dict[str, Any]:
         """Return the arguments of `build_request` of an `httpx` client."""
@@ -102,12 +101,21 @@ class Export:
             if b'"gossipnode-state"' not in lines[0]:
                 raise UnexpectedAnswer("the server sends no export of a node")
             self.has_begun = True
+        if lines:
+            self._last = lines[-1]
         return [line + b"\n" for line in lines]
 
     def finish(self) -> None:
-        """Raise `UnexpectedAnswer` if the answer was empty or ended within a line."""
-        if self._rest or not self.has_begun:
-            raise UnexpectedAnswer("the server sends no whole export")
+        """Raise `Unavailable` if the answer has ended before the last line of an export."""
+        if self._rest or not self._last.startswith(b'{"entries":'):
+            raise Unavailable("the export ends before its last line")
+
+
+def _measure(item: Write | bytes) -> tuple[str | None, int]:
+    """Return the key of a write, and the bytes that an item takes in a body, with its comma."""
+    if isinstance(item, bytes):
+        return None, len(item) + 1
+    return item.key, len(_write_text(item)) + 1
 
 
 def _write_text(write: Write) -> bytes:

@@ -12,7 +12,8 @@ from gossip.api.events import stream
 from gossip.api.handler import ApiHandler
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
-from gossip.runtime.feed import WATCHERS
+from gossip.runtime.watch import QUEUED
+from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
 from gossipnode.client.events import Event, EventReader
 from tests.support.asgi import ask, scope
@@ -164,6 +165,25 @@ async def test_a_silent_stream_sends_comments_as_heartbeats(port: FakePort) -> N
     assert [event.kind for event in parse(text)] == ["hello", "data_set"]
 
 
+async def test_a_client_can_ask_for_earlier_heartbeats(port: FakePort) -> None:
+    async with browsing(b"heartbeat=1") as browser:
+        await until(lambda: browser.body.endswith(b"\n:\n\n"))
+
+
+@pytest.mark.parametrize("query", [b"key=limit", b"key=limit&prefix=limit"])
+async def test_a_stream_can_follow_exactly_one_key(port: FakePort, query: bytes) -> None:
+    async with browsing(query) as browser:
+        port.hold(*(Entry(key, 1, b"1") for key in ("limit_old", "lim", "limit")))
+        port.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
+        written, left = await heard(browser, 2)
+    assert (written.data["key"], left.kind) == ("limit", "peer_left")
+
+
+@pytest.mark.parametrize("query", ["key=", "key=" + "k" * 513, "heartbeat=0"])
+async def test_an_impossible_option_is_refused(client: httpx.AsyncClient, query: str) -> None:
+    assert (await client.get(f"/gossip/events?{query}")).status_code == 400
+
+
 async def test_the_stream_ends_with_a_reason_when_the_node_stops(port: FakePort) -> None:
     async with browsing() as browser:
         port.hold(Entry("a", 1, b"1"))
@@ -176,7 +196,7 @@ async def test_the_stream_ends_with_a_reason_when_the_node_stops(port: FakePort)
 async def test_a_slow_reader_is_dropped_and_told_why(port: FakePort) -> None:
     events = stream(ALL, "", None)
     await anext(events)
-    for number in range(9):
+    for number in range(QUEUED // 131_000 + 1):
         port.hold(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 131_000)))
     [end] = parse(b"".join([text async for text in events]))
     assert (end.kind, end.data["reason"]) == ("end", "slow")
@@ -196,6 +216,7 @@ async def test_one_watcher_too_many_is_refused(client: httpx.AsyncClient, port: 
     answer = await client.get("/gossip/events")
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
+    assert "as many watchers as it can" in answer.json()["message"]
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert (stats["watchers"], stats["watchersRefused"]) == (WATCHERS, 1)
     assert stats["watchersDropped"] == 0

@@ -35,6 +35,8 @@ def test_json_output_has_all_fields_of_an_entry(script: Script) -> None:
     assert json.loads(script("list", "entry", "--json").output) == entry
     assert json.loads(script("get", "entry", "--json").output) == entry
     assert script("get", "entry", "--version").output == f"{entry['version']}\n"
+    told = json.loads(script("get", "entry", "--version", "--json").output)
+    assert told == {"key": "entry", "version": entry["version"]}
     assert script("get", "entry").output == '{"a":[1,null]}\n'
 
 
@@ -73,3 +75,14 @@ def test_each_kind_of_error_has_its_exit_code_and_one_line(script: Script, tmp_p
         assert told.startswith(f"gossipnode: {line}")
     assert script("set", "codes", "2", "--if-version", str(version)) == Ended(0, "")
     assert script("delete", "codes") == Ended(0, "")
+
+
+def test_delete_with_a_prefix_has_a_dry_run_and_never_takes_every_key(script: Script) -> None:
+    for key in ("tree", "tree/a", "tree/b"):
+        script("set", key, "1")
+    listed = script("delete", "--prefix", "tree/", "--dry-run")
+    assert listed == (0, "tree/a\ntree/b\n", "gossipnode: would delete 2 keys\n")
+    for options in (("--prefix", ""), ("tree", "--dry-run"), ("--prefix", "t", "--if-version=1")):
+        assert script("delete", *options).code == 2
+    assert script("delete", "--prefix", "tree/") == (0, "", "gossipnode: deleted 2 keys\n")
+    assert script("list", "tree").output == "tree\t1\n"

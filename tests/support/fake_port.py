@@ -14,11 +14,12 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
-from gossip.runtime.feed import Feed, WatchCounts
+from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
 from gossip.runtime.ports import STEP, Unavailable, Unsure
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watchers import WatchCounts
 from gossip.testing.resettable import counting
 from tests.support.runtime import overview, vitals
 
@@ -94,6 +95,10 @@ class FakePort:
         self._answer()
         return sorted(self.views, key=lambda view: view.record.node_id)
 
+    async def absent(self) -> list[MemberView]:
+        self._answer()
+        return []
+
     async def overview(self) -> Overview:
         self._answer()
         live = sum(not entry.deleted for entry in self._entries.values())
@@ -161,6 +166,8 @@ class FakePort:
         if write.only_if is not None and not write.only_if.holds(stored, NOW):
             raise WriteRefused("condition", "it is not so", write.key)
         if write.skip_absent and (stored is None or not stored.lasts(NOW)):
+            if self.catching_up:
+                raise WriteRefused("behind", "this node is catching up", write.key)
             return None
         version = NOW if stored is None else max(NOW, stored.version + 2)
         expires_at = None if write.lifetime is None else NOW + write.lifetime

@@ -1,4 +1,4 @@
-"""Many keys in one request: the export of the state."""
+"""Many keys in one request: batches of writes, and the export of the state."""
 
 from collections.abc import AsyncIterator, Iterable
 
@@ -6,12 +6,27 @@ from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import parsers
-from gossip.api.responses import begin, chunked
+from gossip.api import batches, parsers
+from gossip.api.responses import begin, chunked, success
 from gossip.api.serializers import ExportQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
+from gossip.formats.export import FIRST_LINE, last_line
+
+
+class BatchView(NodeView):
+    """`/gossip/batch`."""
+
+    async def post(self, request: Request) -> HttpResponseBase:
+        """Write or merge many keys in one commit: all or none at this node."""
+        batch = batches.read(request)
+        if batch.writes is None:
+            return success(newer=await services.amerge(batch.entries or ()))
+        # One more than the limit is enough for the refusal.
+        writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
+        written = await services.abatch(writes)
+        return success(results=list(map(_result, writes, written)))
 
 
 class ExportView(NodeView):
@@ -28,11 +43,18 @@ class ExportView(NodeView):
         return chunked(_lines(found), "application/x-ndjson")
 
 
+def _result(write: services.Write, entry: Entry | None) -> dict[str, object]:
+    result: dict[str, object] = {"key": write.key, "version": 0 if entry is None else entry.version}
+    if entry is not None and entry.expires_at is not None:
+        result["expiresAt"] = entry.expires_at
+    return result
+
+
 async def _lines(slices: AsyncIterator[list[Entry]]) -> AsyncIterator[Iterable[bytes]]:
-    """Yield the format of `gossip.stores.archive`. After an error, the last line is missing."""
-    yield [b'{"format":"gossipnode-state","release":1}\n']
+    """Yield the lines of an export. After an error, the last line is missing."""
+    yield [FIRST_LINE]
     count = 0
     async for entries in slices:
         count += len(entries)
         yield (encode_entry(entry) + b"\n" for entry in entries)
-    yield [b'{"entries":%d}\n' % count]
+    yield [last_line(count)]

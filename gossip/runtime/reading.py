@@ -1,0 +1,42 @@
+"""How much a link reads at once, so that many flooding links delay others no more than one.
+
+In each turn the event loop reads once from every socket that has data, and parses all of it. A
+request needs several turns. So the links that have more to read share one budget.
+"""
+
+import asyncio
+from typing import Final
+from weakref import WeakSet
+
+BUDGET: Final = 16_384
+"""Bytes that the flooding links read together in one turn: about a hundred short frames."""
+LEAST: Final = 2_048
+"""Bytes that every link may read in one turn. Shorter reads would cost more than their frames."""
+
+_flooding: Final["WeakSet[SharedReads]"] = WeakSet()
+
+
+class SharedReads(asyncio.Protocol):
+    """Gives `data_received` of a protocol its share of `BUDGET`.
+
+    List it as the first base, and `asyncio.BufferedProtocol` as the last.
+    """
+
+    def get_buffer(self, sizehint: int) -> bytearray:  # noqa: ARG002
+        """Return where to read to."""
+        share = BUDGET // len(_flooding) if self in _flooding else 0
+        self._read_into = bytearray(max(LEAST, share))
+        return self._read_into
+
+    def buffer_updated(self, nbytes: int) -> None:
+        """Pass on what was read. A link floods as long as it fills its buffer."""
+        if nbytes == len(self._read_into):
+            _flooding.add(self)
+        else:
+            _flooding.discard(self)
+        self.data_received(bytes(self._read_into[:nbytes]))
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Leave the budget to the others."""
+        _flooding.discard(self)
+        super().connection_lost(exc)

@@ -12,7 +12,7 @@ from gossip.core.limits import Limits
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.management.terminating import exit_at_sigterm
-from gossip.management.transfer.options import Options
+from gossip.management.transfer.options import STANDARD, Options
 from gossip.management.transfer.plan import Plan, owner_of
 from gossip.management.transfer.progress import Progress
 from gossip.management.transfer.sources import checked
@@ -27,6 +27,8 @@ from gossipnode.client import (
     ConditionFailed,
     Refused,
     StateFull,
+    UnexpectedAnswer,
+    Unsupported,
     Write,
     in_batches,
 )
@@ -49,7 +51,8 @@ def transfer(name: str, given: Namespace) -> None:
     except GossipError as error:
         raise Failure(str(error), Code.FAILED) from error
     except OSError as error:
-        if given.file == "-":
+        if given.file == STANDARD or isinstance(error, BrokenPipeError):
+            # The caller reports an error of standard output.
             raise
         raise Failure(f"{given.file}: {error.strerror}", Code.FAILED) from error
 
@@ -113,7 +116,9 @@ def _common_prefix(first: str, last: str) -> str:
 
 def _wrote_nothing(error: BaseException) -> bool:
     """Return whether the request that ended with this error is known to have had no effect."""
-    return isinstance(error, ClientError) and not isinstance(error, AnswerLost)
+    if isinstance(error, AnswerLost | UnexpectedAnswer):
+        return isinstance(error, Unsupported)
+    return isinstance(error, ClientError)
 
 
 class _Sender:

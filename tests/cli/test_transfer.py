@@ -167,6 +167,7 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
     ("failure", "code", "doubt"),
     [
         (None, Code.UNKNOWN, "; the next 1,000 may have been written"),
+        ((200, b"<html>"), Code.FAILED, "; the next 1,000 may have been written"),
         ((507, {"success": False, "message": "full"}), Code.REFUSED, ""),
     ],
 )

@@ -77,6 +77,8 @@ class Command(BaseCommand):
                     self._print_identity()
         except GossipError as error:
             raise CommandError(str(error)) from error
+        except BrokenPipeError as error:
+            raise CommandError(error.strerror) from error
         except OSError as error:
             raise CommandError(f"{file}: {error.strerror}") from error
 

@@ -58,8 +58,6 @@ async def stream(
         try:
             while True:
                 yield await _next(watch, heartbeat)
-                # A thousand streams with much to send must not keep the event loop to themselves.
-                await asyncio.sleep(0)
         except services.WatchEnded as ended:
             yield _event("end", {"reason": ended.reason, "message": str(ended)})
 

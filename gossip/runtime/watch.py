@@ -7,7 +7,7 @@ WatchEnded     the watch is over: `slow`, the reader lagged too far behind; `los
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from enum import StrEnum
 from typing import Final, Self
@@ -23,6 +23,8 @@ QUEUED: Final = 4 * 1_048_576
 `gossip.runtime.watchers` bounds the sum."""
 BATCH: Final = 65_536
 """Bytes after which a reader gets its batch, so that no step takes long."""
+FEW: Final = 8
+"""Changes that a reader may take without waiting for its turn."""
 RECORD: Final = 350
 """Bytes that a change and its entry take without key and value: 126 and 226, measured."""
 
@@ -113,6 +115,8 @@ class Watch:
         """The id after which the watch begins."""
         self.resumed = missed is not None
         """Whether the watch begins where the reader asked, without a gap."""
+        self.turn: Callable[[], Awaitable[None]] | None = None
+        """A reader in the node's event loop awaits this before it takes many changes."""
         self._leave = leave
         self._reader = reader
         self._owner = asyncio.get_running_loop()
@@ -124,12 +128,12 @@ class Watch:
         self._news = asyncio.Event()
         self._batch: deque[Change] = deque()
 
-    def put(self, change: Change) -> bool:
-        """Append a change. If too much waits, end the watch and return False."""
+    def put(self, change: Change, size: int = 0) -> bool:
+        """Append a change, whose `size` may be known. If too much waits, end and return False."""
         if self._ended is not None:
             # Changes may be missing already, so the reader must not get a later one.
             return True
-        self._put += change.size
+        self._put += size or change.size
         if self._put - self._taken > QUEUED:
             return self._give_up()
         self._queue.append(change)
@@ -168,6 +172,8 @@ class Watch:
     async def batch(self) -> list[Change]:
         """Wait for the next changes and return them, some 64 KiB at most. Raises `WatchEnded`."""
         while True:
+            if len(self._queue) > FEW and self.turn is not None and self._reader is self._owner:
+                await self.turn()
             # Looked at first, because the feed may run in another thread: what it put before the
             # end is in the queue by now.
             ended = self._ended

@@ -5,6 +5,7 @@ sum has its own rule: a sweep comes after every `HELD / 2` bytes of changes. If 
 unread, it drops each watcher that still has not read what waited for it at the previous sweep.
 """
 
+import asyncio
 import resource
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -25,6 +26,8 @@ DESCRIPTORS: Final = 4
 two, and the other half is left to peers, clients and files."""
 HELD: Final = 64 * 1_048_576
 """Bytes of changes that may wait for all readers together."""
+AT_ONCE: Final = 16
+"""Readers that take a large batch in one turn of the event loop."""
 
 _log = get_logger()
 
@@ -52,6 +55,7 @@ class Watchers:
         self._internal = 0
         self._refused = 0
         self._dropped = 0
+        self._turns = asyncio.Semaphore(AT_ONCE)
         self._warnings = RareWarnings()
 
     def __iter__(self) -> Iterator[Watch]:
@@ -84,6 +88,7 @@ class Watchers:
 
     def add(self, watch: Watch) -> None:
         interest, start = watch.interest, _start(watch.interest)
+        watch.turn = self._turn
         self._all[watch] = None
         self._by_start.setdefault(start, {}).setdefault(interest, {})[watch] = None
         self._lengths[len(start)] += 1
@@ -112,8 +117,9 @@ class Watchers:
             for interest, watches in self._by_start.get(start, {}).items():
                 if interest.covers(change):
                     wanting += watches
+        size = change.size
         for watch in wanting:
-            if not watch.put(change):
+            if not watch.put(change, size):
                 self.drop(watch)
         # Also if nobody wants it: a watcher that resumes may.
         self.count_change(change)
@@ -134,6 +140,12 @@ class Watchers:
             self._dropped += 1
             _log.info("watcher_dropped", reason="slow")
         self._leave(watch)
+
+    async def _turn(self) -> None:
+        """Keep a thousand readers with much to send from blocking the event loop together."""
+        if len(self._all) > AT_ONCE:
+            async with self._turns:
+                await asyncio.sleep(0)
 
     def _starts(self, change: Change) -> list[str]:
         if change.entry is None:

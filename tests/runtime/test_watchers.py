@@ -1,5 +1,6 @@
 """The bounds on all watchers of a process, and who gets a change."""
 
+import asyncio
 import resource
 
 import pytest
@@ -8,6 +9,7 @@ from structlog.testing import capture_logs
 from gossip.core.replica.entries import Entry
 from gossip.runtime.feed import Feed
 from gossip.runtime.watch import Interest, WatchEnded, WatchRefused
+from gossip.runtime.watchers import AT_ONCE
 from gossip.services import LIMITS
 from tests.runtime.test_feed import begin
 
@@ -38,6 +40,18 @@ async def test_the_largest_batch_drops_nobody_and_can_be_resumed() -> None:
         feed.entry(Entry(f"k{number}", 1, b"1" * (LIMITS.batch_bytes // LIMITS.batch_keys)))
     assert feed.counts.dropped == 0
     assert begin(feed, after=watch.start).resumed
+
+
+async def test_many_readers_of_many_changes_take_turns_with_other_tasks() -> None:
+    feed = Feed()
+    watches = [begin(feed) for _ in range(5 * AT_ONCE)]
+    for number in range(100):
+        feed.entry(Entry(f"k{number}", 1, b"1"))
+    reading = [asyncio.create_task(watch.batch()) for watch in watches]
+    while waiting := sum(watch.has_changes for watch in watches):
+        await asyncio.sleep(0)
+        assert waiting - sum(watch.has_changes for watch in watches) <= AT_ONCE
+    assert {len(changes) for changes in await asyncio.gather(*reading)} == {100}
 
 
 async def test_stalled_watchers_of_different_keys_share_one_bound() -> None:

@@ -35,7 +35,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "testing_plugin": {"testing"},
     "api": {"conf", "core", "formats", "services", "utils"},
     "dashboard": {"api", "core", "services", "utils"},
-    "admin": {"core", "dashboard", "models", "services", "stores", "utils"},
+    "admin": {"columns", "core", "dashboard", "models", "services", "stores", "utils"},
     "urls": {"api", "dashboard"},
     # The composition root, and what starts it.
     "host": {

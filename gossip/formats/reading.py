@@ -86,7 +86,7 @@ class Reader:
                 _check_last(item, count, values)
                 return
             count += 1
-            if self._wants(key := _object(item).get("key"), item.line):
+            if self._wants(key := _key(_object(item), item.line), item.line):
                 yield item.line, self._versioned(key, item)
         raise ArchiveFault(
             f"it breaks off after {count} entries: line {self._scanner.line} should be their count"
@@ -96,7 +96,7 @@ class Reader:
         for item in self._scanner.values():
             if _is_last(item):
                 refuse(item.line, "it ends an export, but the first line of that is missing")
-            if self._wants(key := _object(item).get("key"), item.line):
+            if self._wants(key := _key(_object(item), item.line), item.line):
                 if unknown := item.data.keys() - ENTRY_FIELDS:
                     _refuse_key(item, key, f"`{min(unknown)[:40]}` is no field of an entry")
                 _check_deleted(key, item)
@@ -121,7 +121,7 @@ class Reader:
         for item in self._scanner.values():
             # Consul's HTTP interface has the same fields with capitals.
             pair = {name.lower(): value for name, value in _object(item).items()}
-            if not self._wants(key := pair.get("key"), item.line):
+            if not self._wants(key := _key(pair, item.line), item.line):
                 continue
             text = _consul_text(key, pair, item)
             if key.endswith("/") and not text:
@@ -174,9 +174,7 @@ class Reader:
 
     # Entries
 
-    def _wants(self, key: Any, line: int) -> bool:
-        if not isinstance(key, str):
-            refuse(line, "it has no `key` that is a text")
+    def _wants(self, key: str, line: int) -> bool:
         if not key.startswith(self._prefix):
             return False
         if _has_surrogate(key) or not fields.is_text(key, self._limits.key):
@@ -219,6 +217,12 @@ def _object(item: Value) -> dict[str, Any]:
     if not isinstance(item.data, dict):
         refuse(item.line, f"an entry is a JSON object, not {item.text[:20]!r}")
     return item.data
+
+
+def _key(entry: dict[str, Any], line: int) -> str:
+    if not isinstance(key := entry.get("key"), str):
+        refuse(line, "it has no `key` that is a text")
+    return key
 
 
 def _check_first(first: Value | None) -> None:

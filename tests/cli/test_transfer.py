@@ -54,7 +54,7 @@ def test_an_export_merges_by_url_with_its_versions_deletes_and_expiries(
 ) -> None:
     old = node.client.set("merge/gone", 1)
     node.client.set("merge/kept", "later")
-    entries = [
+    entries: list[dict[str, Any]] = [
         {"key": "merge/gone", "version": old + 1, "timestamp": old + 1, "deleted": True},
         {"key": "merge/kept", "value": "earlier", "version": 5},
         {"key": "merge/new", "value": None, "version": 5, "timestamp": 5, "expiresAt": LATER},

@@ -11,6 +11,7 @@ from weakref import WeakSet
 import msgspec
 from websockets.asyncio.client import ClientConnection, connect, unix_connect
 from websockets.exceptions import ConnectionClosed, InvalidHandshake
+from websockets.protocol import State
 
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.rpc import calls
@@ -129,7 +130,7 @@ class RpcClient:
         except (ConnectionClosed, TimeoutError) as error:
             raise Unavailable("the worker was lost") from error
         finally:
-            connection.transport.abort()
+            _abort(connection)
 
     async def connect(self, path: str) -> ClientConnection:
         """Open a connection for one path of `calls`. Raises `Unavailable`."""
@@ -138,7 +139,7 @@ class RpcClient:
         connection = await _opened(place, path)
         self._open.add(connection)
         if place != self._place:
-            connection.transport.abort()
+            _abort(connection)
         return connection
 
     def last(self, method: Method[[], T]) -> T:
@@ -220,7 +221,7 @@ class RpcClient:
 
     def _cut(self) -> None:
         for connection in tuple(self._open):
-            connection.transport.abort()
+            _abort(connection)
 
     async def close(self) -> None:
         """Give calls under way time to be answered, and close all connections."""
@@ -268,7 +269,7 @@ class _Session:
 
     def give_up(self, why: str) -> None:
         """Close the connection, and wait for no answer any more."""
-        self._connection.transport.abort()
+        _abort(self._connection)
         self._lost(self)
         for method, answer in self._asked.values():
             if not answer.done():
@@ -292,6 +293,12 @@ class _Session:
             _log.error("relay_broken", detail=str(error))
         finally:
             self.give_up("the worker was lost")
+
+
+def _abort(connection: ClientConnection) -> None:
+    # asyncio's `abort` raises if the transport was closed with data waiting, as of a large batch.
+    if connection.state is not State.CLOSED:
+        connection.transport.abort()
 
 
 async def _opened(place: Address, path: str) -> ClientConnection:

@@ -1,9 +1,9 @@
 """Sets of entries that nodes keep equal, and this node's copy of the data.
 
     entries, values, conditions    an entry, and which of two wins
-    state, summary, roots          a set of entries, and how two are compared
+    state, index, summary, roots   a set of entries, and how two are compared
     share, outbox, repair          how entries spread, and how differences are repaired
-    replica                        the data: local writes, and entries from peers
+    replica, writes                the data: entries from peers, and local writes
     expiry, tombstones, owners     entries that expire, are deleted, or belong to a node
     quota                          how large the data may grow
     catching_up, handover          a node that is new, and one that stops

@@ -14,6 +14,7 @@ from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidSta
 from gossip.core.effects import Dial
 from gossip.core.wire.addresses import place, without_final_dot
 from gossip.runtime.ports import DialRefused, Hub, OpenLink
+from gossip.runtime.reading import SharedReads
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT, shortened
 from gossip.transport.connecting import NotReached, reach
 from gossip.transport.resolver import Resolver
@@ -81,7 +82,7 @@ class SocketWire:
             self._connection.transport.abort()
 
 
-class _Connection(ClientConnection):
+class _Connection(SharedReads, ClientConnection, asyncio.BufferedProtocol):
     """A connection that is dropped if nothing at all arrives, not even the answer to a ping.
 
     The time-out of `websockets` waits for the pong itself. On a slow line that is queued behind

@@ -87,10 +87,12 @@ class EventsQuerySerializer(QuerySerializer):
 
 class PeersQuerySerializer(QuerySerializer):
     status = serializers.ChoiceField(
-        (*MEMBER_STATUSES, "all"),
+        (*MEMBER_STATUSES, "all", "absent"),
         default="active",
-        error_messages={"invalid_choice": f"must be one of {', '.join(MEMBER_STATUSES)}, all"},
-        help_text="Only members with this status",
+        error_messages={
+            "invalid_choice": f"must be one of {', '.join(MEMBER_STATUSES)}, all, absent"
+        },
+        help_text="Only members with this status; `absent`: those that left and are off the lists",
     )
 
 

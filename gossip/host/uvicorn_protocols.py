@@ -21,6 +21,7 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
 from gossip.host.sockets import Socket, Sockets
+from gossip.runtime.reading import SharedReads
 
 REQUEST_TIMEOUT: Final = 30.0
 """Seconds to send a whole request, or a handshake. Further bytes do not extend them."""
@@ -30,14 +31,9 @@ HEAD_LIMIT: Final = 16_384
 """Bytes of a request's URL and headers."""
 HEADERS_LIMIT: Final = 500
 """Headers of a request."""
-READ_SIZE: Final = 16_384
-"""Bytes read from one link before others get a turn. While eight links flood the node, a request
-waits less than half as long as with the 256 KiB of asyncio."""
 PONGS_LIMIT: Final = 16_384
 """Bytes of pongs that may wait for a peer. An honest one sends a ping in 20 seconds."""
 
-_READ_BUFFER: Final = memoryview(bytearray(READ_SIZE))
-"""Shared by all links: each read is copied out before the next one begins."""
 _OTHER_UPGRADE: Final = re.compile(rb"upgrade:(?!\s*websocket\s*$)", re.IGNORECASE)
 """`curl --http2` and Java's client offer `Upgrade: h2c`. httptools then skips the body, although
 uvicorn declines the offer. So the parser never sees this line."""
@@ -191,7 +187,7 @@ class HttpProtocol(HttpToolsProtocol):
         super().on_message_complete()
 
 
-class WebSocketProtocol(WebSocketsSansIOProtocol, asyncio.BufferedProtocol):
+class WebSocketProtocol(SharedReads, WebSocketsSansIOProtocol, asyncio.BufferedProtocol):
     """What an `HttpProtocol` becomes by an upgrade."""
 
     def __init__(self, **options: Any) -> None:
@@ -206,14 +202,10 @@ class WebSocketProtocol(WebSocketsSansIOProtocol, asyncio.BufferedProtocol):
         self._socket.set_deadline(REQUEST_TIMEOUT)
         super().connection_made(transport)
 
-    def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
-        """Return where to read to. Its size keeps a flooding peer from delaying all others."""
-        return _READ_BUFFER
-
     def buffer_updated(self, nbytes: int) -> None:
         """Pass on what was read. Drop a peer that pings but does not read: its pongs pile up."""
         waiting = self._transport.get_write_buffer_size()
-        self.data_received(bytes(_READ_BUFFER[:nbytes]))
+        super().buffer_updated(nbytes)
         if self._transport.is_closing():
             return
         added = self._transport.get_write_buffer_size() - waiting

@@ -8,6 +8,7 @@ import pytest
 import schemathesis
 from hypothesis import HealthCheck, Phase, settings
 from schemathesis.config import SchemathesisConfig
+from schemathesis.specs.openapi.checks import positive_data_acceptance
 
 from gossip.api.batches import MAX_BATCH
 from gossip.api.parsers import MAX_BODY
@@ -58,6 +59,8 @@ def expecting_conditions() -> SchemathesisConfig:
     checks = config.projects.default.checks
     for check in (checks.positive_data_acceptance, checks.negative_data_rejection):
         check.expected_statuses = [*check.expected_statuses, "412"]
+    # For a batch with too many keys.
+    checks.negative_data_rejection.expected_statuses.append("413")
     return config
 
 
@@ -76,7 +79,9 @@ schema = schemathesis.openapi.from_dict(strict(), config=expecting_conditions())
 def test_every_answer_matches_the_openapi_document(
     case: "schemathesis.Case[Any]", node: NodeProcess
 ) -> None:
-    case.call_and_validate(base_url=f"http://localhost:{node.port}")
+    # No schema can say that the keys of a batch must differ, or which versions a node takes.
+    excluded = [positive_data_acceptance] if case.path == "/gossip/batch" else []
+    case.call_and_validate(base_url=f"http://localhost:{node.port}", excluded_checks=excluded)
 
 
 @pytest.mark.parametrize(

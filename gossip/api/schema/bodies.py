@@ -129,21 +129,12 @@ class WritesSerializer(serializers.Serializer[Any]):
     )
 
 
-class ExportedSerializer(serializers.Serializer[Any]):
-    """A line of an export. It has either `value` or `deleted`."""
-
-    key = _key()
-    value = serializers.JSONField(required=False)
-    deleted = serializers.BooleanField(required=False)
-    version = _version()
-    timestamp = _version(required=False)
-    expiresAt = _version(required=False)
-    origin = serializers.CharField(required=False)
-    signature = serializers.CharField(required=False)
-
-
 class EntriesSerializer(serializers.Serializer[Any]):
-    entries = serializers.ListField(child=ExportedSerializer(), max_length=LIMITS.batch_keys)
+    entries = serializers.ListField(
+        child=serializers.DictField(),
+        max_length=LIMITS.batch_keys,
+        help_text="Lines of an export, without its first and its last",
+    )
 
 
 class ResultSerializer(serializers.Serializer[Any]):

@@ -84,7 +84,7 @@ def _import(client: Client, plan: Plan) -> str:
         return plan.print_dry_run()
     sender = _Sender(client, plan)
     try:
-        return plan.summary(sender.send_all())
+        return plan.finish(sender.send_all())
     except BaseException as error:
         tell(sender.account(is_sure=_wrote_nothing(error)))
         raise

@@ -83,27 +83,24 @@ class Plan:
         sys.stdout.flush()
         count = len(self.spool)
         if self.merges:
-            total = count + self._kept
-            told = f"would import {total:,} entries: {count:,} are newer than what is here"
+            parts = [f"would import {count + self._kept:,} entries: {count:,} are newer"]
         else:
             told = f"would write {count:,} keys from {self._source}"
             told += f", {self._replaced:,} of which have a value" if self._replaced else ""
-        return "; ".join([told, *self._notes(count), "this dry run wrote nothing"])
+            parts = [told, *self._notes()]
+        return "; ".join([*parts, "this dry run wrote nothing"])
 
-    def summary(self, changed: int) -> str:
+    def finish(self, changed: int) -> str:
         """Return the message for the operator after an import that changed so many keys."""
-        if self.merges:
-            told = (
-                f"imported {len(self.spool):,} entries: {changed:,} were newer than what was here"
-            )
-        else:
-            told = f"wrote {changed:,} keys from {self._source}"
-        return "; ".join([told, *self._notes(changed)])
+        if not self.merges:
+            return "; ".join([f"wrote {changed:,} keys from {self._source}", *self._notes()])
+        if changed < len(self.spool):
+            # A line of its own: scripts read the result of a merge from the last one.
+            sys.stderr.write("gossipnode: a merge undoes no later write or delete: see --restore\n")
+        return f"imported {len(self.spool):,} entries: {changed:,} were newer than what was here"
 
-    def _notes(self, changed: int) -> list[str]:
+    def _notes(self) -> list[str]:
         notes = [f"left out {count:,} {kind}" for kind, count in self.left_out.items()]
-        if self.merges and changed < len(self.spool) + self._kept:
-            notes.append("a merge undoes no later write or delete: see --restore")
-        elif self._kept:
+        if self._kept:
             notes.insert(0, f"skipped {self._kept:,} that have a value: see --overwrite")
         return notes

@@ -41,9 +41,11 @@ async def amembers(status: str | None = None) -> list[MemberView]:
     """Return the other members, ordered by node id, or only those with this status.
 
     Only the statuses `lost` and `all` include lost members, which failed and may come back for
-    three days.
+    three days. `absent` returns those that left in order and are off the lists, for as long.
     """
     port = serving_port()
+    if status == "absent":
+        return await read(port, port.absent())
     everybody = await read(port, port.members())
     if status is None:
         return [view for view in everybody if view.status != "lost"]
@@ -64,10 +66,10 @@ async def ask_for_links() -> None:
 
 
 async def aforget(node_id: str) -> None:
-    """Remove a member from the lists, the dial plan and the disk.
+    """Remove a member from the lists, the dial plans and the disks of all nodes.
 
-    It comes back when it joins again. The node still dials bootstrap peers, because the operator
-    named them. Other nodes keep their own lists. Raises `UnknownMember`, `ForgetRefused`,
+    It comes back when it joins again. Nodes still dial bootstrap peers, because the operator named
+    them. A legacy node is removed at this node only. Raises `UnknownMember`, `ForgetRefused`,
     `WriteUnanswered` and `NoEngine`.
     """
     port = serving_port()
@@ -154,15 +156,21 @@ def stale_for() -> float:
 
 
 async def _forget(port: NodePort, node_id: str) -> None:
-    everybody = await port.members()
-    found = next((view for view in everybody if view.record.node_id == node_id), None)
+    if node_id == (await port.overview()).me.node_id:
+        raise ForgetRefused(f"Member '{node_id}' is this node: stop it, and ask another one")
+    found = _find(await port.members(), node_id) or _find(await port.absent(), node_id)
     if found is None:
         raise UnknownMember(node_id)
-    if found.linked:
+    # The link to a machine that lost its power stays open for a while.
+    if found.linked and found.status not in ("suspected", "lost"):
         raise ForgetRefused(
             f"Member '{node_id}' is connected: stop it, and it is removed by itself"
         )
     await port.forget(node_id)
+
+
+def _find(members: list[MemberView], node_id: str) -> MemberView | None:
+    return next((view for view in members if view.record.node_id == node_id), None)
 
 
 async def _health(port: NodePort) -> Health:

@@ -23,6 +23,7 @@ class Status(StrEnum):
     SUSPECTED = "suspected"
     INACTIVE = "inactive"
     LOST = "lost"
+    ABSENT = "absent"
 
 
 def members(
@@ -80,6 +81,8 @@ def forget(
         raise Failure("Name the members to forget, or give --lost, but not both", Code.USAGE)
     with node(url, token) as client:
         listed = client.members(Status.LOST if lost else Status.ALL)
+        if not {*(named or ())} <= {text for each in listed for text in (each.node_id, each.name)}:
+            listed += client.members(Status.ABSENT)
         # Look all up first, so that a typing error changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
         for node_id in dict.fromkeys(member.node_id for member in chosen):

@@ -1,5 +1,6 @@
-"""Time until five nodes know of a failure, a stop and a return."""
+"""Time until the nodes know of a failure, a stop and a return."""
 
+import random
 import statistics
 import time
 from functools import partial
@@ -10,6 +11,8 @@ from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
 KEYS = 1_000
+RECOVERY = 2.0
+"""Seconds after which a node that was frozen probes as often as before."""
 
 
 def failures() -> dict[str, float]:
@@ -25,6 +28,17 @@ def failures() -> dict[str, float]:
             "kept_return": _kept_return(nodes),
             **_empty_return(nodes),
         }
+
+
+def freezes() -> dict[str, float]:
+    """Seconds until all of 5 and of 20 nodes suspect a frozen one: the median and the longest."""
+    figures = {}
+    for size in 5, 20:
+        with cluster(size) as nodes:
+            seen = [freeze(nodes, victim)[0] for victim in nodes.nodes[:5]]
+        figures[f"frozen_suspected_by_all_of_{size}"] = statistics.median(seen)
+        figures[f"frozen_suspected_by_all_of_{size}_longest"] = max(seen)
+    return figures
 
 
 def starting() -> dict[str, float]:
@@ -80,6 +94,8 @@ def freeze(nodes: Cluster, victim: NodeProcess) -> tuple[float, float]:
     """Seconds until all others suspect a paused node, and until none does after it resumes."""
     others = [node for node in nodes.nodes if node is not victim]
     victim_id = victim.client.node_id()
+    # Without a pause, each freeze would begin at the same point of the probes' period.
+    time.sleep(RECOVERY + random.random())
     began = time.perf_counter()
     try:
         victim.pause()
@@ -126,4 +142,4 @@ def _lists_as(node: NodeProcess, node_id: str, status: str) -> bool:
     return node.client.statuses().get(node_id) == status
 
 
-CASES = {"failures": failures, "starting": starting}
+CASES = {"failures": failures, "freezes": freezes, "starting": starting}

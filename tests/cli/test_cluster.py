@@ -1,4 +1,4 @@
-"""`gossipnode members` and `health` in a small cluster."""
+"""`gossipnode members`, `forget` and `health` in a small cluster."""
 
 import json
 from pathlib import Path
@@ -32,15 +32,39 @@ def test_members_and_health_show_the_other_node_until_it_stops(tmp_path: Path) -
         assert script("health").code == 4
 
 
-def test_health_counts_a_lost_member_among_the_others(tmp_path: Path) -> None:
+def test_a_lost_member_degrades_health_until_one_node_forgets_it(tmp_path: Path) -> None:
     quick = {
         "GOSSIP_HEARTBEAT_INTERVAL": "500",
         "GOSSIP_SUSPICION_TIMEOUT": "2000",
         "GOSSIP_CLEANUP_TIMEOUT": "2000",
     }
     with Cluster(tmp_path, 3, settings=quick) as cluster:
-        first, _, third = cluster
+        first, second, third = cluster
+        ids = [node.client.node_id() for node in cluster]
         third.kill()
         eventually(lambda: "lost" in first.client.statuses().values(), within=30)
-        said = Script(url(first), tmp_path)("health").output
-        assert said.startswith("degraded: 1 of 2 other members active\n")
+        script = Script(url(first), tmp_path)
+        assert script("health").output.startswith("degraded: 1 of 2 other members active\n")
+
+        assert script("forget").code == 2
+        assert script("forget", ids[2], "typo").code == 3
+        assert script("forget", ids[0]).code == script("forget", ids[1]).code == 4
+        assert first.client.statuses()[ids[2]] == "lost"
+        assert script("forget", "--lost") == Ended(0, f"forgot {ids[2]}\n")
+        assert script("health").code == 0
+        eventually(lambda: Script(url(second), tmp_path)("health").code == 0)
+        third.bring_up()
+        eventually(lambda: second.client.statuses().get(ids[2]) == "active")
+
+
+def test_a_name_means_the_replaced_member_and_not_its_replacement(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 3, settings={"GOSSIP_NODE_NAME": "twin"}) as cluster:
+        first, _, third = cluster
+        script, gone = Script(url(first), tmp_path), third.client.node_id()
+        assert script("forget", "twin").code == 2
+        third.pause()
+        eventually(lambda: first.client.statuses()[gone] == "suspected")
+        assert script("forget", "twin") == Ended(0, f"forgot {gone}\n")
+        assert first.client.statuses()[gone] == "inactive"
+        third.resume()
+        eventually(lambda: first.client.statuses()[gone] == "active")

@@ -52,7 +52,7 @@ async def test_an_options_request_gets_the_allowed_methods(
 
 
 @pytest.mark.parametrize(
-    "path", ["/x", "/gossip", "/gossip/", "/gossip/peers//", "/gossip/stats/x", "/GOSSIP/stats"]
+    "path", ["/x", "/gossip", "/gossip/", "/gossip/stats//", "/gossip/stats/x", "/GOSSIP/stats"]
 )
 async def test_an_unknown_path_gets_404(client: httpx.AsyncClient, path: str) -> None:
     answer = await client.get(path)

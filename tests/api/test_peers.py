@@ -84,7 +84,7 @@ async def test_optional_fields_of_a_member_come_last(
 async def test_an_unknown_status_is_refused(client: httpx.AsyncClient) -> None:
     answer = await client.get("/gossip/peers?status=dead")
     assert answer.status_code == 400
-    expected = "`status` must be one of active, suspected, inactive, lost, all"
+    expected = "`status` must be one of active, suspected, inactive, lost, all, absent"
     assert answer.json()["message"] == expected
 
 

@@ -1,10 +1,12 @@
 """Many keys into a running cluster, and one change to many watchers."""
 
+import asyncio
 import time
 from collections.abc import Callable
 
 from gossipnode.client import Client, Write, in_batches
 from tests.benchmarks import nodes
+from tests.benchmarks.http import Connection, post
 from tests.support.cluster import Cluster
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
@@ -14,6 +16,7 @@ KEYS = 100_000
 SINGLE_KEYS = 2_000
 """Keys that go in one request each; all `KEYS` would take minutes at the same rate."""
 VALUE = "x" * 100
+CONNECTIONS = 16
 WATCHERS = 1_000
 
 
@@ -24,18 +27,36 @@ def bulk_writes() -> dict[str, float]:
         for number in range(SINGLE_KEYS):
             client.set(f"single/{number}", VALUE)
 
+    def parallel(_: Client) -> None:
+        asyncio.run(_write_in_parallel(cluster.nodes[0].port))
+
     def batched(client: Client) -> None:
         for batch in in_batches(Write(f"batch/{number}", VALUE) for number in range(KEYS)):
             client.batch(batch)
 
     with nodes.cluster(3) as cluster:
         single = _seconds(cluster, singly, SINGLE_KEYS)
-        whole = _seconds(cluster, batched, SINGLE_KEYS + KEYS)
+        together = _seconds(cluster, parallel, 2 * SINGLE_KEYS)
+        whole = _seconds(cluster, batched, 2 * SINGLE_KEYS + KEYS)
     return {
         "keys_per_second_one_request_each": SINGLE_KEYS / single,
+        "keys_per_second_one_request_each_16_connections": SINGLE_KEYS / together,
         "keys_per_second_in_batches": KEYS / whole,
         "batches_gain": KEYS / whole / (SINGLE_KEYS / single),
     }
+
+
+async def _write_in_parallel(port: int) -> None:
+    numbers = iter(range(SINGLE_KEYS))
+
+    async def write() -> None:
+        connection = await Connection.open(port)
+        for number in numbers:
+            body = f'{{"key":"parallel/{number}","value":"{VALUE}"}}'
+            assert (await connection.ask(post(body.encode()))).status == 201
+        connection.close()
+
+    await asyncio.gather(*(write() for _ in range(CONNECTIONS)))
 
 
 def _seconds(cluster: Cluster, write: Callable[[Client], None], keys: int) -> float:

@@ -38,7 +38,9 @@ def test_a_shell_and_systemd_read_the_same_settings(file: str, tmp_path: Path) -
 
 
 def test_the_example_file_of_a_node_has_valid_settings() -> None:
-    node = load({name: as_systemd(text) for name, text in settings(NODE).items()}, Path("/"))
+    written = {name: as_systemd(text) for name, text in settings(NODE).items()}
+    assert written["GOSSIP_API_TOKENS"] == written["GOSSIP_READ_TOKENS"] == ""
+    node = load(written | {"GOSSIP_API_TOKENS": "the-token-of-the-operator"}, Path("/"))
     assert isinstance(node.database, Database)
     assert dict(node.database.options) == {
         "sslmode": "verify-full",

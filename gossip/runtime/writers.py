@@ -18,7 +18,7 @@ from gossip.core.replica.entries import Entry
 SMALL_KEYS: Final = 50
 """Keys of a batch that needs no turn, unless it is larger than a single value may be."""
 LARGE_WAITING: Final = 100
-"""Large batches that may wait, for their turn or commit; beyond it one is refused as `overloaded`."""
+"""Large batches that may wait for their answer; beyond it one is refused as `overloaded`."""
 PAUSE: Final = 0.5
 """Seconds that a large batch waits for congested links: a frozen peer must not stop an import."""
 _POLL: Final = 0.005

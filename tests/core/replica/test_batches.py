@@ -85,6 +85,14 @@ def test_a_delete_does_not_rely_on_a_write_that_may_fail(waiting: bytes | None) 
     assert subject.value("k") is None
 
 
+def test_a_delete_follows_the_first_write_of_a_key_that_still_waits() -> None:
+    subject = Subject()
+    request, _ = subject.begin("k", b"1")
+    later, _ = subject.begin_batch(delete("k"))
+    subject.commit(request, later)
+    assert subject.value("k") is None
+
+
 def test_watchers_hear_the_last_write_of_a_key_in_one_commit() -> None:
     subject = Subject()
     first, _ = subject.begin_batch(*sets("a", "b"))

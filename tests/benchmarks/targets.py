@@ -346,6 +346,20 @@ TARGETS: dict[str, tuple[Target, ...]] = {
         Target("admin_filter", "filter that all entries match", Unit.MILLISECONDS, 0.3),
         Target("admin_memory", "memory that the first login takes", Unit.MEGABYTES),
     ),
+    "100,000 keys onto three nodes": (
+        Target("keys_per_second_one_request_each", "keys, one request each", Unit.PER_SECOND),
+        Target(
+            "keys_per_second_one_request_each_16_connections",
+            "likewise over 16 connections",
+            Unit.PER_SECOND,
+        ),
+        Target("keys_per_second_in_batches", "keys in batches", Unit.PER_SECOND),
+        Target("batches_gain", "batches against one request each", Unit.TIMES, 5, at_least=True),
+    ),
+    "1,000 watchers": (
+        Target("watchers_memory", "memory that they take", Unit.MEGABYTES),
+        Target("watchers_all_told", "one write reaches all", Unit.MILLISECONDS),
+    ),
     "100,000 keys of 200 bytes": (
         Target("large_start", "start to first answered request", Unit.SECONDS),
         Target(

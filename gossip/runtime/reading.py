@@ -22,10 +22,10 @@ class SharedReads(asyncio.Protocol):
     List it as the first base, and `asyncio.BufferedProtocol` as the last.
     """
 
-    def get_buffer(self, sizehint: int) -> bytearray:  # noqa: ARG002
-        """Return where to read to."""
+    def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
+        """Return where to read to. TLS reads into slices, and those of a bytearray are copies."""
         share = BUDGET // len(_flooding) if self in _flooding else 0
-        self._read_into = bytearray(max(LEAST, share))
+        self._read_into = memoryview(bytearray(max(LEAST, share)))
         return self._read_into
 
     def buffer_updated(self, nbytes: int) -> None:

@@ -97,11 +97,10 @@ class Probes:
         self.self_doubt = 0
         """Our local health: 0 is good, 8 is worst."""
 
-    def start(self) -> float:
+    def start(self) -> None:
         """Start with the next period."""
         self._turns.plan(1)
         self._sleep()
-        return self._context.rng.uniform(0, self._interval)
 
     @property
     def timeout(self) -> float:

@@ -23,6 +23,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """The value that TypeScript nodes send."""
     name: str = ""
     """`GOSSIP_NODE_NAME`: the name of this node for people."""
+    tags: dict[str, str] = {}
+    """`GOSSIP_TAGS`: the tags that this node has from its start."""
     software: str = ""
     """The release of this node."""
     node_key: NodeKey | None = None

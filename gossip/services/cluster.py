@@ -1,8 +1,11 @@
 """The members, and the health of this node."""
 
+from collections.abc import Iterable
+
 import msgspec
 
 from gossip.core.errors import WriteUnanswered
+from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime import serving
 from gossip.runtime.history import Record
@@ -37,26 +40,31 @@ class Readiness(msgspec.Struct, frozen=True):
     reasons: tuple[str, ...] = ()
 
 
-async def amembers(status: str | None = None) -> list[MemberView]:
+async def amembers(
+    status: str | None = None, *, tag: str | Iterable[str] | None = None
+) -> list[MemberView]:
     """Return the other members, ordered by node id, or only those with this status.
 
     Only the statuses `lost` and `all` include lost members, which failed and may come back for
     three days. `absent` returns those that left in order and are off the lists, for as long.
+
+    `tag` finds who offers something: `"role=signer"`, `"role"` for any value, or several, which
+    must all hold. It returns only active members unless `status` says otherwise, and this node
+    too, so that every node gives the same answer. Raises `EntryFault` for an impossible tag.
     """
+    wanted = [_wanted(text) for text in ([tag] if isinstance(tag, str) else tag or ())]
     port = serving_port()
-    if status == "absent":
-        return await read(port, port.absent())
-    everybody = await read(port, port.members())
-    if status is None:
-        return [view for view in everybody if view.status != "lost"]
-    if status == "all":
-        return everybody
-    return [view for view in everybody if view.status == status]
+    if not wanted:
+        return await read(port, _members(port, status))
+    found = await read(port, _members_and_me(port, status or "active"))
+    return [view for view in found if _has_all(view.record.tags, wanted)]
 
 
-def members(status: str | None = None) -> list[MemberView]:
+def members(
+    status: str | None = None, *, tag: str | Iterable[str] | None = None
+) -> list[MemberView]:
     """`amembers` for threads."""
-    return wait("amembers", lambda: amembers(status))
+    return wait("amembers", lambda: amembers(status, tag=tag))
 
 
 async def ask_for_links() -> None:
@@ -153,6 +161,36 @@ def stale_for() -> float:
     not ask the node, like `ready`. Raises `NoEngine`.
     """
     return serving_port().stale_for
+
+
+async def _members(port: NodePort, status: str | None) -> list[MemberView]:
+    if status == "absent":
+        return await port.absent()
+    everybody = await port.members()
+    if status is None:
+        return [view for view in everybody if view.status != "lost"]
+    if status == "all":
+        return everybody
+    return [view for view in everybody if view.status == status]
+
+
+async def _members_and_me(port: NodePort, status: str) -> list[MemberView]:
+    others = await _members(port, status)
+    if status not in ("active", "all"):
+        return others
+    record = (await port.overview()).me
+    me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)
+    return sorted([*others, me], key=lambda view: view.record.node_id)
+
+
+def _wanted(text: str) -> tuple[str, str | None]:
+    """Split `name=value` or `name`, which asks for any value."""
+    name, equals, value = checked_value(text).partition("=")
+    return checked_name(name), value if equals else None
+
+
+def _has_all(tags: dict[str, str], wanted: list[tuple[str, str | None]]) -> bool:
+    return all(name in tags and value in (None, tags[name]) for name, value in wanted)
 
 
 async def _forget(port: NodePort, node_id: str) -> None:

@@ -4,6 +4,7 @@
     table                    all rows, and what changes them
     member_list, verdicts    parts of the table: who is listed, and how long a verdict lasts
     own                      our own row, and how we refute what others say
+    tags                     the tags in our record, and when they end
     probes, turns            asks members with a link to us whether they are alive, and whom when
     slow                     keeps slow and busy lines from looking silent
     contacts                 what failed dials and broken links tell

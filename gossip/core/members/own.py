@@ -24,6 +24,8 @@ from gossip.core.wire.fields import to_json
 REFUTE_AGAIN = 1.0
 """Seconds between two refutations, which bounds the cost of accusations. If another node uses our
 id, they double each time, up to a quarter of `cleanup_timeout`."""
+RENEW_AGAIN = 1.0
+"""Seconds between two records with new content, which bounds the cost of changing tags."""
 RENEW_AFTER = 600.0
 """Seconds after which a node that nobody can dial renews its record, to show that it is alive."""
 ID_TAKEN_FOR = 300.0
@@ -46,8 +48,9 @@ class OwnRow:
         self._share = share
         self._push = push
         self._published_at = 0.0
-        self._renews = False
-        """Whether our record has new content to publish."""
+        self._published = context.me
+        """Our record as others have it. `context.me` differs while a change waits."""
+        self._renew_due = 0.0
         self._challenge = 0
         """The latest version of our own row that another node wrote."""
         self._refute_due = 0.0
@@ -71,7 +74,7 @@ class OwnRow:
         value = to_json(self._key.seal(record))
         wall, me = context.now.wall, self._config.node_id
         own = Entry(me, 4 * incarnation, value, left, wall, me)
-        self._published_at, self._renews = context.now.monotonic, False
+        self._published_at, self._published = context.now.monotonic, record
         short = shortened(own, self.row)
         self._share.state.merge(own)
         self._push(own, short)
@@ -83,9 +86,13 @@ class OwnRow:
         self.publish(self._context.me.incarnation + 1, left=left)
 
     def renew(self) -> None:
-        """Publish a later record, since its content has changed."""
-        self._renews = True
+        """Publish `context.me` as soon as we may, unless others have the same content by then."""
         self.refute()
+        context = self._context
+        if self.row is not None and context.me != self._published:
+            wait = max(self._renew_due, self._refute_due) - context.now.monotonic
+            # A millisecond more, or rounding could make it fire too early.
+            context.set_timer("renew", wait + 0.001, self.refute)
 
     def refute(self) -> None:
         """Write a later record if another node wrote our row, or if it is time to renew ours."""
@@ -95,10 +102,17 @@ class OwnRow:
         stale = now.monotonic - self._published_at >= RENEW_AFTER
         hidden = self._config.gossip_endpoint is None
         challenged = self._challenge >= own.version
-        if now.monotonic >= self._refute_due and (challenged or self._renews or (hidden and stale)):
-            self._context.stats.refutations += challenged
+        changed = self._context.me != self._published
+        renews = (changed and now.monotonic >= self._renew_due) or (hidden and stale)
+        if now.monotonic < self._refute_due or not (challenged or renews):
+            return
+        # Each has its own pause, so that changing tags delay no refutation.
+        if challenged:
+            self._context.stats.refutations += 1
             self._refute_due = now.monotonic + self._refute_wait
-            self.publish(max(self._challenge >> 2, self._context.me.incarnation) + 1)
+        if changed:
+            self._renew_due = now.monotonic + RENEW_AGAIN
+        self.publish(max(self._challenge >> 2, self._context.me.incarnation) + 1)
 
     def told(self, entry: Entry, record: PeerRecord) -> None:
         """Check our own row as a peer has it."""

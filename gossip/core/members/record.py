@@ -51,6 +51,8 @@ class PeerRecord(
     """The release of the node; `version` is the one that TypeScript nodes expect."""
     cluster_keys: tuple[str, ...] = ()
     """Names of the cluster keys that it accepts. They show when a key may be removed."""
+    tags: dict[str, str] = {}
+    """What its operator or a program beside it says of it (see `tags`). Shared: never change it."""
     incarnation: int = 0
     """Of two records of a node, the one with the greater number is the later."""
     left: int | None = None

@@ -1,0 +1,143 @@
+"""Tags: texts by name in the record of a member, which say what stands beside it.
+
+Tags from the settings last. A tag set at run time lives in memory, and covers one of the settings
+with its name. Only its owner ends it, by a later record: others need no clock for that.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from math import inf
+from typing import NamedTuple
+
+import msgspec
+
+from gossip.core.context import Context
+from gossip.core.errors import ConfigurationError, EntryFault, WriteRefused
+from gossip.core.limits import Limits
+from gossip.core.members.record import PeerRecord
+from gossip.core.replica.entries import MAX_VERSION
+from gossip.core.wire.fields import to_json
+
+MOST_BYTES = 1_024
+"""Bytes of all tags of a member as compact JSON: every change sends them to every member."""
+_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
+"""A name needs no escape in a URL, a shell or `GOSSIP_TAGS`."""
+_LIMITS = Limits()
+
+
+def checked_name(name: object) -> str:
+    """Return the name of a tag. Raises `EntryFault("tag")`."""
+    if not (isinstance(name, str) and _NAME.fullmatch(name)):
+        raise EntryFault(
+            "tag",
+            "the name of a tag has 1 to 64 ASCII letters, digits, '_', '.' or '-',"
+            " and does not begin with '.' or '-'",
+        )
+    return name
+
+
+def checked_value(value: object) -> str:
+    """Return the value of a tag. Raises `EntryFault("tag")`."""
+    if not isinstance(value, str):
+        raise EntryFault("tag", f"the value of a tag is text, not {type(value).__name__}")
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        raise EntryFault("tag", "the value of a tag is not valid Unicode") from None
+    # JSON does not take every subclass, and `str` would call its `__str__`.
+    return str.__str__(value)
+
+
+def difference(before: Mapping[str, str], after: Mapping[str, str]) -> str:
+    """Describe a change of tags for people."""
+    changed = (f"{name}={value}" for name, value in after.items() if before.get(name) != value)
+    removed = (f"{name} removed" for name in before if name not in after)
+    return ", ".join((*changed, *removed))
+
+
+class _Set(NamedTuple):
+    """A tag that was set at run time."""
+
+    value: str
+    ends: float
+    """Monotonic seconds."""
+
+
+class OwnTags:
+    """The tags of this node. It keeps them in `context.me`, and calls `renew` after a change."""
+
+    def __init__(self, context: Context, renew: Callable[[], None]) -> None:
+        """Raises `ConfigurationError` if the tags of the settings do not fit into the record."""
+        self._context = context
+        self._renew = renew
+        self._settings = context.config.tags
+        self._set: dict[str, _Set] = {}
+        if self._settings and (why := _too_large(context.me, self._settings)):
+            raise ConfigurationError(f"GOSSIP_TAGS: {why}")
+        self._put_into_record()
+
+    def check(self, name: str, value: str | None) -> None:
+        """Raise `WriteRefused` if this tag cannot be set, or removed (None). Changes nothing."""
+        if value is None:
+            if name in self._settings and name not in self._set:
+                raise WriteRefused("setting", f"the tag '{name}' is from GOSSIP_TAGS, and lasts")
+            return
+        tags = {**self._context.me.tags, name: value}
+        # A covered tag of the settings returns, so it keeps its room.
+        for each, lasting in self._settings.items():
+            tags[each] = max(tags[each], lasting, key=lambda text: len(to_json(text)))
+        if why := _too_large(self._context.me, tags):
+            raise WriteRefused("tags", why)
+
+    def change(self, name: str, value: str | None, lifetime: int | None) -> None:
+        """Set a tag for `lifetime` milliseconds or for this run, or remove it (None).
+
+        Name and value have been checked. Ignores a change that `check` refuses.
+        """
+        try:
+            self.check(name, value)
+        except WriteRefused:
+            self._context.refuse("tag")
+            return
+        if value is None:
+            self._set.pop(name, None)
+        else:
+            seconds = inf if lifetime is None else lifetime / 1000
+            self._set[name] = _Set(value, self._context.now.monotonic + seconds)
+        self._update()
+
+    def _update(self) -> None:
+        """End the tags whose time is over, and publish the rest."""
+        context, now = self._context, self._context.now.monotonic
+        self._set = {name: tag for name, tag in self._set.items() if tag.ends > now}
+        if (first := min((tag.ends for tag in self._set.values()), default=inf)) < inf:
+            # At least a millisecond: rounding must not make the timer fire early for ever.
+            context.set_timer("tags", max(first - now, 0.001), self._update)
+        self._put_into_record()
+        self._renew()
+
+    def _put_into_record(self) -> None:
+        tags = {**self._settings, **{name: tag.value for name, tag in self._set.items()}}
+        context = self._context
+        context.me = msgspec.structs.replace(context.me, tags=dict(sorted(tags.items())))
+
+
+def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
+    """Say why a node must not sign its record with these tags; None if it may.
+
+    Members refuse a record beyond `Limits.record`. So the tags leave room for all that may grow
+    while the node runs.
+    """
+    size = len(to_json(tags))
+    largest = msgspec.structs.replace(
+        me,
+        tags=tags,
+        node_key="0" * 64,
+        cluster_keys=("0" * 8,) * _LIMITS.capabilities,
+        incarnation=MAX_VERSION,
+        left=MAX_VERSION,
+    )
+    room = min(MOST_BYTES, max(0, _LIMITS.record - len(to_json(largest)) + size))
+    if size <= room:
+        return None
+    return f"the tags of this node may take {room:,} bytes as JSON, and these would take {size:,}"

@@ -11,6 +11,7 @@ import msgspec
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.members.rules import Rules
+from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
@@ -158,6 +159,25 @@ class CommitFailed(Event, frozen=True):
 
     requests: tuple[RequestId, ...]
     detail: str
+
+
+class SendRequested(Event, frozen=True):
+    """Local clients send messages, in this order. Those for one destination share frames.
+
+    Ask `Node.unreachable` first, and wait while `Node.congested`: the node drops what it cannot
+    send.
+    """
+
+    messages: tuple[Outgoing, ...]
+
+
+class TagRequested(Event, frozen=True):
+    """A local client sets a tag of this node, or removes it (None)."""
+
+    name: str
+    value: str | None
+    lifetime: int | None = None
+    """Milliseconds until the tag ends; None: it lasts as long as the process."""
 
 
 class StandingStored(Event, frozen=True):

@@ -8,6 +8,7 @@ from gossip.core.members.graph import Graph
 from gossip.core.members.missing import Missing
 from gossip.core.members.probes import Probes
 from gossip.core.members.table import Table
+from gossip.core.posts.posts import Posts
 from gossip.core.replica.handover import Handover
 from gossip.core.replica.repair import Repair
 from gossip.core.wire import messages
@@ -24,6 +25,7 @@ class Exchanges:
         sets: Mapping[str, Repair],
         *,
         handover: Handover,
+        posts: Posts,
         probes: Probes,
         graph: Graph,
         missing: Missing,
@@ -32,6 +34,7 @@ class Exchanges:
         self._table = table
         self._sets = sets
         self._handover = handover
+        self._posts = posts
         self._probes = probes
         self._graph = graph
         self._missing = missing
@@ -43,6 +46,8 @@ class Exchanges:
             return
         repair = self._sets[message.about]
         match body:
+            case messages.Post():
+                self._posts.receive(link, body)
             case Round():
                 self._round_came(link, body)
             case messages.RootExchange(leaving=True):

@@ -235,6 +235,11 @@ class MissingList(Exchange, frozen=True, tag="missing"):
     unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
 
 
+class Post(Exchange, frozen=True, tag="post"):
+    items: tuple[tuple[str, Raw, str], ...]
+    to: MaybeNodeId = ""
+
+
 class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
     """Asks the receiver to prove that it may take part."""
 

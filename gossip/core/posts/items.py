@@ -1,0 +1,35 @@
+"""What users send, and what listeners get."""
+
+import msgspec
+
+CAPABILITY = "post1"
+"""In the record of a node that receives and forwards messages."""
+
+
+class Outgoing(msgspec.Struct, frozen=True, gc=False):
+    """A message of a local client. The caller has checked topics like keys."""
+
+    topic: str
+    value: bytes
+    """JSON from `values.normalise`."""
+    to: str = ""
+    """The id of a member or of this node; empty: all."""
+    reply: str = ""
+    """The topic for replies; empty if the sender expects none."""
+
+
+class Message(msgspec.Struct, frozen=True, gc=False):
+    """A message for the listeners of this node. The other fields are those of `Outgoing`."""
+
+    sender: str
+    """A node id, which the link or a signature vouches for."""
+    topic: str
+    value: bytes
+    to: str = ""
+    reply: str = ""
+
+
+class Gap(msgspec.Struct, frozen=True, gc=False):
+    """Messages of this sender may have been lost here."""
+
+    sender: str

@@ -56,7 +56,7 @@ class WriteRefused(_Refusal):
     write does not hold), `damaged` (the row that a condition is about is damaged), `journal` (the
     write could not be made durable), `offline` (the server only shows a backup), `overloaded` (too
     many writes wait), `owner` (the key belongs to another node), `quota` (the state would grow too
-    large) and `stopping`.
+    large), `setting` (the tag is from the settings), `stopping` and `tags` (no room for this tag).
     """
 
 

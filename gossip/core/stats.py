@@ -38,6 +38,14 @@ class Stats(msgspec.Struct, kw_only=True):
     """Rows about this node that others wrote, and that it replaced: mostly suspicions."""
     probes_failed: int = 0
     """Members that answered neither us nor helpers."""
+    posts_sent: int = 0
+    """Messages that local clients sent."""
+    posts_delivered: int = 0
+    """Messages for the listeners of this node, its own included."""
+    posts_forwarded: int = 0
+    """Frames with messages of others that were passed on, counted once for each link."""
+    gaps: int = 0
+    """Times that listeners were told of messages that may be lost."""
     links_opened: int = 0
     links_closed: int = 0
     dials: int = 0
@@ -64,6 +72,11 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it has the same entries, apart from those under way; None if that is not known."""
     proof: str | None = None
     """How it proved that it may take part: the name of a cluster key, or `node-key`."""
+
+    @property
+    def tags(self) -> dict[str, str]:
+        """The tags in its record."""
+        return self.record.tags
 
 
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
@@ -107,3 +120,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """Keys that this node keeps to itself, because the cluster may have deleted them."""
     reasons: tuple[str, ...]
     """Problems of this node as short stable phrases; empty without any."""
+
+    @property
+    def tags(self) -> dict[str, str]:
+        """The tags in our record."""
+        return self.me.tags

@@ -1,5 +1,6 @@
 """Reads the variables into `NodeSettings`, and refuses values that contradict each other."""
 
+import json
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -67,6 +68,8 @@ def _as_text(value: object) -> str:
             return str(value).lower()
         case list() | tuple() | set() | frozenset():
             return ",".join(map(str, value))
+        case Mapping():
+            return json.dumps({str(name): each for name, each in value.items()}, default=str)
         case _:
             return str(value)
 

@@ -5,6 +5,7 @@ Loading, `--help` and the tests of the manual all read these declarations.
 # ruff: noqa: RUF009  # `variable` returns a field of the dataclass, not a default value
 
 import ipaddress
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from pathlib import Path
@@ -17,6 +18,7 @@ from gossip.conf.database_url import Database, postgres
 from gossip.conf.fields import variable
 from gossip.conf.memory_limit import memory_limit
 from gossip.conf.parsers import HostRule
+from gossip.conf.tags import tags_parser
 from gossip.core.config import Config
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey
@@ -163,6 +165,11 @@ class NodeSettings:
         "Name of this node on pages, in health, in alerts and in the log.",
         unset="its address or id",
     )
+    tags: Mapping[str, str] = variable(
+        "GOSSIP_TAGS",
+        tags_parser(),
+        "Tags by which others find this node, such as `role=signer,zone=a`.",
+    )
     node_id: str | None = variable(
         "NODE_ID",
         parsers.optional(parsers.line(Limits().node_id)),
@@ -251,6 +258,13 @@ class NodeSettings:
         unset="`*`; in a Django project, `none`",
     )
     """See `published_prefixes`."""
+    layer_topics: tuple[str, ...] | None = variable(
+        "GOSSIP_LAYER_TOPICS",
+        parsers.either("none", parsers.list_of(parsers.line(Limits().key))),
+        "Prefixes of the topics whose messages go to the channel layer, separated by commas; `*`"
+        " for all. Whoever can read the layer hears them.",
+    )
+    """See `published_topics`."""
     database: Database | None = variable(
         "DATABASE_URL",
         parsers.optional(postgres()),
@@ -390,6 +404,13 @@ class NodeSettings:
         return given if given or self.embedded else ("",)
 
     @property
+    def published_topics(self) -> tuple[str, ...]:
+        """The prefixes of the topics whose messages go to the channel layer."""
+        if self.layer_topics is None or self.offline:
+            return ()
+        return tuple(prefix.removesuffix("*") for prefix in self.layer_topics)
+
+    @property
     def superuser(self) -> tuple[str, str, str] | None:
         """Name, password and email address of the first user; None: no user is created."""
         if self.superuser_username is None or self.superuser_password is None:
@@ -462,6 +483,7 @@ class NodeSettings:
             api_endpoint=self.public_url,
             region=self.region,
             name=self.node_name,
+            tags=dict(self.tags),
             software=__version__,
             bootstrap=self.bootstrap_peers,
             admission=rules,

@@ -2,7 +2,8 @@
 
 WatchRefused   the watch did not begin: there are too many, or the node does not serve
 WatchEnded     the watch is over: `slow`, the reader lagged too far behind; `lost`, the web process
-               lost the worker, and perhaps later changes with it; or `stopping`
+               lost the worker, and perhaps later changes with it; `stopping`; or `over`, its time
+               has passed
 """
 
 import asyncio
@@ -10,7 +11,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from enum import StrEnum
-from typing import Final, Self
+from typing import Any, Final, Generic, Protocol, Self, TypeVar
 
 import msgspec
 
@@ -27,6 +28,8 @@ FEW: Final = 8
 """Changes that a reader may take without waiting for its turn."""
 RECORD: Final = 350
 """Bytes that a change and its entry take without key and value: 126 and 226, measured."""
+TAG: Final = 120
+"""Bytes that a tag takes without name and value: two string objects and a slot."""
 
 
 class ChangeKind(StrEnum):
@@ -39,6 +42,7 @@ class ChangeKind(StrEnum):
     PEER_REFUTED = NoticeKind.PEER_REFUTED.value
     PEER_LEFT = NoticeKind.PEER_LEFT.value
     PEER_REMOVED = NoticeKind.PEER_REMOVED.value
+    PEER_UPDATED = NoticeKind.PEER_UPDATED.value
 
 
 class Change(msgspec.Struct, frozen=True, weakref=True):
@@ -53,12 +57,22 @@ class Change(msgspec.Struct, frozen=True, weakref=True):
     """The new entry of the key, be it a tombstone; None if the change is about a member."""
     detail: str = ""
     """Human-readable details about a member."""
+    tags: dict[str, str] | None = None
+    """All tags of the member after the change; None if the change is about a key."""
+
+    @property
+    def key(self) -> str | None:
+        """The key; None if the change is about a member."""
+        return None if self.entry is None else self.subject
 
     @property
     def size(self) -> int:
         """Bytes of memory, roughly."""
         value = 0 if self.entry is None or self.entry.value is None else len(self.entry.value)
-        return RECORD + len(self.subject) + len(self.detail) + value
+        size = RECORD + len(self.subject) + len(self.detail) + value
+        if self.tags:
+            size += sum(TAG + len(name) + len(text) for name, text in self.tags.items())
+        return size
 
 
 class Interest(msgspec.Struct, frozen=True):
@@ -72,7 +86,7 @@ class Interest(msgspec.Struct, frozen=True):
     key: str | None = None
     """The only key of interest. It does not filter changes of members either."""
 
-    def covers(self, change: Change) -> bool:
+    def covers(self, change: Change, /) -> bool:
         if change.kind not in self.kinds:
             return False
         subject = change.subject
@@ -86,37 +100,61 @@ class WatchRefused(GossipError):
 
 
 class WatchEnded(GossipError):
-    """The watch is over; `reason` is `slow`, `lost` or `stopping`."""
+    """The watch is over; `reason` is `slow`, `lost`, `stopping` or `over`."""
 
     def __init__(self, reason: str, detail: str) -> None:
         super().__init__(detail)
         self.reason = reason
 
 
-class Watch:
-    """The changes for one reader, in the order in which they happened.
+class Item(Protocol):
+    """What a `Subscription` queues: a change, or a message."""
 
-    Iteration ends when the node stops; for any other reason it raises `WatchEnded`. The feed adds
-    changes in the node's event loop. The reader takes them in its own, which may run in another
-    thread, so each side writes fields that the other only reads.
+    @property
+    def key(self) -> str | None:
+        """The text that prefixes select; None if they do not apply."""
+
+    @property
+    def size(self) -> int:
+        """Bytes of memory, roughly."""
+
+
+class Filter(Protocol):
+    """The items that a reader wants: see `Interest`."""
+
+    @property
+    def prefix(self) -> str: ...
+    @property
+    def key(self) -> str | None: ...
+    @property
+    def internal(self) -> bool: ...
+    def covers(self, item: Any, /) -> bool: ...
+
+
+T = TypeVar("T", bound=Item)
+
+
+class Subscription(Generic[T]):
+    """The changes, or messages, for one reader, in order. `bound` bytes of them may wait.
+
+    Iteration ends when the node stops or the time is over; for any other reason it raises
+    `WatchEnded`. The feed adds changes in the node's event loop. The reader takes them in its own,
+    which may run in another thread, so each side writes fields that the other only reads.
     """
 
     def __init__(
         self,
-        interest: Interest,
-        start: str,
-        leave: Callable[["Watch"], None],
+        interest: Filter,
+        leave: Callable[[Any], None],
         *,
         reader: asyncio.AbstractEventLoop,
-        missed: list[Change] | None = None,
+        bound: int,
+        missed: list[T] | None = None,
     ) -> None:
         self.interest = interest
-        self.start = start
-        """The id after which the watch begins."""
-        self.resumed = missed is not None
-        """Whether the watch begins where the reader asked, without a gap."""
         self.turn: Callable[[], Awaitable[None]] | None = None
         """A reader in the node's event loop awaits this before it takes many changes."""
+        self._bound = bound
         self._leave = leave
         self._reader = reader
         self._owner = asyncio.get_running_loop()
@@ -126,15 +164,15 @@ class Watch:
         self._put_at_sweep = 0
         self._ended: WatchEnded | None = None
         self._news = asyncio.Event()
-        self._batch: deque[Change] = deque()
+        self._batch: deque[T] = deque()
 
-    def put(self, change: Change, size: int = 0) -> bool:
+    def put(self, change: T, size: int = 0) -> bool:
         """Append a change, whose `size` may be known. If too much waits, end and return False."""
         if self._ended is not None:
-            # Changes may be missing already, so the reader must not get a later one.
+            # Ts may be missing already, so the reader must not get a later one.
             return True
         self._put += size or change.size
-        if self._put - self._taken > QUEUED:
+        if self._put - self._taken > self._bound:
             return self._give_up()
         self._queue.append(change)
         # A reader that has yet to take an earlier change finds this one behind it.
@@ -160,8 +198,8 @@ class Watch:
         return False
 
     def end(self, ended: WatchEnded) -> None:
-        """End the watch. The reader still gets the changes that wait."""
-        self._ended = ended
+        """End the watch, unless it has ended. The reader still gets the changes that wait."""
+        self._ended = self._ended or ended
         self._wake()
 
     @property
@@ -169,7 +207,7 @@ class Watch:
         """Whether changes wait, so that `batch` returns at once."""
         return bool(self._queue)
 
-    async def batch(self) -> list[Change]:
+    async def batch(self) -> list[T]:
         """Wait for the next changes and return them, some 64 KiB at most. Raises `WatchEnded`."""
         while True:
             if len(self._queue) > FEW and self.turn is not None and self._reader is self._owner:
@@ -198,18 +236,18 @@ class Watch:
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Change:
+    async def __anext__(self) -> T:
         if not self._batch:
             try:
                 self._batch.extend(await self.batch())
             except WatchEnded as ended:
-                if ended.reason == "stopping":
+                if ended.reason in {"stopping", "over"}:
                     raise StopAsyncIteration from None
                 raise
         return self._batch.popleft()
 
-    def _take(self) -> list[Change]:
-        taken: list[Change] = []
+    def _take(self) -> list[T]:
+        taken: list[T] = []
         size = 0
         # The feed may empty the queue of a slow reader right now.
         with suppress(IndexError):
@@ -227,3 +265,22 @@ class Watch:
         # If the reader's event loop has ended, the watch ends once its queue is full.
         with suppress(RuntimeError):
             self._reader.call_soon_threadsafe(self._news.set)
+
+
+class Watch(Subscription[Change]):
+    """The changes for one reader, in the order in which they happened."""
+
+    def __init__(
+        self,
+        interest: Interest,
+        start: str,
+        leave: Callable[["Watch"], None],
+        *,
+        reader: asyncio.AbstractEventLoop,
+        missed: list[Change] | None = None,
+    ) -> None:
+        super().__init__(interest, leave, reader=reader, bound=QUEUED, missed=missed)
+        self.start = start
+        """The id after which the watch begins."""
+        self.resumed = missed is not None
+        """Whether the watch begins where the reader asked, without a gap."""

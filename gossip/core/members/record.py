@@ -55,6 +55,8 @@ class PeerRecord(
     """What its operator or a program beside it says of it (see `tags`). Shared: never change it."""
     incarnation: int = 0
     """Of two records of a node, the one with the greater number is the later."""
+    started: int = 0
+    """The first incarnation of this process: it tells a restart from a renewal."""
     left: int | None = None
     """Milliseconds of wall time until which others remember that it left; None: it did not."""
     last_seen: int = 0

@@ -135,6 +135,7 @@ def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
         node_key="0" * 64,
         cluster_keys=("0" * 8,) * _LIMITS.capabilities,
         incarnation=MAX_VERSION,
+        started=MAX_VERSION,
         left=MAX_VERSION,
     )
     room = min(MOST_BYTES, max(0, _LIMITS.record - len(to_json(largest)) + size))

@@ -14,6 +14,7 @@ gives the same trace.
     wire/        frames to typed messages and back
     replica/     sets of entries: how they spread and are repaired; the data
     members/     the member table, failure detection, connections
+    posts/       messages of users, which are never stored
     legacy/      nodes that do not sign their records
 
 The data and the members are two sets of the same kind: `replica.share` spreads new entries,

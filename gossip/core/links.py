@@ -78,6 +78,12 @@ class Link(msgspec.Struct, kw_only=True):
     """The close code that this end sent; None if the other end closed, or nobody has yet."""
     blocked_since: float | None = None
     """Monotonic seconds since when it does not drain, and the peer has shown no sign of reading."""
+    behind: int = 0
+    """Bytes of messages of users that it was given since it is blocked."""
+    marked: bool = False
+    """The peer was told on this link how many frames of messages we have sent."""
+    doubted: float = -inf
+    """Monotonic seconds when a probe last went unanswered."""
     line: Line = msgspec.field(default_factory=Line)
     faults: int = 0
     duplicate_of: LinkId | None = None

@@ -10,8 +10,9 @@ from typing import Any
 
 from gossip.core.config import Config
 from gossip.core.effects import NoticeKind
-from gossip.core.events import RequestId
+from gossip.core.events import RequestId, SendRequested
 from gossip.core.node import Node
+from gossip.core.posts import Outgoing
 from gossip.core.replica.entries import Entry
 from gossip.sim.clients import Clients
 from gossip.sim.conditions import Conditions
@@ -138,6 +139,12 @@ class Cluster:
         `lifetime`: milliseconds until the entry expires; None: never.
         """
         return self.hosts[name].write(key, value, lifetime)
+
+    def send(self, name: str, *messages: Outgoing) -> None:
+        """Send messages as a client of this node, if it is up. See `Process.messages`."""
+        host = self.hosts[name]
+        if host.process is not None and host.up:
+            host.process.feed(SendRequested(messages))
 
     def partition(
         self, one: Iterable[str], other: Iterable[str] | None = None, *, reset: bool = False

@@ -1,29 +1,64 @@
-"""Sends and receives messages on direct links."""
+"""Makes the frames of our messages, and checks those of others.
 
-from collections.abc import Iterable
+A node that has a link to every addressee sends a plain frame: the link says who it is. Otherwise it
+adds its id, the time and its signature, and others forward the frame.
+"""
 
+from collections.abc import Iterable, Sequence
+
+import msgspec
 from msgspec import Raw
+from msgspec.structs import replace
 
-from gossip.core.context import Context
-from gossip.core.effects import Deliver
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import CloseCode, Context
+from gossip.core.errors import EntryFault, FrameFault
 from gossip.core.links import Link
-from gossip.core.members.member import Status
-from gossip.core.members.member_list import MemberList
+from gossip.core.members.member import Member, Status
+from gossip.core.members.record import NodeKey, is_signed
+from gossip.core.members.table import Table
+from gossip.core.posts.destinations import Destination, Destinations
 from gossip.core.posts.items import CAPABILITY, Message, Outgoing
-from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import Post
+from gossip.core.posts.routes import Routes
+from gossip.core.posts.senders import FRESH, Senders
+from gossip.core.replica import values
+from gossip.core.wire import fields
+from gossip.core.wire.encoding import framed, pages
+from gossip.core.wire.fields import MALFORMED, to_json
+from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Item, Post
+
+_LABEL = b"gossipnode post 1"
+_SEEN = 16_384
+"""Signed frames that we remember, so that we forward each once: some seconds of a flood."""
+_CLOCKS_DIFFER = 2.0
+"""Seconds by which the time of most clocks may differ between two nodes."""
+_NAMES = 2_048
+"""Bytes of a frame for two node ids, which escapes may make six times as long."""
+
+_item = msgspec.json.Decoder(Item).decode
 
 
 class Posts:
     """The messages of one node."""
 
-    congested = False
+    def __init__(self, context: Context, table: Table, key: NodeKey) -> None:
+        self._context = context
+        self._limits = context.config.limits
+        self._me = context.config.node_id
+        self._table = table
+        self._key = key
+        self._routes = Routes(context, table)
+        self._destinations = Destinations(context, table)
+        self._senders = Senders(context, table)
+        self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
+        self._started_at = 0.0
 
-    def __init__(self, context: Context, table: MemberList) -> None:
-        self._context, self._table, self._me = context, table, context.config.node_id
+    def start(self) -> None:
+        """Note that listeners can exist from now on."""
+        self._started_at = self._context.now.monotonic
 
     def unreachable(self, to: str) -> str | None:
-        """Why a message cannot go to this member."""
+        """Why a message cannot go to this member; None if it can."""
         if to in ("", self._me):
             return None
         if (member := self._table.get(to)) is None:
@@ -32,15 +67,154 @@ class Posts:
             return "gone"
         return None if CAPABILITY in member.record.capabilities else "unsupported"
 
-    def send(self, outgoing: Iterable[Outgoing]) -> None:
-        """Send messages."""
-        for m in outgoing:
-            if m.to in ("", self._me):
-                self._context.emit(Deliver((Message(self._me, m.topic, m.value, m.to, m.reply),)))
-            links = [each for each in self._context.links.native() if m.to in ("", each.peer)]
-            self._context.send(links, framed(Post(((m.topic, Raw(m.value), m.reply),), m.to)))
+    @property
+    def congested(self) -> bool:
+        """Whether senders should wait."""
+        return self._routes.congested
+
+    # Sending
+
+    def send(self, outgoing: Sequence[Outgoing]) -> None:
+        """Send messages of local clients."""
+        me = self._me
+        self._context.stats.posts_sent += len(outgoing)
+        by_destination: dict[str, list[bytes]] = {}
+        for each in outgoing:
+            if self.unreachable(each.to):
+                self._context.refuse("post-unreachable")
+            elif each.to != me:
+                item = Item(each.topic, Raw(each.value), each.reply)
+                by_destination.setdefault(each.to, []).append(to_json(item))
+        for to, items in by_destination.items():
+            self._send_items(to, items)
+        ours = (each for each in outgoing if each.to in ("", me))
+        self._senders.deliver(Message(me, m.topic, m.value, m.to, m.reply) for m in ours)
+
+    def _send_items(self, to: str, items: list[bytes]) -> None:
+        for start in range(0, len(items), MOST_POSTED):
+            for page in pages(items[start : start + MOST_POSTED], self._limits.frame_sent - _NAMES):
+                self._route(self._post(to, self._destinations.advance(to), map(Raw, page)))
+
+    def _post(self, to: str, stream: Destination, items: Iterable[Raw] = ()) -> Post:
+        """Return the frame that follows the last one of this stream; without items, its mark."""
+        idle = round((self._context.now.monotonic - stream.sent_at) * 1000) if stream.last else 0
+        items = tuple(items)
+        return Post(self._context.me.started, stream.last + bool(items), idle, items, to)
+
+    def _route(self, post: Post) -> None:
+        if (links := self._routes.direct(post.to)) is not None:
+            self._routes.send(links, post)
+            return
+        post = replace(post, origin=self._me, at=self._table.clocks.of_most(), hops=MOST_HOPS)
+        self._routes.spread(replace(post, signature=self._key.sign(signed_text(post))))
+
+    # Marks
+
+    def tick(self) -> None:
+        """Report gaps and send marks. Called once a second."""
+        self._senders.tick()
+        for to in self._destinations.due():
+            if (stream := self._destinations.get(to)) and not self.unreachable(to):
+                self._route(self._post(to, stream))
+        for link in self._context.links.best():
+            if not link.marked:
+                # The link before it may have taken frames with it.
+                self._mark(link)
+
+    def stop(self) -> None:
+        """Send every peer the last marks."""
+        for link in self._context.links.best():
+            self._mark(link)
+
+    def _mark(self, link: Link) -> None:
+        link.marked = True
+        for to in "", link.peer or "":
+            stream = self._destinations.get(to)
+            if stream is not None and link in self._routes.links():
+                self._routes.send([link], self._post(to, stream))
+
+    def closed(self, link: Link, code: int | None) -> None:
+        """Note a link that is gone."""
+        member = self._table.get(link.peer or "")
+        if code == CloseCode.GOODBYE and member is not None and member.record.left is not None:
+            self._senders.parted(member)
+
+    # Receiving
 
     def receive(self, link: Link, post: Post) -> None:
-        """Deliver messages."""
-        items = (Message(link.peer or "", t, bytes(v), post.to, r) for t, v, r in post.items)
-        self._context.emit(Deliver(tuple(items)))
+        """Handle a frame of a peer. Raises `FrameFault`."""
+        if post.origin:
+            self._receive_signed(link, post)
+            return
+        if post.to not in ("", self._me):
+            raise FrameFault("post")
+        member = self._table.get(link.peer or "")
+        key = link.proven.node_key if link.proven else ""
+        if member is None or not self._senders.may_speak(member, key):
+            self._context.refuse("post-origin")
+        else:
+            self._take(member, post, self._read(member, post), age=0.0)
+
+    def _receive_signed(self, link: Link, post: Post) -> None:
+        name = post.signature, post.flood
+        if post.origin == self._me or name in self._seen or self._senders.has(post):
+            self._context.stats.duplicates += 1
+            return
+        # No fault of the peer: it may have another record of the origin than we have.
+        if (member := self._signer(post)) is None:
+            self._context.refuse("post-origin")
+            return
+        if len(framed(replace(post, flood=True))) > self._limits.frame_sent:
+            raise FrameFault("post")
+        messages = self._read(member, post)
+        self._seen[name] = None
+        age = (self._table.clocks.of_most() - post.at) / 1000
+        if not -FRESH <= age <= min(FRESH, self._uptime + _CLOCKS_DIFFER):
+            # It may be a replay of a frame that we forgot, or that our last process delivered.
+            self._context.refuse("post-stale")
+            if post.to in ("", self._me) and post.run == member.record.started:
+                self._senders.take(member, post, ())
+            return
+        self._routes.learn(post, link)
+        if post.hops and post.to != self._me:
+            onward = replace(post, hops=post.hops - 1)
+            self._context.stats.posts_forwarded += self._routes.spread(onward, link)
+        if post.to in ("", self._me):
+            self._take(member, post, messages, age)
+
+    def _signer(self, post: Post) -> Member | None:
+        """Return the origin of a frame if it has signed it."""
+        member = self._table.get(post.origin)
+        if member is None or not self._senders.may_speak(member, member.record.node_key):
+            return None
+        signed = is_signed(signed_text(post), post.signature, member.record.node_key)
+        return member if signed else None
+
+    def _read(self, member: Member, post: Post) -> tuple[Message, ...]:
+        """Check the messages of a frame. Raises `FrameFault`: no node forwards an invalid one."""
+        sender, limits, messages = member.record.node_id, self._limits, []
+        try:
+            for item in map(_item, post.items):
+                if not all(fields.is_text(t, limits.key) for t in (item.topic, item.reply or "-")):
+                    raise FrameFault("post")
+                value = values.normalise(bytes(item.value), limits)
+                messages.append(Message(sender, item.topic, value, post.to, item.reply))
+        except (EntryFault, *MALFORMED):
+            raise FrameFault("post") from None
+        return tuple(messages)
+
+    def _take(self, member: Member, post: Post, messages: tuple[Message, ...], age: float) -> None:
+        # Clocks that differ must not hide a loss, so an age counts only beyond their difference.
+        before_us = post.idle / 1000 + max(0.0, age - _CLOCKS_DIFFER) > self._uptime
+        previous = post.n - bool(messages)
+        self._senders.take(member, post, messages, before_us=previous if before_us else 0)
+
+    @property
+    def _uptime(self) -> float:
+        return self._context.now.monotonic - self._started_at
+
+
+def signed_text(post: Post) -> bytes:
+    """Return what the origin of a frame signs."""
+    said = post.origin, post.run, post.to, post.n, post.idle, post.at, post.items
+    return _LABEL + to_json(said)

@@ -25,6 +25,11 @@ MOST_MISSED = 100
 """Members that one question names: 7 kB with ids like ours, and less than a frame with any."""
 MOST_NAMED = 16_384
 """Elements that one request names: 175 kB."""
+MOST_POSTED = 500
+"""Messages of users in one frame, which a node checks without a pause."""
+MOST_HOPS = 16
+"""Nodes that may forward such a frame one after another. Each forwards only its first copy, which
+may have come a long way round."""
 
 Element = Annotated[bytes, Meta(min_length=WIDTH, max_length=WIDTH)]
 Hex = Annotated[str, Meta(max_length=128, pattern=r"^([0-9a-f]{2})*\Z")]
@@ -235,9 +240,35 @@ class MissingList(Exchange, frozen=True, tag="missing"):
     unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
 
 
+class Item(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
+    """One message of a user in a `Post`."""
+
+    topic: str
+    value: Raw
+    reply: str = ""
+
+
 class Post(Exchange, frozen=True, tag="post"):
-    items: tuple[tuple[str, Raw, str], ...]
+    """Messages of users; without any, a mark (`gossip.core.posts`)."""
+
+    run: Count
+    """`started` in the record of the sender."""
+    n: Count
+    """The number of this frame for its destination; in a mark, that of the last one."""
+    idle: Count = 0
+    """Milliseconds since the last frame with messages for this destination."""
+    items: Annotated[tuple[Raw, ...], Meta(max_length=MOST_POSTED)] = ()
+    """Each is an `Item`. They stay text, which the signature covers."""
     to: MaybeNodeId = ""
+    """Empty: all members."""
+    origin: MaybeNodeId = ""
+    """The sender, in a frame that others forward. Only such a frame has the following fields."""
+    at: Count = 0
+    """Milliseconds of most clocks when it was sent."""
+    signature: Annotated[bytes, Meta(max_length=64)] = b""
+    hops: Annotated[int, Meta(ge=0, le=MOST_HOPS)] = 0
+    flood: bool = False
+    """A node on its way knew no way to `to`."""
 
 
 class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):

@@ -1,0 +1,108 @@
+"""Which links a frame of messages takes, and what a full link does.
+
+Theory of operation. A frame for all goes to every peer: no repair follows, so a sample of them is
+not enough. A frame for one member takes its link, else the *way back*: the link on which the latest
+signed frame of that member came first. A node that knows neither floods the frame, and so do all
+nodes after it, since their ways back may lead to the one that is stuck.
+
+A link that does not drain makes our own senders wait. We cannot make other nodes wait, so beyond a
+bound the link gets no more messages, and its listeners get a gap.
+
+    Dalal, Metcalfe: Reverse path forwarding of broadcast packets (1978).
+"""
+
+from msgspec.structs import replace
+
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import Context
+from gossip.core.events import LinkId
+from gossip.core.links import Link
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.slow import send_announced
+from gossip.core.posts.items import CAPABILITY
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import Post
+
+SLACK = 65_536
+"""Bytes of messages for a blocked link before senders wait: a link that is busy with entries does
+not stop a few messages."""
+
+
+class Routes:
+    """The links to the peers that take messages."""
+
+    def __init__(self, context: Context, table: MemberList) -> None:
+        self._context = context
+        self._table = table
+        self._back = BoundedDict[str, tuple[tuple[int, int], LinkId]](context.config.limits.members)
+        """By member: the time and number of its latest frame, and the link that brought it."""
+
+    def links(self) -> list[Link]:
+        """The links to all peers that take messages."""
+        return [
+            link
+            for link in self._context.links.native()
+            if (member := self._table.get(link.peer or "")) is not None
+            and CAPABILITY in member.record.capabilities
+        ]
+
+    def _works(self, link: Link) -> bool:
+        """Whether no probe has gone unanswered on this link since its last frame."""
+        member = self._table.get(link.peer or "")
+        return link.received > link.doubted and member is not None and member.answers
+
+    def direct(self, to: str) -> list[Link] | None:
+        """The links to all addressees; None if one of them has no link that works."""
+        links = [link for link in self.links() if to in ("", link.peer)]
+        reached = {link.peer for link in links if self._works(link)}
+        if to:
+            return links if reached else None
+        records = (member.record for member in self._table.native())
+        able = (record.node_id for record in records if CAPABILITY in record.capabilities)
+        return links if reached.issuperset(able) else None
+
+    def learn(self, post: Post, link: Link) -> None:
+        """Note the link on which a signed frame came first.
+
+        Only a later frame counts. So each step back leads to a node that had the same frame sooner
+        or has a later one, and the steps form no loop.
+        """
+        stamp, known = (post.at, post.n), self._back.get(post.origin)
+        if known is None or stamp > known[0]:
+            self._back[post.origin] = stamp, link.id
+
+    def spread(self, post: Post, came_on: Link | None = None) -> int:
+        """Send a signed frame on its way. Returns the number of links that it takes."""
+        links, sender = self.links(), came_on and came_on.peer
+        working = [link for link in links if post.to and self._works(link)]
+        chosen = [link for link in working if link.peer == post.to]
+        if post.to and not chosen and not post.flood:
+            _, back = self._back.get(post.to, (None, None))
+            chosen = [link for link in working if link.id == back and link.peer != sender]
+            if not chosen:
+                # The nodes that it has passed may know another way.
+                return self.send(links, replace(post, flood=True))
+        others = [link for link in links if link.peer not in (sender, post.origin)]
+        return self.send(chosen or others, post)
+
+    def send(self, links: list[Link], post: Post) -> int:
+        """Send a frame on those of these links that have room. Returns their number."""
+        frame, ready = framed(post), []
+        # Marks must still pass, since they tell of the frames that did not.
+        room = self._context.config.limits.posts_behind * (1 if post.items else 2) - len(frame)
+        for link in links:
+            if link.blocked_since is None:
+                ready.append(link)
+            elif link.behind <= room:
+                link.behind += len(frame)
+                ready.append(link)
+            else:
+                self._context.refuse("post-blocked")
+        send_announced(self._context, ready, frame, periods=1)
+        return len(ready)
+
+    @property
+    def congested(self) -> bool:
+        """Whether messages pile up for a peer. One that is silent holds nobody up."""
+        links = self._context.links.best()
+        return any(link.behind > SLACK and self._works(link) for link in links)

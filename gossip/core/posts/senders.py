@@ -1,0 +1,179 @@
+"""What this node has received from each member, and what listeners get.
+
+A *run* is one process of a member, named by `started` in its record. Its streams end with it. A
+process that crashes cannot say what it sent last, so the end of a run is a gap, unless the member
+said goodbye on a link of ours.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from math import inf
+
+import msgspec
+
+from gossip.core.context import Context
+from gossip.core.effects import Deliver
+from gossip.core.members.member import Member, Status
+from gossip.core.members.record import PeerRecord, bound_id
+from gossip.core.members.rules import Admission
+from gossip.core.members.table import Table
+from gossip.core.posts.items import CAPABILITY, Gap, Message
+from gossip.core.posts.stream import Stream
+from gossip.core.wire.messages import Post
+
+FRESH = 60.0
+"""Seconds for which a signed frame is valid. We remember its stream for longer, so that a replay
+delivers nothing twice."""
+
+
+class _Sender(msgspec.Struct):
+    """One member that can send messages."""
+
+    listed: int
+    """The run that its record named last."""
+    run: int
+    """The present run: a frame may be ahead of the record."""
+    previous: int = 0
+    streams: dict[str, Stream] = {}
+    """By destination: empty for all, or our id."""
+    present: bool = False
+    """The run was alive while we were."""
+    parted: bool = False
+    """The run ended in order, and sent us its last marks."""
+    heard_at: float = -inf
+    bound_key: str = ""
+    """The node key that its id comes from, if it has had one."""
+
+
+class Senders:
+    """The streams of all other members."""
+
+    def __init__(self, context: Context, table: Table) -> None:
+        self._context = context
+        self._table = table
+        self._senders: dict[str, _Sender] = {}
+        self._waiting: dict[Stream, None] = {}
+        """The streams that lack a frame."""
+        self._held = 0
+        """Bytes of the early frames of all streams."""
+        self._rows: object = None
+        """What the member table looked like when we last read it."""
+
+    def deliver(self, items: Iterable[Message | Gap]) -> None:
+        """Give these to the listeners."""
+        if items := tuple(items):
+            gaps = sum(type(item) is Gap for item in items)
+            self._context.stats.gaps += gaps
+            self._context.stats.posts_delivered += len(items) - gaps
+            self._context.emit(Deliver(items))
+
+    # Frames
+
+    def may_speak(self, member: Member, node_key: str) -> bool:
+        """Whether this key may send as this member.
+
+        The table gives the id of a suspected member to another key, and any member may suspect it.
+        Under `require`, only the members file can take an id from the key that it comes from.
+        """
+        rules = self._context.rules
+        if rules.mode is not Admission.REQUIRE:
+            return True
+        if rules.members is not None:
+            return rules.lists(member.record.node_id, node_key)
+        return self._of(member).bound_key in ("", node_key)
+
+    def has(self, post: Post) -> bool:
+        """Whether these messages of `post.origin` have come, or were given up."""
+        sender = self._senders.get(post.origin)
+        if sender is None or sender.run != post.run or not post.items:
+            return False
+        return post.to in sender.streams and sender.streams[post.to].has(post.n)
+
+    def take(
+        self, member: Member, post: Post, messages: tuple[Message, ...], *, before_us: int = 0
+    ) -> None:
+        """Take a frame. `before_us`: a number that was used before this node started."""
+        sender, node_id = self._of(member), member.record.node_id
+        if post.run > sender.run and post.run != sender.previous:
+            self._begin(node_id, sender, post.run)
+        if post.run != sender.run:
+            self._context.refuse("post-stale")
+            return
+        sender.present, sender.heard_at = True, self._context.now.monotonic
+        if (stream := sender.streams.get(post.to)) is None:
+            stream = sender.streams[post.to] = Stream(node_id)
+        if before_us:
+            stream.begin_after(before_us)
+        self._advance(stream, lambda: stream.take(post.n, messages))
+        while self._held > self._context.config.limits.posts_held:
+            fullest = max(self._waiting, key=lambda each: each.held)
+            self._advance(fullest, fullest.give_up)
+
+    def _advance(self, stream: Stream, step: Callable[[], Iterator[Message | Gap]]) -> None:
+        """Let a stream take a step, and deliver the result."""
+        before = stream.held
+        self.deliver(step())
+        self._held += stream.held - before
+        if stream.waiting:
+            self._waiting[stream] = None
+        else:
+            self._waiting.pop(stream, None)
+
+    # Runs
+
+    def _of(self, member: Member) -> _Sender:
+        """Return what we know of a member, brought up to date with its record."""
+        record = member.record
+        if (sender := self._senders.get(record.node_id)) is None:
+            sender = self._senders[record.node_id] = _Sender(record.started, record.started)
+            sender.bound_key = _bound_key(record)
+        if sender.listed != record.started:
+            sender.listed = record.started
+            sender.bound_key = sender.bound_key or _bound_key(record)
+            if sender.run != record.started:
+                self._begin(record.node_id, sender, record.started)
+        if member.status is Status.ACTIVE and CAPABILITY in record.capabilities:
+            sender.present = True
+        return sender
+
+    def _begin(self, node_id: str, sender: _Sender, run: int) -> None:
+        self._end(node_id, sender)
+        sender.previous, sender.run, sender.streams = sender.run, run, {}
+        sender.present = sender.parted = False
+
+    def _end(self, node_id: str, sender: _Sender) -> None:
+        for stream in sender.streams.values():
+            self._advance(stream, stream.give_up)
+        if sender.present and not sender.parted:
+            self.deliver([Gap(node_id)])
+
+    def parted(self, member: Member) -> None:
+        """Note that a member has left, and has closed its link to us after its last marks."""
+        sender = self._of(member)
+        sender.parted = sender.run == member.record.started
+
+    # Time
+
+    def tick(self) -> None:
+        """Give up frames that stay away, and notice members that restarted or are gone."""
+        for stream in list(self._waiting):
+            self._advance(stream, stream.tick)
+        rows = self._table.share.state.root, len(self._table), len(self._table.active())
+        if rows == self._rows:
+            return
+        self._rows = rows
+        for member in self._table:
+            if CAPABILITY in member.record.capabilities or member.record.node_id in self._senders:
+                self._of(member)
+        # The sender's clock may have been ahead by as much as a frame may be old.
+        before = self._context.now.monotonic - 2 * FRESH
+        for node_id, sender in list(self._senders.items()):
+            if self._table.get(node_id) is not None:
+                continue
+            if sender.heard_at > before:
+                self._rows = None
+            else:
+                self._end(node_id, self._senders.pop(node_id))
+
+
+def _bound_key(record: PeerRecord) -> str:
+    return record.node_key if record.node_id == bound_id(bytes.fromhex(record.node_key)) else ""

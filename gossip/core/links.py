@@ -80,6 +80,8 @@ class Link(msgspec.Struct, kw_only=True):
     """Monotonic seconds since when it does not drain, and the peer has shown no sign of reading."""
     behind: int = 0
     """Bytes of messages of users that it was given since it is blocked."""
+    sole_way_at: float = -inf
+    """Monotonic seconds when it last carried messages that took no other way."""
     marked: bool = False
     """The peer was told on this link how many frames of messages we have sent."""
     doubted: float = -inf

@@ -143,6 +143,7 @@ class Posts:
 
     def receive(self, link: Link, post: Post) -> None:
         """Handle a frame of a peer. Raises `FrameFault`."""
+        self._routes.note(link, post)
         if post.origin:
             self._receive_signed(link, post)
             return

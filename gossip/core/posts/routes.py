@@ -91,6 +91,7 @@ class Routes:
         # Marks must still pass, since they tell of the frames that did not.
         room = self._context.config.limits.posts_behind * (1 if post.items else 2) - len(frame)
         for link in links:
+            self.note(link, post)
             if link.blocked_since is None:
                 ready.append(link)
             elif link.behind <= room:
@@ -100,6 +101,11 @@ class Routes:
                 self._context.refuse("post-blocked")
         send_announced(self._context, ready, frame, periods=1)
         return len(ready)
+
+    def note(self, link: Link, post: Post) -> None:
+        """Note a frame on a link. If that were closed now, messages under way might be lost."""
+        if post.items and (not post.origin or (post.to and not post.flood)):
+            link.sole_way_at = self._context.now.monotonic
 
     @property
     def congested(self) -> bool:

@@ -1,0 +1,68 @@
+"""Clients that send numbered messages, and a judge of what listeners saw."""
+
+from collections import defaultdict
+from itertools import count
+
+from gossip.core.posts import Gap, Message, Outgoing
+from gossip.sim.cluster import Cluster
+from gossip.sim.process import Process
+
+
+class Talk:
+    """The messages of one test. It forgets what listeners got before."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self._numbers = count()
+        self._owed: defaultdict[Process, list[Message]] = defaultdict(list)
+        """The messages that were sent while each listener was there."""
+        self._sent: set[Message] = set()
+        for host in cluster.up:
+            self.heard(host.name).clear()
+
+    def heard(self, name: str) -> list[Message | Gap]:
+        """Return what the listener on this host got since its node started."""
+        process = self.cluster.hosts[name].process
+        assert process is not None
+        return process.messages
+
+    def send(self, sender: str, to: str = "") -> None:
+        """Send one message, if the node takes it."""
+        host = self.cluster.hosts[sender]
+        if not host.up or host.node.unreachable(to):
+            return
+        message = Message(sender, "topic", b"%d" % next(self._numbers), to)
+        self._sent.add(message)
+        for other in self.cluster.up:
+            if to in ("", other.name) and other.process is not None:
+                self._owed[other.process].append(message)
+        self.cluster.send(sender, Outgoing(message.topic, message.value, to))
+
+    def judge(self) -> int:
+        """Require order, no duplicate, and a gap in the place of each loss; return the losses."""
+        return sum(self._judge(process) for process in list(self._owed) if process.alive)
+
+    def _judge(self, process: Process) -> int:
+        heard, lost = process.messages, 0
+        messages = [each for each in heard if isinstance(each, Message)]
+        assert self._sent.issuperset(messages), f"{process.name} got what nobody sent"
+        for sender, to in {(each.sender, each.to) for each in [*messages, *self._owed[process]]}:
+            places = {
+                int(each.value): place
+                for place, each in enumerate(heard)
+                if isinstance(each, Message) and (each.sender, each.to) == (sender, to)
+            }
+            got = [int(each.value) for each in messages if (each.sender, each.to) == (sender, to)]
+            assert got == sorted(places), f"{process.name} got {got} from {sender}"
+            for each in self._owed[process]:
+                if (each.sender, each.to) == (sender, to) and int(each.value) not in places:
+                    lost += 1
+                    start = max((at for n, at in places.items() if n < int(each.value)), default=0)
+                    end = min((at for n, at in places.items() if n > int(each.value)), default=None)
+                    assert Gap(sender) in heard[start:end], f"{process.name} missed {each}"
+        return lost
+
+    def gaps(self) -> int:
+        """Return how many gaps all listeners got."""
+        heard = (each for host in self.cluster.up for each in self.heard(host.name))
+        return sum(isinstance(each, Gap) for each in heard)

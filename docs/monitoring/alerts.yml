@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
-          action: Look whether the process runs, and whether Prometheus reaches it. If the node is gone for good, remove its target.
+          action: Look whether the process runs, and whether Prometheus reaches it. If the node is gone for good, forget it, or remove its static target.
 
       - alert: GossipStoreFailing
         expr: gossip_journal_failing == 1

@@ -42,14 +42,8 @@ _decode_write = msgspec.json.Decoder(_Write).decode
 def read(request: HttpRequest) -> Batch:
     """Return the body. Raises DRF's exceptions."""
     parsers.refuse_options(request)
-    if any(name in request.headers for name in conditions.HEADERS):
-        raise ParseError("A batch takes no condition in a header: give a write `ifVersion`")
-    try:
-        batch = _decode_batch(parsers.body(request, MAX_BATCH))
-    except _MALFORMED as error:
-        raise ParseError(f"Invalid request body: {error}") from None
-    except RecursionError:
-        raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
+    conditions.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
+    batch = parsers.decoded(parsers.body(request, MAX_BATCH), _decode_batch)
     if (batch.writes is None) == (batch.entries is None):
         raise ParseError("Invalid request body: expected either `writes` or `entries`")
     return batch

@@ -14,6 +14,12 @@ HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
 _our_tags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
 
 
+def refuse(request: HttpRequest, why: str) -> None:
+    """Raise `ParseError` if a header has a condition, which this request would ignore."""
+    if any(name in request.headers for name in HEADERS):
+        raise ParseError(why)
+
+
 def condition(
     request: HttpRequest, if_version: float | msgspec.UnsetType = msgspec.UNSET
 ) -> All | None:

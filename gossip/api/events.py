@@ -15,6 +15,7 @@ HEARTBEAT: Final = 15.0
 Common timeouts are 30 and 60."""
 RETRY: Final = 3_000
 """Milliseconds after which a refused browser connects again, as after a lost connection."""
+COMMENT: Final = b":\n\n"
 KEPT: Final = 2 * 1_048_576
 """Bytes of changes whose texts are kept: more than the largest batch of writes."""
 
@@ -33,7 +34,7 @@ class _Texts:
         if text is None:
             if self._size > KEPT:
                 self._by_id, self._size = {}, 0
-            text = self._by_id[change.id] = _event(change.kind, _about(change), change.id)
+            text = self._by_id[change.id] = event(change.kind, _about(change), change.id)
             self._size += change.size
         return text
 
@@ -59,23 +60,34 @@ async def stream(
             while True:
                 yield await _next(watch, heartbeat)
         except services.WatchEnded as ended:
-            yield _event("end", {"reason": ended.reason, "message": str(ended)})
+            yield end(ended.reason, str(ended))
 
 
 def come_again(refusal: Exception) -> bytes:
     """Return a stream that ends at once: an `EventSource` gives up after any status but 200."""
-    ended = _event("end", {"reason": "refused", "message": str(refusal)})
-    return b"retry: %d\n%b" % (RETRY, ended)
+    return b"retry: %d\n%b" % (RETRY, end("refused", str(refusal)))
+
+
+def end(reason: str, message: str) -> bytes:
+    """Return the last event of a stream."""
+    return event("end", {"reason": reason, "message": message})
+
+
+def event(kind: str, about: object, event_id: str | None = None) -> bytes:
+    """Return the lines of one event."""
+    # JSON text has no line breaks, so it fits into one line of `data`.
+    named = b"" if event_id is None else b"id: %b\n" % event_id.encode()
+    return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _text(about))
 
 
 async def _opening(watch: Watch, after: str | None) -> bytes:
     now = await services.aoverview()
     about = {"nodeId": now.me.node_id, "startedAt": iso(now.started), "resumed": watch.resumed}
-    opened = _event("hello", about, watch.start)
+    opened = event("hello", about, watch.start)
     if after is None or watch.resumed:
         return opened
     message = "Events may be missing: read everything again"
-    return opened + _event("gap", {"message": message})
+    return opened + event("gap", {"message": message})
 
 
 async def _next(watch: Watch, heartbeat: float) -> bytes:
@@ -83,14 +95,14 @@ async def _next(watch: Watch, heartbeat: float) -> bytes:
         async with asyncio.timeout(heartbeat):
             changes = await watch.batch()
     except TimeoutError:
-        return b":\n\n"
+        return COMMENT
     return b"".join(map(_texts.of, changes))
 
 
 def _about(change: Change) -> dict[str, object]:
     entry = change.entry
     if entry is None:
-        return {"nodeId": change.subject, "detail": change.detail}
+        return {"nodeId": change.subject, "detail": change.detail, "tags": change.tags}
     about: dict[str, object] = {"key": entry.key}
     if entry.value is not None:
         about["value"] = msgspec.Raw(entry.value)
@@ -100,9 +112,3 @@ def _about(change: Change) -> dict[str, object]:
     about["timestamp"] = entry.timestamp or entry.version
     about["origin"] = entry.origin
     return about
-
-
-def _event(kind: str, about: object, event_id: str | None = None) -> bytes:
-    # JSON text has no line breaks, so it fits into one line of `data`.
-    named = b"" if event_id is None else b"id: %b\n" % event_id.encode()
-    return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _text(about))

@@ -17,6 +17,7 @@ from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnans
 from gossip.services import (
     ForgetRefused,
     NoEngine,
+    SendRefused,
     Unavailable,
     UnknownKey,
     UnknownMember,
@@ -70,6 +71,14 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case WriteRefused() if error.reason == "quota":
             # Without `Retry-After`: waiting makes no room.
             status, message = 507, f"The write was refused (quota): {error}"
+        case WriteRefused() if error.reason == "tags":
+            status = 413
+        case WriteRefused() if error.reason == "setting":
+            status = 409
+        case SendRefused() if error.reason == "unreachable":
+            status = 404
+        case SendRefused():
+            status, headers = 429 if error.reason == "congested" else 503, RETRY_AFTER
         case WriteRefused():
             status, message = 503, f"The write was refused ({error.reason}): {error}"
             headers = RETRY_AFTER

@@ -93,7 +93,7 @@ class ApiHandler(BoundedHandler):
 
     # Django's stubs have a type for each scope and message; ours are plain mappings.
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        most = MAX_BATCH if _is_batch(scope) else self.max_body
+        most = MAX_BATCH if _takes_many(scope) else self.max_body
         try:
             _check_length(scope, most)
             body = await self.read_body(receive, most)
@@ -123,11 +123,11 @@ class ApiHandler(BoundedHandler):
         return readable(self.request_class({**scope, "query_string": b""}, BytesIO()), response)
 
 
-def _is_batch(scope: Scope) -> bool:
+def _takes_many(scope: Scope) -> bool:
     if scope["method"] != "POST":
         return False
     path: str = scope["path"].removeprefix(get_script_prefix(scope).rstrip("/"))
-    return path.removesuffix("/") == "/gossip/batch"
+    return path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"}
 
 
 def _check_length(scope: Scope, most: int) -> None:

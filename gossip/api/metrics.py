@@ -42,6 +42,10 @@ COUNTERS = {
     "tombstones_dropped": "Old deletions forgotten, because there were too many.",
     "refutations": "Suspicions of this node that it refuted.",
     "probes_failed": "Peers that answered neither this node nor its helpers.",
+    "posts_sent": "Messages that programs sent at this node, queries and replies included.",
+    "posts_delivered": "Such messages of all members that arrived here.",
+    "posts_forwarded": "Frames with such messages that were passed on.",
+    "gaps": "Times that listeners were told that messages of a member may be lost.",
     "links_opened": "Links opened.",
     "links_closed": "Links closed.",
     "dials": "Dials.",
@@ -204,11 +208,22 @@ def _watched() -> Iterator[Metric]:
     yield GaugeMetricFamily("gossip_watchers", "Who is told what happens.", counts.watching)
     yield CounterMetricFamily("gossip_watchers_refused", "Found no room.", counts.refused)
     yield CounterMetricFamily("gossip_watchers_dropped", "Read too slowly.", counts.dropped)
+    counts = services.listener_counts()
+    yield GaugeMetricFamily("gossip_listeners", "Who waits for messages.", counts.watching)
+    yield CounterMetricFamily("gossip_listeners_refused", "Found no room.", counts.refused)
+    yield CounterMetricFamily("gossip_listeners_dropped", "Read too slowly.", counts.dropped)
 
 
 def _around(vitals: Vitals) -> Iterator[Metric]:
-    from prometheus_client.metrics_core import GaugeMetricFamily, InfoMetricFamily
+    from prometheus_client.metrics_core import (
+        CounterMetricFamily,
+        GaugeMetricFamily,
+        InfoMetricFamily,
+    )
 
+    yield CounterMetricFamily(
+        "gossip_sends_refused", "Requests to send messages that were refused.", vitals.sends_refused
+    )
     yield _histogram(
         "gossip_event_loop_lag_seconds", "How late timers of the node fired.", vitals.loop_lag
     )
@@ -217,6 +232,7 @@ def _around(vitals: Vitals) -> Iterator[Metric]:
         ("gossip_journal_backlog", "Learned and not yet on disk.", vitals.backlog),
         ("gossip_journal_failing", "1 while the store fails.", vitals.journal_failing),
         ("gossip_writes_waiting", "Local writes not yet answered.", vitals.writes_waiting),
+        ("gossip_sends_waiting", "Senders that wait for a slow member.", vitals.sends_waiting),
         ("gossip_events_waiting", "Frames and others before the node.", vitals.events_waiting),
         ("gossip_outbound_waiting_characters", "Before the sockets.", vitals.outbound_waiting),
         ("gossip_web_processes", "Other processes of this node.", vitals.web_processes),

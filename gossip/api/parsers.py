@@ -5,6 +5,8 @@ a value must stay the text that was sent. They raise DRF's exceptions or `EntryF
 """
 
 import re
+from collections.abc import Callable
+from typing import TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
@@ -28,6 +30,8 @@ OPTIONS = {
     "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
 }
 """The query parameters of the data, and the requests that take each."""
+
+T = TypeVar("T")
 
 _unit = re.compile(rb"%[0-9A-Fa-f]{2}|.", re.DOTALL).finditer
 # Skips plain text, whole surrogate pairs and other escapes, and finds half a pair.
@@ -61,6 +65,7 @@ class Write(Terms, forbid_unknown_fields=True, kw_only=True):
 
 
 _decode_write = msgspec.json.Decoder(Write).decode
+_decode_text = msgspec.json.Decoder(str).decode
 
 
 def key_in_path(request: HttpRequest, decoded: str) -> str:
@@ -107,11 +112,22 @@ def write(request: HttpRequest) -> Write:
     text = body(request)
     if depth_exceeds(text, LIMITS.depth + 1):
         raise ParseError(f"The value is nested deeper than {LIMITS.depth}")
+    return decoded(text, _decode_write)
+
+
+def text(request: HttpRequest) -> str:
+    """Return the body, which must be a JSON string."""
+    return decoded(body(request), _decode_text)
+
+
+def decoded(text: bytes, decode: Callable[[bytes], T]) -> T:
+    """Return what a decoder of msgspec makes of a body."""
     try:
-        wanted = _decode_write(text)
+        return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise ParseError(f"Invalid request body: {error}") from None
-    return wanted
+    except RecursionError:
+        raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
 
 
 def terms(request: HttpRequest, *allowed: str) -> Terms:

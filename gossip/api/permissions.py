@@ -7,6 +7,8 @@ a token, unless `GOSSIP_CORS_ORIGINS` has their origin.
 
 Everybody may read; with `GOSSIP_READ_ACCESS=token`, reading needs a token as well: one of those, or
 one of `GOSSIP_READ_TOKENS`, which cannot write.
+
+Listening to messages needs the right to write: they are meant for the programs of the cluster.
 """
 
 import base64
@@ -38,6 +40,29 @@ class Access(BasePermission):
         check = admit_reader if request.method in SAFE_METHODS else admit
         check(request, settings.GOSSIP)
         return True
+
+
+class MessageAccess(Access):
+    """Checks listeners with `admit_listener`, and all else like `Access`."""
+
+    def has_permission(self, request: Request, view: APIView) -> bool:
+        if request.method not in {"GET", "HEAD"}:
+            return super().has_permission(request, view)
+        admit_listener(request, settings.GOSSIP)
+        return True
+
+
+def admit_listener(request: HttpRequest, node: NodeSettings) -> None:
+    """Return if this request may listen to messages. Raises like `admit`."""
+    # A browser sends no `Origin` for an image or a frame. The page could not read the stream, but
+    # it would take the place of a listener.
+    foreign = request.headers.get("Sec-Fetch-Site") in {"cross-site", "same-site"}
+    if foreign and "Origin" not in request.headers:
+        raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
+    try:
+        admit(request, node)
+    except (NotAuthenticated, PermissionDenied) as refusal:
+        raise type(refusal)(f"Listening needs the right to write. {refusal.detail}") from None
 
 
 def admit_reader(request: HttpRequest, node: NodeSettings) -> None:

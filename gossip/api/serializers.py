@@ -35,6 +35,7 @@ MOST: Final = 1_440
 
 MEMBER_STATUSES: Final = tuple(map(str, Status))
 HEALTH_STATUSES: Final = ("healthy", "degraded", "isolated")
+FORMATS: Final = ("json", "prometheus")
 
 T = TypeVar("T")
 
@@ -45,7 +46,11 @@ class QuerySerializer(serializers.Serializer[Any]):
     def read(self, request: Request) -> dict[str, Any]:
         """Return the parameters of this request. Raises `ValidationError`."""
         # As a plain dictionary: in a form, DRF would take `?limit=` for no limit at all.
-        found: dict[str, Any] = self.to_internal_value(request.query_params.dict())
+        given: dict[str, Any] = {
+            name: texts if isinstance(self.fields.get(name), serializers.ListField) else texts[-1]
+            for name, texts in request.query_params.lists()
+        }
+        found: dict[str, Any] = self.to_internal_value(given)
         return found
 
 
@@ -59,7 +64,21 @@ class ExportQuerySerializer(QuerySerializer):
     prefix = TextParameter(help_text="Only keys that begin with this")
 
 
-class EventsQuerySerializer(QuerySerializer):
+class StreamQuerySerializer(QuerySerializer):
+    heartbeat = PositiveParameter(
+        default=int(HEARTBEAT),
+        help_text=f"Seconds of silence before a comment is sent, and never over {HEARTBEAT:.0f}",
+    )
+
+    def validate_heartbeat(self, seconds: int) -> float:
+        return min(seconds, HEARTBEAT)
+
+
+class MessagesQuerySerializer(StreamQuerySerializer):
+    prefix = TextParameter(help_text="Only topics that begin with this")
+
+
+class EventsQuerySerializer(StreamQuerySerializer):
     types = serializers.CharField(
         default=",".join(ChangeKind),
         allow_blank=True,
@@ -68,14 +87,6 @@ class EventsQuerySerializer(QuerySerializer):
     )
     prefix = TextParameter(help_text="Only keys that begin with this; members are not filtered")
     key = TextParameter(default=None, help_text="Only exactly this key; members are not filtered")
-
-    heartbeat = PositiveParameter(
-        default=int(HEARTBEAT),
-        help_text=f"Seconds of silence before a comment is sent, and never over {HEARTBEAT:.0f}",
-    )
-
-    def validate_heartbeat(self, seconds: int) -> float:
-        return min(seconds, HEARTBEAT)
 
     def validate_types(self, text: str) -> frozenset[ChangeKind]:
         try:
@@ -88,11 +99,25 @@ class EventsQuerySerializer(QuerySerializer):
 class PeersQuerySerializer(QuerySerializer):
     status = serializers.ChoiceField(
         (*MEMBER_STATUSES, "all", "absent"),
-        default="active",
+        required=False,
         error_messages={
             "invalid_choice": f"must be one of {', '.join(MEMBER_STATUSES)}, all, absent"
         },
-        help_text="Only members with this status; `absent`: those that left and are off the lists",
+        help_text=(
+            "Only members with this status; `absent`: those that left and are off the lists. The"
+            " default is `active`; Prometheus also gets suspected and lost members"
+        ),
+    )
+    tag = serializers.ListField(
+        child=TextParameter(),
+        required=False,
+        help_text="Only members with all these tags, each as `name` or `name=value`",
+    )
+    format = serializers.ChoiceField(
+        FORMATS,
+        required=False,
+        error_messages={"invalid_choice": f"must be one of {', '.join(FORMATS)}"},
+        help_text="`prometheus`: the members as targets for its HTTP service discovery",
     )
 
 
@@ -163,6 +188,12 @@ class PeerSerializer(ObjectSerializer[MemberView]):
         child=serializers.CharField(),
         required=False,
         help_text="Names of the cluster keys that it accepts",
+    )
+    tags = serializers.DictField(
+        source="record.tags",
+        child=serializers.CharField(),
+        required=False,
+        help_text="What the member says about itself",
     )
 
 

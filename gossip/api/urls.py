@@ -4,7 +4,7 @@ from typing import Final
 
 from django.urls import re_path
 
-from gossip.api.views import bulk, cluster, data, docs, events, operation
+from gossip.api.views import bulk, cluster, data, docs, events, messages, operation, tags
 from gossip.api.views.base import NodeView, outside_transactions
 
 VIEWS: Final[dict[str, type[NodeView]]] = {
@@ -12,6 +12,9 @@ VIEWS: Final[dict[str, type[NodeView]]] = {
     "gossip/data/<key>": data.KeyView,
     "gossip/data": data.DataView,
     "gossip/batch": bulk.BatchView,
+    "gossip/messages": messages.MessagesView,
+    "gossip/tags": tags.TagsView,
+    "gossip/tags/<name>": tags.TagView,
     "gossip/peers": cluster.PeersView,
     "gossip/peers/<id>": cluster.PeerView,
     "gossip/stats": cluster.StatsView,

@@ -5,11 +5,13 @@ import re
 import shutil
 import subprocess
 import urllib.error
+import urllib.parse
 import urllib.request
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 
 import pytest
 
@@ -24,7 +26,7 @@ global: {{scrape_interval: 1s, evaluation_interval: 1s}}
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: gossipnode
-    static_configs: [{{targets: {targets}}}]
+    static_configs: {targets}
 """
 
 
@@ -32,27 +34,40 @@ class Prometheus:
     """A client for the alerts, which fire one second after their condition holds."""
 
     def __init__(self, port: int) -> None:
-        self._url = f"http://127.0.0.1:{port}/api/v1/alerts"
+        self._url = f"http://127.0.0.1:{port}/api/v1"
 
-    def firing(self) -> dict[str, str]:
-        """The summaries of the alerts that fire, by name."""
+    def _get(self, path: str) -> Any:
         try:
-            with urllib.request.urlopen(self._url, timeout=5) as answer:
-                alerts = json.load(answer)["data"]["alerts"]
+            with urllib.request.urlopen(f"{self._url}/{path}", timeout=5) as answer:
+                return json.load(answer)["data"]
         except urllib.error.HTTPError as error:
             # Prometheus answers 503 while it starts, and the error holds that connection.
             error.close()
             raise
+
+    def query(self, expression: str) -> list[dict[str, str]]:
+        """The labels of the series that an expression returns."""
+        found = self._get(f"query?query={urllib.parse.quote(expression)}")
+        return [series["metric"] for series in found["result"]]
+
+    def firing(self) -> dict[str, str]:
+        """The summaries of the alerts that fire, by name."""
         return {
             alert["labels"]["alertname"]: alert["annotations"]["summary"]
-            for alert in alerts
+            for alert in self._get("alerts")["alerts"]
             if alert["state"] == "firing"
         }
 
 
-@contextmanager
-def prometheus(ports: Sequence[int]) -> Iterator[Prometheus]:
+def prometheus(ports: Sequence[int]) -> AbstractContextManager[Prometheus]:
     """Run a server that scrapes nodes on these ports. Skips the test if Prometheus is missing."""
+    targets = [{"targets": [f"localhost:{each}" for each in ports]}]
+    return configured(_CONFIGURATION.format(targets=json.dumps(targets)))
+
+
+@contextmanager
+def configured(text: str) -> Iterator[Prometheus]:
+    """Run a server with this configuration. Skips the test if Prometheus is missing."""
     program = shutil.which("prometheus")
     if program is None:
         pytest.skip("prometheus is not installed")
@@ -61,9 +76,8 @@ def prometheus(ports: Sequence[int]) -> Iterator[Prometheus]:
         directory = Path(name)
         rules = re.sub(r"for: \w+", "for: 1s", RULES.read_text())
         (directory / "alerts.yml").write_text(rules)
-        targets = json.dumps([f"localhost:{each}" for each in ports])
         configuration = directory / "prometheus.yml"
-        configuration.write_text(_CONFIGURATION.format(targets=targets))
+        configuration.write_text(text)
         log = directory / "log"
         with log.open("wb") as output:
             server = subprocess.Popen(

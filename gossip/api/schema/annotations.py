@@ -32,9 +32,10 @@ ERRORS: Final = {
     412: "The precondition in a header failed, at this node",
     413: (
         f"A value is larger than {LIMITS.value} bytes, the body is larger than any write, or a"
-        f" batch has more than {LIMITS.batch_keys} keys or {LIMITS.batch_bytes} bytes"
+        f" batch has more than {LIMITS.batch_keys} items or {LIMITS.batch_bytes} bytes"
     ),
     415: "The body is not `application/json`, or it is compressed",
+    429: "Messages come faster than the other members take them; nothing was sent",
     503: (
         "Not now: the node catches up, the key is damaged, the disk fails, too many writes wait, or"
         " the node stops or does not answer"
@@ -80,7 +81,7 @@ _CONDITIONS: Final = (
 _AGE: Final = _header("Age", "Seconds since the node last reported, if long", response=[200, 304])
 _OF_ERRORS: Final = (
     _header("WWW-Authenticate", "`Bearer`; `Basic` for reading", response=[401]),
-    _header("Retry-After", "Seconds", response=[503]),
+    _header("Retry-After", "Seconds", response=[429, 503]),
 )
 _DEPRECATION: Final = _header("Deprecation", "Since when (RFC 9745)", response=[200, 404])
 _SUCCESSOR: Final = _header("Link", "The request that replaces this one", response=[200])
@@ -108,6 +109,21 @@ _BATCHED: Final = OpenApiResponse(
     "All of it is on disk and on its way to the other nodes",
 )
 _EVENTS: Final = "Events `hello`, `data_set`, `data_deleted`, `peer_…`, `gap` and `end`"
+_NAME: Final = OpenApiParameter(
+    "name", str, "path", pattern="^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$", description="Of the tag"
+)
+_SENDING: Final = PolymorphicProxySerializer(
+    "Sending", [bodies.MessageSerializer, bodies.QuerySerializer, bodies.MessagesSerializer], None
+)
+_MEMBERS: Final = PolymorphicProxySerializer(
+    "PeersOrTargets",
+    [
+        success("Peers", peers=serializers.PeerSerializer(many=True)),
+        bodies.TargetGroupSerializer(many=True),
+    ],
+    None,
+    many=False,
+)
 _EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if the export is whole'
 
 OPERATIONS: Final = {
@@ -155,9 +171,41 @@ OPERATIONS: Final = {
         {(200, "text/event-stream"): OpenApiResponse(str, _EVENTS)},
         parameters=[_header("Last-Event-ID", "Resume behind this event")],
     ),
-    "GET /gossip/peers": Operation(
-        "cluster", _ok("Peers", "The members", peers=serializers.PeerSerializer(many=True))
+    "GET /gossip/messages": Operation(
+        "messages",
+        {(200, "text/event-stream"): OpenApiResponse(str, "`hello`, `message`, `gap` and `end`")},
+        (*READ, 403),
     ),
+    "POST /gossip/messages": Operation(
+        "messages",
+        {
+            (200, "text/event-stream"): OpenApiResponse(str, "With `wait`: `reply`, `gap`, `end`"),
+            202: OpenApiResponse(success("Sent", sent=CountField()), "It is on its way"),
+            404: OpenApiResponse(ErrorSerializer, "The member in `to` cannot get messages"),
+        },
+        (400, 401, 403, 415, 429, 503),
+        [serializers.StreamQuerySerializer],
+        {"application/json": _SENDING},
+    ),
+    "GET /gossip/tags": Operation(
+        "cluster", _ok("Tags", "The values by name", tags=DictField(child=CharField()))
+    ),
+    "PUT /gossip/tags/{name}": Operation(
+        "cluster",
+        _ok("Tagged", "The other members get it within about a second", message=CharField())
+        | {413: OpenApiResponse(ErrorSerializer, "All tags together would exceed 1,024 bytes")},
+        (400, 401, 403, 415, 503),
+        (_NAME, bodies.TagOptionsSerializer),
+        {"application/json": {"type": "string"}},
+    ),
+    "DELETE /gossip/tags/{name}": Operation(
+        "cluster",
+        _ok("Untagged", "This node does not have the tag any more", message=CharField())
+        | {409: OpenApiResponse(ErrorSerializer, "The tag is one of GOSSIP_TAGS")},
+        (400, 401, 403, 503),
+        [_NAME],
+    ),
+    "GET /gossip/peers": Operation("cluster", {200: OpenApiResponse(_MEMBERS, "The members")}),
     "DELETE /gossip/peers/{id}": Operation(
         "cluster",
         _ok("Forgotten", "It is forgotten", message=CharField())
@@ -253,15 +301,18 @@ class NodeSchema(AutoSchema):
         # Any request may get 413: its body is read before its path is looked up.
         statuses = sorted({*self.operation.errors, 413})
         errors = {status: OpenApiResponse(ErrorSerializer, ERRORS[status]) for status in statuses}
-        return self.operation.responses | errors
+        return errors | self.operation.responses
 
 
 def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
     """Add what no annotation can say. A postprocessing hook."""
-    for name in ("Write", "Writes", "Entries", "BatchSet", "BatchDelete"):
+    writes = ("Write", "Writes", "Entries", "BatchSet", "BatchDelete")
+    for name in (*writes, "Message", "Query", "Messages"):
         result["components"]["schemas"][name]["additionalProperties"] = False
-    result["paths"]["/gossip/batch"]["post"]["requestBody"]["required"] = True
-    result["paths"]["/gossip/data/{key}"]["put"]["requestBody"]["required"] = True
+    for operations in result["paths"].values():
+        for operation in operations.values():
+            if "requestBody" in operation:
+                operation["requestBody"]["required"] = True
     return result
 
 

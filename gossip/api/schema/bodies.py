@@ -16,7 +16,7 @@ from rest_framework import serializers
 from gossip.api.fields import CountField, TimeField
 from gossip.api.serializers import StatsSerializer
 from gossip.core.replica.entries import MAX_VERSION
-from gossip.services import LIMITS, LONGEST_TTL
+from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
 
 
 @extend_schema_field({"type": "boolean", "const": True})
@@ -31,6 +31,11 @@ class FalseField(serializers.BooleanField):
 
 @extend_schema_field({"type": "number", "exclusiveMinimum": 0, "maximum": LONGEST_TTL})
 class SecondsField(serializers.FloatField):
+    pass
+
+
+@extend_schema_field({"type": "number", "exclusiveMinimum": 0, "maximum": LONGEST_WAIT})
+class WaitField(serializers.FloatField):
     pass
 
 
@@ -141,6 +146,36 @@ class ResultSerializer(serializers.Serializer[Any]):
     key = _key()
     version = CountField(max_value=MAX_VERSION, help_text="0: there was no value to delete")
     expiresAt = _version(required=False)
+
+
+class TagOptionsSerializer(serializers.Serializer[Any]):
+    ttl = SecondsField(required=False, help_text="Seconds until this node removes the tag")
+
+
+class TargetGroupSerializer(serializers.Serializer[Any]):
+    """A member for Prometheus."""
+
+    targets = serializers.ListField(child=serializers.CharField())
+    labels = serializers.DictField(child=serializers.CharField())
+
+
+@extend_schema_serializer(
+    examples=[OpenApiExample("To all", {"topic": "cache/flush", "value": {"page": "/prices"}})]
+)
+class MessageSerializer(serializers.Serializer[Any]):
+    topic = _key()
+    value = serializers.JSONField()
+    to = serializers.CharField(
+        min_length=1, required=False, allow_null=True, help_text="A `nodeId`; without it, to all"
+    )
+
+
+class QuerySerializer(MessageSerializer):
+    wait = WaitField(help_text="Seconds for which replies are streamed")
+
+
+class MessagesSerializer(serializers.Serializer[Any]):
+    messages = serializers.ListField(child=MessageSerializer(), max_length=LIMITS.batch_keys)
 
 
 class EntrySerializer(serializers.Serializer[Any]):

@@ -15,7 +15,8 @@ SPECTACULAR_SETTINGS = {
     "LICENSE": {"name": "MIT", "identifier": "MIT"},
     "TAGS": [
         {"name": "data", "description": "The replicated state"},
-        {"name": "cluster", "description": "Members and health"},
+        {"name": "messages", "description": "Messages and queries, which are never stored"},
+        {"name": "cluster", "description": "Members, their tags, and health"},
         {"name": "operation", "description": "For orchestrators, monitoring and tools"},
         {"name": "old", "description": "Deprecated, and kept for older clients"},
     ],

@@ -10,7 +10,7 @@ from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 
 from gossip import services
-from gossip.api import parsers, serializers
+from gossip.api import discovery, parsers, serializers
 from gossip.api.views.base import NodeView
 from gossip.core.stats import MemberView
 
@@ -29,10 +29,14 @@ class PeersView(NodeView):
 
     async def get(self, request: Request) -> Response:
         """This node, then the active members."""
-        status = self.query.read(request)["status"]
-        members = await services.amembers(status)
-        if status in {"active", "all"}:
-            members = [await _this_node(), *members]
+        query = self.query.read(request)
+        tags, for_prometheus = query.get("tag", ()), query.get("format") == "prometheus"
+        members = await _members(query.get("status", "all" if for_prometheus else "active"), tags)
+        if for_prometheus:
+            if "status" not in query:
+                # A silent member stays a target, or no alert could say that it is down.
+                members = [member for member in members if member.status != "inactive"]
+            return Response(discovery.target_groups(members))
         return Response({"success": True, "peers": await _many(self.serializer, members)})
 
 
@@ -112,6 +116,17 @@ async def _many(serializer: Serializer[Any], objects: Sequence[object]) -> list[
             await asyncio.sleep(0)
         data += map(serializer.to_representation, objects[start : start + AT_ONCE])
     return data
+
+
+async def _members(status: str, tags: Sequence[str]) -> list[MemberView]:
+    """Return the members with this status and these tags; this node is the first, if it is one."""
+    members = await services.amembers(status, tag=tags)
+    if status not in {"active", "all"}:
+        return members
+    me = await _this_node()
+    others = [member for member in members if member.record.node_id != me.record.node_id]
+    # Only a search by tags finds this node too.
+    return others if tags and len(others) == len(members) else [me, *others]
 
 
 async def _this_node() -> MemberView:

@@ -1,5 +1,6 @@
 """What happens to the data and the members, as server-sent events."""
 
+from collections.abc import AsyncIterator
 from typing import Final
 
 from django.http import HttpResponse, StreamingHttpResponse
@@ -30,22 +31,27 @@ class EventsView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """What happens, as server-sent events, without end."""
-        if not hasattr(request, "scope"):
-            return failure(501, "Events need an ASGI server")
         query = self.query.read(request)
         after = request.headers.get("Last-Event-ID") or None
         stream = events.stream(
             query["types"], query["prefix"], after, query["heartbeat"], key=query["key"]
         )
-        # The watch begins before the answer, so that a refusal can still set the status.
-        try:
-            first = await anext(stream)
-        except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:
-            if EVENT_STREAM not in request.headers.get("Accept", ""):
-                raise
-            body = events.come_again(refusal)
-            return HttpResponse(body, headers=HEADERS | {"Content-Length": str(len(body))})
-        return StreamingHttpResponse(Begun(first, stream), headers=HEADERS)
+        return await event_stream(request, stream)
 
     async def head(self, _request: Request) -> HttpResponseBase:
         return empty(200, HEADERS)
+
+
+async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpResponseBase:
+    """Answer with server-sent events, or raise what the first step of the stream raises."""
+    if not hasattr(request, "scope"):
+        return failure(501, "Events need an ASGI server")
+    # The stream begins before the answer, so that a refusal can still set the status.
+    try:
+        first = await anext(stream)
+    except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:
+        if request.method != "GET" or EVENT_STREAM not in request.headers.get("Accept", ""):
+            raise
+        body = events.come_again(refusal)
+        return HttpResponse(body, headers=HEADERS | {"Content-Length": str(len(body))})
+    return StreamingHttpResponse(Begun(first, stream), headers=HEADERS)

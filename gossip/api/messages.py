@@ -1,0 +1,111 @@
+"""Reads the body of `POST /gossip/messages`, and writes messages as server-sent events."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import NamedTuple
+
+import msgspec
+from django.http import HttpRequest
+from rest_framework.exceptions import ParseError
+
+from gossip import services
+from gossip.api import conditions, events, parsers
+from gossip.api.batches import MAX_BATCH
+from gossip.api.responses import iso
+from gossip.services import Gap, Listener, Message, Outgoing
+
+
+class _Message(msgspec.Struct, forbid_unknown_fields=True):
+    topic: str
+    value: msgspec.Raw
+    to: str | None = None
+
+
+class _Single(_Message):
+    wait: float | msgspec.UnsetType = msgspec.UNSET
+
+
+class _Several(msgspec.Struct, forbid_unknown_fields=True):
+    messages: list[_Message]
+
+
+class _Form(msgspec.Struct):
+    """Tells the two bodies apart, so that an error names a field of the one that was meant."""
+
+    messages: msgspec.Raw = msgspec.Raw()
+
+
+_decode_form = msgspec.json.Decoder(_Form).decode
+_decode_single = msgspec.json.Decoder(_Single).decode
+_decode_several = msgspec.json.Decoder(_Several).decode
+
+
+class Sending(NamedTuple):
+    """The body. The services check topics, values and their number."""
+
+    messages: list[Outgoing]
+    wait: float | None = None
+    """Seconds for the replies to the only message; None if it is no query."""
+
+
+def read(request: HttpRequest) -> Sending:
+    """Return the body. Raises DRF's exceptions."""
+    parsers.refuse_options(request)
+    conditions.refuse(request, "A message takes no condition")
+    for name in _Single.__struct_fields__:
+        # An ignored `?to=` would send the message to all.
+        if name in request.GET:
+            raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
+    text = parsers.body(request, MAX_BATCH)
+    if parsers.decoded(text, _decode_form).messages:
+        return Sending(list(map(_outgoing, parsers.decoded(text, _decode_several).messages)))
+    single = parsers.decoded(text, _decode_single)
+    wait = None if isinstance(single.wait, msgspec.UnsetType) else single.wait
+    return Sending([_outgoing(single)], wait)
+
+
+async def stream(prefix: str, heartbeat: float) -> AsyncIterator[bytes]:
+    """Yield the lines for a listener. Only the first step raises what `alisten` raises."""
+    async with services.alisten(prefix) as listener:
+        now = await services.aoverview()
+        yield events.event("hello", {"nodeId": now.me.node_id, "startedAt": iso(now.started)})
+        async for text in _events(listener, "message", heartbeat):
+            yield text
+
+
+async def replies(query: Outgoing, wait: float, heartbeat: float) -> AsyncIterator[bytes]:
+    """Send a query and yield the lines of its replies. Only the first step raises."""
+    async with services.aask(query.topic, query.value, to=query.to, wait=wait) as listener:
+        # Some servers and proxies send the status only with the first bytes of the body.
+        yield events.COMMENT
+        async for text in _events(listener, "reply", heartbeat):
+            yield text
+
+
+async def _events(listener: Listener, kind: str, heartbeat: float) -> AsyncIterator[bytes]:
+    while True:
+        try:
+            async with asyncio.timeout(heartbeat):
+                items = await listener.batch()
+        except TimeoutError:
+            yield events.COMMENT
+        except services.WatchEnded as ended:
+            yield events.end(ended.reason, str(ended))
+            return
+        else:
+            yield b"".join(_event(kind, item) for item in items)
+
+
+def _event(kind: str, item: Message | Gap) -> bytes:
+    if isinstance(item, Gap):
+        return events.event("gap", {"from": item.sender})
+    about = {"from": item.sender, "topic": item.topic, "value": msgspec.Raw(item.value)}
+    if item.to:
+        about["to"] = item.to
+    if item.reply:
+        about["reply"] = item.reply
+    return events.event(kind, about)
+
+
+def _outgoing(message: _Message) -> Outgoing:
+    return Outgoing(message.topic, message.value, message.to)

@@ -1,0 +1,38 @@
+"""The tags of this node."""
+
+from django.http.response import HttpResponseBase
+from rest_framework.request import Request
+
+from gossip import services
+from gossip.api import conditions, parsers
+from gossip.api.responses import success
+from gossip.api.views.base import NodeView
+
+
+class TagsView(NodeView):
+    """`/gossip/tags`."""
+
+    async def get(self, request: Request) -> HttpResponseBase:
+        """The tags of this node."""
+        parsers.refuse_options(request)
+        return success(tags=await services.atags())
+
+
+class TagView(NodeView):
+    """`/gossip/tags/:name`."""
+
+    async def put(self, request: Request, name: str) -> HttpResponseBase:
+        """Set a tag of this node: the body is its value."""
+        ttl = parsers.terms(request, "ttl").lifetime
+        conditions.refuse(request, "A tag takes no condition")
+        name = parsers.key_in_path(request, name)
+        await services.atag(name, parsers.text(request), ttl=ttl)
+        return success(message=f"Tag '{name}' set")
+
+    async def delete(self, request: Request, name: str) -> HttpResponseBase:
+        """Remove a tag of this node."""
+        parsers.refuse_options(request)
+        conditions.refuse(request, "A tag takes no condition")
+        name = parsers.key_in_path(request, name)
+        await services.auntag(name)
+        return success(message=f"Tag '{name}' removed")

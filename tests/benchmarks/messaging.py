@@ -1,0 +1,101 @@
+"""Messages among five nodes: one beside a write, a query to all, and a burst.
+
+Each time runs from the request until the last of five event streams has the news.
+"""
+
+import asyncio
+import time
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
+from statistics import median
+
+import msgspec
+
+from tests.benchmarks import nodes
+from tests.benchmarks.http import Connection, post
+from tests.support.flood import flood
+from tests.support.streams import Stream, following, opened, posting
+
+ROUNDS = 100
+PAUSE = 0.02
+"""Seconds before each request, so that it travels alone."""
+BURST = 10_000
+MESSAGES = "/gossip/messages"
+
+
+def messaging() -> dict[str, float]:
+    """Take turns with the three kinds, so that all meet the same load of the machine."""
+    with nodes.cluster(5) as cluster:
+        ports = [node.port for node in cluster]
+        write, message, query = asyncio.run(_medians(ports))
+        burst = asyncio.run(flood(ports[0], ports, BURST, size=100))
+    return {
+        "write_at_all_watchers": write,
+        "message_at_all_listeners": message,
+        "query_answered_by_all": query,
+        "message_to_write_ratio": message / write,
+        "query_to_message_ratio": query / message,
+        "query_to_write_ratio": query / write,
+        "burst_at_all_listeners": burst.seconds,
+        "burst_messages_lost": sum(BURST - len(heard.numbers) for heard in burst.heard),
+    }
+
+
+async def _medians(ports: Sequence[int]) -> list[float]:
+    async with AsyncExitStack() as stack:
+
+        async def streams(path: str) -> list[Stream]:
+            return [await stack.enter_async_context(following(port, path)) for port in ports]
+
+        watchers = await streams("/gossip/events?types=data_set")
+        listeners = await streams(MESSAGES)
+        connections = [await Connection.open(port) for port in ports]
+        for connection in connections:
+            stack.callback(connection.close)
+        rounds = []
+        for number in range(ROUNDS):
+            at = number % len(ports)
+            write = post(b'{"key":"news","value":%d}' % number)
+            message = posting(MESSAGES, {"topic": "news", "value": number})
+            rounds.append(
+                (
+                    await _spread(connections[at], write, watchers),
+                    await _spread(connections[at], message, listeners),
+                    await _query(ports[at], listeners, connections),
+                )
+            )
+    return [median(times) for times in zip(*rounds, strict=True)]
+
+
+async def _spread(connection: Connection, request: bytes, streams: Sequence[Stream]) -> float:
+    await asyncio.sleep(PAUSE)
+    began = time.perf_counter()
+    answer, *_ = await asyncio.gather(connection.ask(request), *map(Stream.events, streams))
+    assert answer.status in {201, 202}, answer
+    return time.perf_counter() - began
+
+
+async def _query(port: int, listeners: Sequence[Stream], repliers: Sequence[Connection]) -> float:
+    await asyncio.sleep(PAUSE)
+    replying = asyncio.gather(*map(_reply, listeners, repliers))
+    request = posting(MESSAGES, {"topic": "question", "value": 1, "wait": 10})
+    began = time.perf_counter()
+    async with opened(port, request) as replies:
+        count = 0
+        while count < len(listeners):
+            events = await replies.events()
+            assert all(kind == b"reply" for kind, _ in events), events
+            count += len(events)
+        elapsed = time.perf_counter() - began
+    await replying
+    return elapsed
+
+
+async def _reply(listener: Stream, connection: Connection) -> None:
+    [(_, data)] = await listener.events()
+    question = msgspec.json.decode(data)
+    reply = {"topic": question["reply"], "value": "here", "to": question["from"]}
+    assert (await connection.ask(posting(MESSAGES, reply))).status == 202
+
+
+CASES = {"messaging": messaging}

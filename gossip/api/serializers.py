@@ -108,11 +108,7 @@ class PeersQuerySerializer(QuerySerializer):
             " default is `active`; Prometheus also gets suspected and lost members"
         ),
     )
-    tag = serializers.ListField(
-        child=TextParameter(),
-        required=False,
-        help_text="Only members with all these tags, each as `name` or `name=value`",
-    )
+    tag = serializers.ListField(child=TextParameter(), required=False)
     format = serializers.ChoiceField(
         FORMATS,
         required=False,

@@ -226,7 +226,7 @@ READS = (
     *(
         path.replace("{key}", "k")
         for path, methods in document()["paths"].items()
-        if "get" in methods and path not in PROBES
+        if "get" in methods and path not in {*PROBES, "/gossip/messages"}
     ),
 )
 

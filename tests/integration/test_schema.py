@@ -67,6 +67,8 @@ def expecting_conditions() -> SchemathesisConfig:
 schema = schemathesis.openapi.from_dict(strict(), config=expecting_conditions()).exclude(
     path=WITHOUT_END
 )
+# Listeners have no end, and a query has one after minutes.
+schema = schema.exclude(path="/gossip/messages")
 
 
 @schema.parametrize()
@@ -79,8 +81,10 @@ schema = schemathesis.openapi.from_dict(strict(), config=expecting_conditions())
 def test_every_answer_matches_the_openapi_document(
     case: "schemathesis.Case[Any]", node: NodeProcess
 ) -> None:
-    # No schema can say that the keys of a batch must differ, or which versions a node takes.
-    excluded = [positive_data_acceptance] if case.path == "/gossip/batch" else []
+    # No schema can say that the keys of a batch must differ, or which versions a node takes,
+    # or how many tags still fit.
+    inexact = {"/gossip/batch", "/gossip/tags/{name}"}
+    excluded = [positive_data_acceptance] if case.path in inexact else []
     case.call_and_validate(base_url=f"http://localhost:{node.port}", excluded_checks=excluded)
 
 
@@ -96,8 +100,9 @@ def test_every_answer_matches_the_openapi_document(
 def test_every_request_refuses_a_body_above_the_limit_as_documented(
     node: NodeProcess, method: str, path: str
 ) -> None:
-    most = MAX_BATCH if path == "/gossip/batch" else MAX_BODY
-    answer = node.client.request(method.upper(), path.format(key="k", id="n"), bytes(most + 1))
+    most = MAX_BATCH if path in {"/gossip/batch", "/gossip/messages"} else MAX_BODY
+    target = path.format(key="k", id="n", name="t")
+    answer = node.client.request(method.upper(), target, bytes(most + 1))
     assert answer.status == 413
     assert "413" in document()["paths"][path][method]["responses"]
 

@@ -109,8 +109,14 @@ _BATCHED: Final = OpenApiResponse(
     "All of it is on disk and on its way to the other nodes",
 )
 _EVENTS: Final = "Events `hello`, `data_set`, `data_deleted`, `peer_…`, `gap` and `end`"
+_TAG: Final = "[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}"
 _NAME: Final = OpenApiParameter(
-    "name", str, "path", pattern="^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$", description="Of the tag"
+    "name", str, "path", pattern=f"^{_TAG}$", description="Of the tag"
+)
+_TAGS: Final = OpenApiParameter(
+    "tag",
+    {"type": "array", "items": {"type": "string", "pattern": rf"^{_TAG}(=[\s\S]*)?$"}},
+    description="Only members with all these tags, each as `name` or `name=value`",
 )
 _SENDING: Final = PolymorphicProxySerializer(
     "Sending", [bodies.MessageSerializer, bodies.QuerySerializer, bodies.MessagesSerializer], None
@@ -205,7 +211,9 @@ OPERATIONS: Final = {
         (400, 401, 403, 503),
         [_NAME],
     ),
-    "GET /gossip/peers": Operation("cluster", {200: OpenApiResponse(_MEMBERS, "The members")}),
+    "GET /gossip/peers": Operation(
+        "cluster", {200: OpenApiResponse(_MEMBERS, "The members")}, parameters=[_TAGS]
+    ),
     "DELETE /gossip/peers/{id}": Operation(
         "cluster",
         _ok("Forgotten", "It is forgotten", message=CharField())

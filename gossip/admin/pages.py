@@ -21,7 +21,7 @@ from gossip import services
 from gossip.core.errors import GossipError
 from gossip.core.stats import MemberView
 from gossip.dashboard import chronicle
-from gossip.dashboard.rows import called, member_row
+from gossip.dashboard.rows import called, member_row, shown_tags, tag_texts
 from gossip.dashboard.words import REFUSED
 from gossip.utils.escaping import literal
 
@@ -74,12 +74,12 @@ def members(request: HttpRequest, site: AdminSite) -> HttpResponse:
     """List the members, with their status and their last sign of life."""
 
     def context() -> dict[str, Any]:
-        now = services.overview().me.last_seen
+        me = services.overview().me
         everybody = services.members("all")
         found = _found(request, everybody, _texts_of_member, _STATUSES)
-        rows = [(view, member_row(view, now)) for view in found["page"]]
+        rows = [(view, member_row(view, me.last_seen)) for view in found["page"]]
         lost = sum(view.status == "lost" for view in everybody)
-        return {**found, "rows": rows, "lost": lost}
+        return {**found, "rows": rows, "lost": lost, "own_tags": shown_tags(me)}
 
     return _render(request, site, MEMBERS, context)
 
@@ -178,7 +178,8 @@ def _found(
 
 def _texts_of_member(view: MemberView) -> tuple[str, ...]:
     record = view.record
-    return record.name, record.node_id, record.gossip_endpoint or "", record.region, view.status
+    said = record.name, record.node_id, record.gossip_endpoint or "", record.region
+    return *said, *tag_texts(record), view.status
 
 
 def _render(

@@ -16,6 +16,7 @@ ABOUT_MEMBERS: Final = {
     "peer_refuted": "answers again",
     "peer_left": "left",
     "peer_removed": "is lost",
+    "peer_updated": "changed its tags",
     "not_admitted": "and this node stay apart",
     "link_faulted": "sent what is not taken, and was cut off",
     "fetch_failed": "does not show its state",

@@ -9,7 +9,7 @@ from django.http import QueryDict
 from gossip import services
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import EntryRow, MemberRow, called, entry_row, member_row
+from gossip.dashboard.rows import EntryRow, MemberRow, called, entry_row, member_row, tag_texts
 from gossip.utils.escaping import literal
 
 ROWS: Final = 25
@@ -80,7 +80,7 @@ def parse(given: QueryDict) -> Query:
 
 
 def members(query: Query, everybody: list[MemberView], now: int) -> Members:
-    """Return one page of the members whose name, id or address contains the text."""
+    """Return one page of the members whose name, id, address or one tag contains the text."""
     found = [view for view in everybody if _matches(view, query)]
     found.sort(key=lambda view: called(view.record).lower())
     found.sort(key=_ORDERS[query.sort])  # type: ignore[arg-type]  # each order compares with itself
@@ -108,7 +108,7 @@ def _matches(view: MemberView, query: Query) -> bool:
     text = literal(query.member).casefold()
     record = view.record
     texts = (record.name, record.node_id, record.api_endpoint or "", record.gossip_endpoint or "")
-    return any(text in each.casefold() for each in texts)
+    return any(text in each.casefold() for each in (*texts, *tag_texts(record)))
 
 
 def _number(text: str, digits: int) -> int:

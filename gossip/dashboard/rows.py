@@ -35,6 +35,7 @@ class MemberRow(NamedTuple):
     """The address, if it may be a link."""
     region: str
     software: str
+    tags: list[str]
     data: str
     """Whether it holds the same data, as of the last comparison."""
 
@@ -67,8 +68,19 @@ def member_row(view: MemberView, now: int) -> MemberRow:
         href=address if address.startswith(("http://", "https://")) else "",
         region=visible(record.region),
         software=visible(record.software or f"protocol {record.version}"),
+        tags=shown_tags(record),
         data=_DATA[view.same_data],
     )
+
+
+def tag_texts(record: PeerRecord) -> list[str]:
+    """Return each tag as people search for it: `name=value`."""
+    return [f"{name}={value}" for name, value in record.tags.items()]
+
+
+def shown_tags(record: PeerRecord) -> list[str]:
+    """Return each tag as pages show it."""
+    return [visible(text) for text in tag_texts(record)]
 
 
 def last_sign(view: MemberView) -> int:

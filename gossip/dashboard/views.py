@@ -19,7 +19,7 @@ from gossip.core.stats import MemberView, Overview
 from gossip.dashboard import chronicle, figures, queries, words
 from gossip.dashboard.headline import headline
 from gossip.dashboard.picture import picture
-from gossip.dashboard.rows import called, clock, duration, iso, moment, size
+from gossip.dashboard.rows import called, clock, duration, iso, moment, shown_tags, size
 from gossip.services import SAMPLE, Health, Record
 
 _OURS: Final = own_sources()
@@ -203,6 +203,7 @@ def _node(health: Health, now: int) -> dict[str, Any]:
     return {
         "me": overview.me,
         "called": called(overview.me),
+        "tags": shown_tags(overview.me),
         "clock": clock(now),
         "started": iso(overview.started),
         "uptime": duration(max(0, now - overview.started) // 1000),

@@ -69,9 +69,11 @@ class Feed:
         self._record(kind, entry.key, entry)
 
     def member(self, notice: Notice) -> None:
-        """Record a notice if it is about a member that joined, left or changed its state."""
+        """Record a notice if it is about a member that joined, left or changed."""
         if notice.kind in _MEMBER_KINDS:
-            self._record(ChangeKind(notice.kind.value), notice.subject, detail=notice.detail)
+            # A copy, since a watcher must not be able to change the node's record.
+            tags = dict(notice.tags or {})
+            self._record(ChangeKind(notice.kind.value), notice.subject, None, notice.detail, tags)
 
     def close(self) -> None:
         """End all watches because the node stops. Watchers still get the changes that wait."""
@@ -82,10 +84,15 @@ class Feed:
         self._forget()
 
     def _record(
-        self, kind: ChangeKind, subject: str, entry: Entry | None = None, detail: str = ""
+        self,
+        kind: ChangeKind,
+        subject: str,
+        entry: Entry | None = None,
+        detail: str = "",
+        tags: dict[str, str] | None = None,
     ) -> None:
         self._number += 1
-        change = Change(self._id(), kind, subject, entry, detail)
+        change = Change(self._id(), kind, subject, entry, detail, tags)
         self._keep(change)
         self._watchers.send(change)
 

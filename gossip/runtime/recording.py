@@ -35,6 +35,8 @@ AN_HOUR: Final = 500
 """Notices of one kind that are recorded in an hour, so that a flood of strangers does not push out
 what else happened. The log has all.
 """
+TAGS_AN_HOUR: Final = 50
+"""The same for changes of tags, which a sound cluster may have every second for weeks."""
 _log = get_logger()
 _OF_THE_LOG: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL}
 """Notices that are not recorded: they matter only without other members, which health reports."""
@@ -89,7 +91,8 @@ class Recorder:
             self._hour = now.wall
             self._this_hour.clear()
         self._this_hour[kind] += 1
-        if kind not in _OF_THE_LOG and self._this_hour[kind] <= AN_HOUR:
+        most = TAGS_AN_HOUR if kind is NoticeKind.PEER_UPDATED else AN_HOUR
+        if kind not in _OF_THE_LOG and self._this_hour[kind] <= most:
             self.history.add(now.wall, kind.value, notice.subject, notice.name, notice.detail)
 
     def refused(self, reason: str) -> None:

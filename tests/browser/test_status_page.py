@@ -106,9 +106,9 @@ def test_a_new_peer_appears_even_with_a_hostile_name(browser: Browser, node: Nod
         expect(row).to_contain_text("<script>alert(2)</script>")
         assert page.locator("#members img, #members script").count() == 0
         assert visited.stayed()
-        page.get_by_label("Name, id or address").fill("nobody")
+        page.get_by_label("Name, id, address or tag").fill("nobody")
         expect(page.get_by_text("No member is like that.")).to_be_visible()
-        page.get_by_label("Name, id or address").fill("onerror")
+        page.get_by_label("Name, id, address or tag").fill("onerror")
         expect(page.locator("#members tr")).to_have_count(1)
         assert "member=onerror" in page.url
     visited.close()

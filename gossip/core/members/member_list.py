@@ -5,8 +5,9 @@ from collections.abc import Iterator
 import msgspec
 
 from gossip.core.context import Context
-from gossip.core.effects import NoticeKind, StorePeer
+from gossip.core.effects import Notice, NoticeKind, StorePeer
 from gossip.core.members.member import Member, Status, Verdict
+from gossip.core.members.tags import tell_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
@@ -78,7 +79,13 @@ class MemberList:
         self._native = None
 
     def _changed(self, member: Member, why: str) -> None:
-        """Tell the operator if the status of a member has changed."""
+        """Tell the operator if the status or the tags of a member have changed."""
+        self._tell_status(member, why)
+        before, member.told_tags = member.told_tags, member.record.tags
+        if before is not None:
+            tell_change(self._context, before, member.record)
+
+    def _tell_status(self, member: Member, why: str) -> None:
         before, after = member.told, member.status
         if after is before:
             return
@@ -102,7 +109,7 @@ class MemberList:
                 detail = f"it was forgotten, or is a legacy node now ({url})" if forgotten else url
             case _:
                 kind = NoticeKind.PEER_REMOVED
-        self._context.notice(kind, node_id, detail, member.record.called)
+        self._context.emit(Notice(kind, node_id, detail, member.record.called, member.record.tags))
 
     def _store(self, member: Member, row: Entry | None = None) -> None:
         """Store the address and the row of a member for the next start.

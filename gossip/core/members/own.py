@@ -17,6 +17,7 @@ from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.members.short import shortened
+from gossip.core.members.tags import tell_change
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.share import Share
 from gossip.core.wire.fields import to_json
@@ -74,6 +75,8 @@ class OwnRow:
         value = to_json(self._key.seal(record))
         wall, me = context.now.wall, self._config.node_id
         own = Entry(me, 4 * incarnation, value, left, wall, me)
+        if self.row is not None:
+            tell_change(context, self._published.tags, record)
         self._published_at, self._published = context.now.monotonic, record
         short = shortened(own, self.row)
         self._share.state.merge(own)

@@ -5,13 +5,14 @@ with its name. Only its owner ends it, by a later record: others need no clock f
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from math import inf
 from typing import NamedTuple
 
 import msgspec
 
 from gossip.core.context import Context
+from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import ConfigurationError, EntryFault, WriteRefused
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
@@ -22,6 +23,8 @@ MOST_BYTES = 1_024
 """Bytes of all tags of a member as compact JSON: every change sends them to every member."""
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 """A name needs no escape in a URL, a shell or `GOSSIP_TAGS`."""
+_DETAIL = 200
+"""Characters that describe a change in the log and in the history."""
 _LIMITS = Limits()
 
 
@@ -48,11 +51,17 @@ def checked_value(value: object) -> str:
     return str.__str__(value)
 
 
-def difference(before: Mapping[str, str], after: Mapping[str, str]) -> str:
-    """Describe a change of tags for people."""
+def tell_change(context: Context, before: dict[str, str], record: PeerRecord) -> None:
+    """Tell the operator and the watchers if this record has other tags than `before`."""
+    after = record.tags
+    if after == before:
+        return
     changed = (f"{name}={value}" for name, value in after.items() if before.get(name) != value)
     removed = (f"{name} removed" for name in before if name not in after)
-    return ", ".join((*changed, *removed))
+    detail = ", ".join((*changed, *removed))
+    if len(detail) > _DETAIL:
+        detail = f"{detail[:_DETAIL]}…"
+    context.emit(Notice(NoticeKind.PEER_UPDATED, record.node_id, detail, record.called, after))
 
 
 class _Set(NamedTuple):
@@ -97,7 +106,6 @@ class OwnTags:
         try:
             self.check(name, value)
         except WriteRefused:
-            self._context.refuse("tag")
             return
         if value is None:
             self._set.pop(name, None)

@@ -91,31 +91,29 @@ class OwnRow:
     def renew(self) -> None:
         """Publish `context.me` as soon as we may, unless others have the same content by then."""
         self.refute()
-        context = self._context
-        if self.row is not None and context.me != self._published:
-            wait = max(self._renew_due, self._refute_due) - context.now.monotonic
-            # A millisecond more, or rounding could make it fire too early.
-            context.set_timer("renew", wait + 0.001, self.refute)
 
     def refute(self) -> None:
         """Write a later record if another node wrote our row, or if it is time to renew ours."""
-        now, own = self._context.now, self.row
-        if own is None or self._context.stopping:
+        context, now, own = self._context, self._context.now.monotonic, self.row
+        if own is None or context.stopping:
             return
-        stale = now.monotonic - self._published_at >= RENEW_AFTER
-        hidden = self._config.gossip_endpoint is None
+        stale = self._config.gossip_endpoint is None and now - self._published_at >= RENEW_AFTER
         challenged = self._challenge >= own.version
-        changed = self._context.me != self._published
-        renews = (changed and now.monotonic >= self._renew_due) or (hidden and stale)
-        if now.monotonic < self._refute_due or not (challenged or renews):
+        changed = context.me != self._published
+        if not (challenged or changed or stale):
             return
-        # Each has its own pause, so that changing tags delay no refutation.
+        # Changes have a pause of their own, so that they delay no refutation.
+        due = self._refute_due if challenged else max(self._refute_due, self._renew_due)
+        if now < due:
+            # A millisecond more, or rounding could make it fire too early.
+            context.set_timer("renew", due - now + 0.001, self.refute)
+            return
         if challenged:
-            self._context.stats.refutations += 1
-            self._refute_due = now.monotonic + self._refute_wait
+            context.stats.refutations += 1
+            self._refute_due = now + self._refute_wait
         if changed:
-            self._renew_due = now.monotonic + RENEW_AGAIN
-        self.publish(max(self._challenge >> 2, self._context.me.incarnation) + 1)
+            self._renew_due = now + RENEW_AGAIN
+        self.publish(max(self._challenge >> 2, context.me.incarnation) + 1)
 
     def told(self, entry: Entry, record: PeerRecord) -> None:
         """Check our own row as a peer has it."""

@@ -78,7 +78,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case SendRefused() if error.reason == "unreachable":
             status = 404
         case SendRefused():
-            status, headers = 429 if error.reason == "congested" else 503, RETRY_AFTER
+            status, headers = 429 if error.reason == "overloaded" else 503, RETRY_AFTER
         case WriteRefused():
             status, message = 503, f"The write was refused ({error.reason}): {error}"
             headers = RETRY_AFTER

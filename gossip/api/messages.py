@@ -12,6 +12,7 @@ from gossip import services
 from gossip.api import conditions, events, parsers
 from gossip.api.batches import MAX_BATCH
 from gossip.api.responses import iso
+from gossip.runtime.watch import Subscription
 from gossip.services import Gap, Listener, Message, Outgoing
 
 
@@ -82,7 +83,9 @@ async def replies(query: Outgoing, wait: float, heartbeat: float) -> AsyncIterat
             yield text
 
 
-async def _events(listener: Listener, kind: str, heartbeat: float) -> AsyncIterator[bytes]:
+async def _events(
+    listener: Listener | Subscription[Message], kind: str, heartbeat: float
+) -> AsyncIterator[bytes]:
     while True:
         try:
             async with asyncio.timeout(heartbeat):

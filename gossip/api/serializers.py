@@ -186,10 +186,7 @@ class PeerSerializer(ObjectSerializer[MemberView]):
         help_text="Names of the cluster keys that it accepts",
     )
     tags = serializers.DictField(
-        source="record.tags",
-        child=serializers.CharField(),
-        required=False,
-        help_text="What the member says about itself",
+        source="record.tags", child=serializers.CharField(), help_text="What it says about itself"
     )
 
 

@@ -58,11 +58,13 @@ class Browser:
 
 
 @asynccontextmanager
-async def browsing(query: bytes = b"", last_id: str | None = None) -> AsyncIterator[Browser]:
+async def browsing(
+    query: bytes = b"", last_id: str | None = None, *, path: bytes = b"/gossip/events"
+) -> AsyncIterator[Browser]:
     """Ask for the stream, read it while the body lasts, then leave."""
     browser = Browser()
     headers = {} if last_id is None else {"last-event-id": last_id}
-    request = scope("GET", b"/gossip/events", query=query, headers=headers)
+    request = scope("GET", path, query=query, headers=headers)
     task = asyncio.create_task(ApiHandler()(request, browser.receive, browser.send))
     try:
         await until(lambda: browser.body or task.done())

@@ -35,6 +35,7 @@ async def test_the_list_of_peers_begins_with_this_node(
         "capabilities",
         "version",
         "heartbeatCount",
+        "tags",
     ]
     assert (me["nodeId"], me["status"], me["heartbeatCount"]) == ("0xme", "active", 3)
     assert me["lastSeen"] == SEEN
@@ -49,6 +50,7 @@ async def test_the_list_of_peers_begins_with_this_node(
         "capabilities": ["gx1"],
         "version": "1.0.0",
         "heartbeatCount": 7,
+        "tags": {},
     }
 
 

@@ -185,7 +185,7 @@ OPERATIONS: Final = {
     "POST /gossip/messages": Operation(
         "messages",
         {
-            (200, "text/event-stream"): OpenApiResponse(str, "With `wait`: `reply`, `gap`, `end`"),
+            (200, "text/event-stream"): OpenApiResponse(str, "With `wait`: `reply` and `end`"),
             202: OpenApiResponse(success("Sent", sent=CountField()), "It is on its way"),
             404: OpenApiResponse(ErrorSerializer, "The member in `to` cannot get messages"),
         },

@@ -1,0 +1,171 @@
+"""`/gossip/messages`: sending, listening and queries, and who may do them."""
+
+import asyncio
+from typing import Any
+
+import httpx
+import pytest
+
+from gossip.core.posts import Gap, Message, Outgoing
+from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
+from tests.api.conftest import Configure
+from tests.api.test_access import password
+from tests.api.test_events import browsing, heard, parse
+from tests.support.fake_port import FakePort
+from tests.support.runtime import until
+
+PATH = "/gossip/messages"
+NEWS = {"topic": "news", "value": 1}
+
+
+async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    async with browsing(b"prefix=new", path=PATH.encode()) as listener:
+        await client.post(PATH, json={"topic": "other", "value": 0})
+        answer = await client.post(PATH, json={"topic": "news\n\ndata: x", "value": None})
+        assert (answer.status_code, answer.json()) == (202, {"success": True, "sent": 1})
+        port.listeners.deliver([Gap("0xa"), Message("0xa", "new", b"[1]", "0xme", "_reply/1")])
+        assert [(event.kind, event.data) for event in await heard(listener, 3)] == [
+            ("message", {"from": "0xme", "topic": "news\n\ndata: x", "value": None}),
+            ("gap", {"from": "0xa"}),
+            (
+                "message",
+                {"from": "0xa", "topic": "new", "value": [1], "to": "0xme", "reply": "_reply/1"},
+            ),
+        ]
+        assert listener.events[0].kind == "hello"
+    await until(lambda: port.listener_counts.watching == 0)
+
+
+async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
+    async with browsing(path=PATH.encode()) as listener:
+        port.listeners.close()
+        await until(lambda: listener.ended)
+    assert listener.events[-1].data["reason"] == "stopping"
+
+
+async def test_messages_never_show_among_the_events(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    async with browsing() as watcher:
+        await client.post(PATH, json=NEWS)
+        await client.put("/gossip/data/later", json=1)
+        assert [event.kind for event in await heard(watcher, 1)] == ["data_set"]
+
+
+async def test_several_messages_are_sent_in_order_and_may_exceed_the_size_of_one(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    messages = [{"topic": str(number), "value": "x" * 500} for number in range(LIMITS.batch_keys)]
+    assert (await client.post(PATH, json={"messages": messages})).json()["sent"] == len(messages)
+    assert [each.topic for each in port.sent] == [each["topic"] for each in messages]
+
+
+@pytest.mark.parametrize(
+    ("body", "status", "told"),
+    [
+        ({"value": 1}, 400, "`topic`"),
+        ({"topic": "news"}, 400, "`value`"),
+        ([NEWS], 400, "`object`"),
+        (NEWS | {"topic": ""}, 400, "topic"),
+        (NEWS | {"topic": "x" * (LIMITS.key + 1)}, 400, "topic"),
+        (NEWS | {"value": "x" * LIMITS.value}, 413, "value"),
+        (NEWS | {"from": "0xa"}, 400, "`from`"),
+        (NEWS | {"to": ""}, 400, "addressee"),
+        (NEWS | {"to": "0xnobody"}, 404, "0xnobody"),
+        (NEWS | {"to": "0xnobody", "wait": 1}, 404, "0xnobody"),
+        (NEWS | {"wait": 0}, 400, "wait"),
+        (NEWS | {"wait": None}, 400, "wait"),
+        (NEWS | {"wait": LONGEST_WAIT + 1}, 400, "wait"),
+        ({"messages": [NEWS], "wait": 1}, 400, "`wait`"),
+        ({"messages": [NEWS, {"topic": 1}]}, 400, "messages[1]"),
+        ({"messages": [NEWS, NEWS | {"to": "0xnobody"}]}, 404, "0xnobody"),
+        ({"messages": [NEWS] * (LIMITS.batch_keys + 1)}, 413, "1,000"),
+    ],
+)
+async def test_a_refused_request_sends_nothing(
+    client: httpx.AsyncClient, port: FakePort, body: Any, status: int, told: str
+) -> None:
+    answer = await client.post(PATH, json=body)
+    assert (answer.status_code, port.sent, port.listener_counts.watching) == (status, [], 0)
+    assert told in answer.json()["message"]
+
+
+@pytest.mark.parametrize("depth", [LIMITS.depth + 1, 100_000])
+async def test_a_deep_value_is_refused(client: httpx.AsyncClient, depth: int) -> None:
+    body = b'{"topic":"t","value":%b%b}' % (b"[" * depth, b"]" * depth)
+    answer = await client.post(PATH, content=body, headers={"Content-Type": "application/json"})
+    assert (answer.status_code, "nested" in answer.json()["message"]) == (400, True)
+
+
+@pytest.mark.parametrize("option", ["to=0xa", "wait=1", "ttl=1"])
+async def test_an_option_in_the_url_is_not_ignored(
+    client: httpx.AsyncClient, port: FakePort, option: str
+) -> None:
+    assert (await client.post(f"{PATH}?{option}", json=NEWS)).status_code == 400
+    assert port.sent == []
+
+
+@pytest.mark.parametrize("body", [NEWS, NEWS | {"wait": 1}])
+@pytest.mark.parametrize(("reason", "status"), [("overloaded", 429), ("stopping", 503)])
+async def test_a_sender_is_told_to_come_again(
+    client: httpx.AsyncClient, port: FakePort, body: Any, reason: str, status: int
+) -> None:
+    port.send_refusal = SendRefused(reason)
+    answer = await client.post(PATH, json=body, headers={"Accept": "text/event-stream"})
+    assert (answer.status_code, answer.headers["Retry-After"]) == (status, "1")
+
+
+async def test_a_query_streams_its_replies_until_its_time_is_over(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    asking = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
+    await until(lambda: port.sent)
+    [query] = port.sent
+    assert query == Outgoing("news", b"1", "", query.reply)
+    port.listeners.deliver([Message("0xa", query.reply, b'"yes"', "0xme", "")])
+    answer = await asking
+    assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")
+    reply, end = parse(answer.content)
+    assert (reply.kind, reply.data["from"], reply.data["value"]) == ("reply", "0xa", "yes")
+    assert (end.kind, end.data["reason"]) == ("end", "over")
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD", "POST"])
+@pytest.mark.parametrize(
+    ("headers", "status"),
+    [
+        ({}, 401),
+        ({"Authorization": "Bearer reader"}, 403),
+        ({"Authorization": password("writer")}, 401),
+        ({"Authorization": "Bearer writer", "Origin": "https://other.example"}, 403),
+    ],
+)
+async def test_sending_and_listening_need_the_right_to_write(
+    configure: Configure, port: FakePort, method: str, headers: dict[str, str], status: int
+) -> None:
+    client = configure(api_tokens=frozenset({"writer"}), read_tokens=frozenset({"reader"}))
+    async with asyncio.timeout(5):
+        answer = await client.request(method, PATH, headers=headers, json=NEWS)
+    assert (answer.status_code, port.sent) == (status, [])
+    assert answer.headers.get("WWW-Authenticate", "Bearer").startswith("Bearer")
+
+
+@pytest.mark.parametrize(
+    ("address", "headers", "status"),
+    [
+        ("127.0.0.1", {}, 200),
+        ("127.0.0.1", {"Sec-Fetch-Site": "same-origin"}, 200),
+        ("127.0.0.1", {"Sec-Fetch-Site": "cross-site", "Origin": "https://our.example"}, 200),
+        ("127.0.0.1", {"Sec-Fetch-Site": "cross-site", "Origin": "https://other.example"}, 403),
+        ("127.0.0.1", {"Sec-Fetch-Site": "cross-site"}, 403),
+        ("127.0.0.1", {"X-Forwarded-For": "192.0.2.1"}, 403),
+        ("192.0.2.1", {}, 403),
+    ],
+)
+async def test_without_tokens_only_this_machine_and_our_pages_may_listen(
+    configure: Configure, port: FakePort, address: str, headers: dict[str, str], status: int
+) -> None:
+    client = configure(address=address, cors_origins=frozenset({"https://our.example"}))
+    assert (await client.head(PATH, headers=headers)).status_code == status

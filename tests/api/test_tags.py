@@ -1,0 +1,64 @@
+"""`/gossip/tags`, and members by their tags."""
+
+from typing import Any
+
+import httpx
+import pytest
+
+from tests.api.conftest import Configure
+from tests.support.fake_port import FakePort
+
+
+async def found(client: httpx.AsyncClient, query: str) -> list[str]:
+    return [peer["nodeId"] for peer in (await client.get(f"/gossip/peers?{query}")).json()["peers"]]
+
+
+async def test_a_tag_is_set_and_removed(client: httpx.AsyncClient) -> None:
+    assert (await client.put("/gossip/tags/role?ttl=15", json="signer")).status_code == 200
+    assert (await client.get("/gossip/tags")).json()["tags"] == {"role": "signer"}
+    for _ in range(2):
+        assert (await client.delete("/gossip/tags/role/")).status_code == 200
+    assert (await client.get("/gossip/tags")).json()["tags"] == {}
+
+
+@pytest.mark.parametrize(
+    ("target", "body", "status"),
+    [
+        ("role", 1, 400),
+        ("role", {"value": "signer"}, 400),
+        ("a%3Db", "signer", 400),
+        ("role?ttl=0", "signer", 400),
+        ("role?ifVersion=0", "signer", 400),
+        ("role", "x" * 1_024, 413),
+    ],
+)
+async def test_an_invalid_tag_is_refused(
+    client: httpx.AsyncClient, target: str, body: Any, status: int
+) -> None:
+    assert (await client.put(f"/gossip/tags/{target}", json=body)).status_code == status
+    assert (await client.get("/gossip/tags")).json()["tags"] == {}
+
+
+async def test_a_tag_needs_the_right_to_write(configure: Configure, port: FakePort) -> None:
+    client = configure(api_tokens=frozenset({"writer"}))
+    assert (await client.put("/gossip/tags/role", json="signer")).status_code == 401
+    assert (await client.delete("/gossip/tags/role")).status_code == 401
+
+
+async def test_members_are_found_by_all_given_tags(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.know("0xa", tags={"role": "signer", "url": "http://a/?b=c"})
+    port.know("0xb", tags={"role": "cache"})
+    port.know("0xc", "suspected", tags={"role": "signer"})
+    assert await found(client, "tag=role") == ["0xa", "0xb"]
+    assert await found(client, "tag=url=http://a/?b=c&tag=role") == ["0xa"]
+    await client.put("/gossip/tags/role", json="signer")
+    assert await found(client, "tag=role=signer") == ["0xme", "0xa"]
+    assert await found(client, "tag=role=signer&status=all") == ["0xme", "0xa", "0xc"]
+    assert await found(client, "tag=role=signer&status=suspected") == ["0xc"]
+
+
+@pytest.mark.parametrize("query", ["tag=", "tag==signer", "format=xml"])
+async def test_an_impossible_search_is_refused(client: httpx.AsyncClient, query: str) -> None:
+    assert (await client.get(f"/gossip/peers?{query}")).status_code == 400

@@ -280,6 +280,7 @@ REFUSED = {
     "exchange": "Unknown kinds of exchange",
     "expiry": "Updates with an impossible expiry",
     "fetch": "Answers over HTTP that could not be used",
+    "tag": "Invalid tags",
     "floor": "Deletions so old that they were forgotten",
     "id-taken": "Connections of legacy nodes with the id of a living member",
     "json": "Frames that are not JSON",

@@ -138,3 +138,10 @@ def test_peers_are_found_in_any_case_and_show_their_times(client: Client) -> Non
         assert ("0xa" in page, "0xb" in page) == (True, False)
     page = client.get("/admin/gossip/peerrow/0xa/change/").content.decode()
     assert "2000-01-01 00:00:00 UTC" in page
+
+
+def test_members_are_shown_and_found_with_their_tags(client: Client, port: FakePort) -> None:
+    port.know("0xa", tags={"role": "signer", "note": "<b>"})
+    port.know("0xb", tags={"role": "idle"})
+    page = client.get("/admin/now/members/", {"q": "role=signer"}).content.decode()
+    assert re.findall(r'class="tag">(.*?)<', page) == ["role=signer", "note=&lt;b&gt;"]

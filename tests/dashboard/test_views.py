@@ -302,3 +302,17 @@ async def test_the_page_refuses_other_host_names(client: httpx.AsyncClient) -> N
 async def test_the_default_icon_path_redirects_to_the_icon(client: httpx.AsyncClient) -> None:
     answer = await client.get("/favicon.ico")
     assert (answer.status_code, answer.headers["Location"]) == (302, "/static/gossip/icon.svg")
+
+
+async def test_the_page_shows_tags_as_text_and_finds_members_by_them(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.know("0xa", tags={"role": "signer", "note": f"{HOSTILE}\u202e"})
+    port.know("0xb", tags={"role": "idle"})
+    port.tell(me=msgspec.structs.replace(ME, tags={"own": "yes"}))
+    text = await page(client, "?member=Role%3Dsigner")
+    assert re.findall(r'class="member" data-name="(\w+)"', text) == ["0xa"]
+    assert "<code>role=signer</code>" in text
+    assert "<code>own=yes</code>" in text
+    assert "<script>alert" not in text
+    assert "\\u202e</code>" in text

@@ -1,0 +1,41 @@
+"""`GOSSIP_TAGS`."""
+
+from pathlib import Path
+
+import pytest
+
+from gossip.conf import load
+from gossip.conf.loading import load_given
+from gossip.core.errors import ConfigurationError
+
+CWD = Path("/somewhere")
+
+
+@pytest.mark.parametrize(
+    ("text", "tags"),
+    [
+        ("", {}),
+        ("role=signer, zone = a,", {"role": "signer", "zone": "a"}),
+        ("gpu,url=http://a/?b=c", {"gpu": "", "url": "http://a/?b=c"}),
+        ('{"zones":"a,b"}', {"zones": "a,b"}),
+        ("n" * 64, {"n" * 64: ""}),
+        ("a=" + "x" * 1_016, {"a": "x" * 1_016}),
+    ],
+    ids=range(6),
+)
+def test_tags_reach_the_core(text: str, tags: dict[str, str]) -> None:
+    assert load({"GOSSIP_TAGS": text}, CWD).core("0x1", "0x2").tags == tags
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["=a", "a b=c", "-a", "a=1,a=2", "n" * 65, "a=" + "x" * 1_017, "a=\udcff", '{"a":1}', "{"],
+    ids=range(9),
+)
+def test_invalid_tags_are_refused_by_the_name_of_the_variable(text: str) -> None:
+    with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* must be name=value"):
+        load({"GOSSIP_TAGS": text}, CWD)
+
+
+def test_a_django_project_may_give_a_dict() -> None:
+    assert load_given({"GOSSIP_TAGS": {"zones": "a,b"}}, {}, CWD).tags == {"zones": "a,b"}

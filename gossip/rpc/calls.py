@@ -25,7 +25,9 @@ from typing import (
 import msgspec
 
 from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered
+from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import NodePort, Unavailable, Unsure
+from gossip.runtime.senders import SendRefused
 from gossip.runtime.watch import Change, Interest, WatchEnded, WatchRefused
 
 CALLS: Final = "/calls"
@@ -33,7 +35,7 @@ STREAM: Final = "/stream"
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
 """For a peer that runs on the same machine as the process that forwards it."""
-WRITING: Final = frozenset({"write", "batch", "merge"})
+WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
 """The methods that may have changed something if their answer is lost."""
 
 
@@ -51,6 +53,9 @@ class RemotePort(NodePort, Protocol):
 
     def changes(self, interest: Interest, after: str | None) -> AsyncIterator[Batch]:
         """`NodePort.watch` as a stream."""
+
+    def messages(self, topics: Topics) -> AsyncIterator[list[Message | Gap]]:
+        """`NodePort.listen` as a stream. The first list is empty: it says that it has begun."""
 
 
 P = ParamSpec("P")
@@ -86,7 +91,10 @@ class Answer(msgspec.Struct, frozen=True, array_like=True):
 
 _ERRORS: Final[dict[str, type[GossipError]]] = {
     kind.__name__: kind
-    for kind in (WriteRefused, WriteUnanswered, WatchRefused, WatchEnded, Unavailable, Unsure)
+    for kind in (
+        *(WriteRefused, WriteUnanswered, SendRefused),
+        *(WatchRefused, WatchEnded, Unavailable, Unsure),
+    )
 }
 
 

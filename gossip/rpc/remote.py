@@ -9,6 +9,7 @@ from time import monotonic
 import msgspec
 
 from gossip.core.events import KeyWrite
+from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
@@ -18,9 +19,10 @@ from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.server import Address
 from gossip.rpc.stored import StoredEntries
 from gossip.rpc.view import View
-from gossip.rpc.watches import RemoteWatches
+from gossip.rpc.watches import RemoteListeners, RemoteWatches
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import CATCH_UP_WITHIN
+from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
@@ -46,6 +48,7 @@ class RemoteNode:
         self._conditions: dict[str, None] = {}
         self._loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
+        self._listeners = RemoteListeners(self.client)
         self._view: View | None = None
         self._view_at = -inf
         """When the worker took `_view`, by the monotonic clock of this process."""
@@ -61,6 +64,7 @@ class RemoteNode:
         # First, because this may take a second, in which requests go on.
         await self._hub.close()
         self._watches.close()
+        self._listeners.close()
         await self.client.close()
         self._stored.close()
         await self.held.aclose()
@@ -167,6 +171,9 @@ class RemoteNode:
     async def ask_for_links(self) -> None:
         await self.client.call(RemotePort.ask_for_links)
 
+    async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
+        await self.client.call(RemotePort.tag, name, value, lifetime)
+
     async def forget(self, node_id: str) -> None:
         await self.client.call(RemotePort.forget, node_id)
 
@@ -199,3 +206,13 @@ class RemoteNode:
     @property
     def watch_counts(self) -> WatchCounts:
         return self._watches.counts
+
+    async def send(self, messages: list[Outgoing]) -> None:
+        await self.client.call(RemotePort.send, messages)
+
+    async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
+        return await self._listeners.listen(topics, reader)
+
+    @property
+    def listener_counts(self) -> WatchCounts:
+        return self._listeners.counts

@@ -20,6 +20,7 @@ from gossip.core.errors import ConfigurationError, GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.rpc import calls
 from gossip.rpc.outbox import Outbox
+from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.watch import Change, Interest
@@ -80,6 +81,11 @@ class RpcServer:
             calls.STREAM: self._answer_stream,
             calls.PEER: partial(self._bring_peer, local=False),
             calls.LOCAL_PEER: partial(self._bring_peer, local=True),
+        }
+        self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
+            "entries": self._entries,
+            "changes": self._changes,
+            "messages": self._messages,
         }
         self.processes = 0
         """The number of connected processes."""
@@ -176,8 +182,7 @@ class RpcServer:
 
     async def _answer_stream(self, connection: ServerConnection) -> None:
         asked = calls.decode_call(await connection.recv(decode=False))
-        stream = self._entries if asked.method == "entries" else self._changes
-        items: AsyncGenerator[object, None] = stream(*calls.arguments_of(asked))
+        items = self._streams[asked.method](*calls.arguments_of(asked))
         sending = asyncio.create_task(self._send(connection, items))
         # Notice when the reader leaves: the next change may be hours away.
         closed = asyncio.create_task(connection.wait_closed())
@@ -217,6 +222,15 @@ class RpcServer:
                 changes = await watch.batch()
         finally:
             watch.close()
+
+    async def _messages(self, topics: Topics) -> AsyncGenerator[list[Message | Gap], None]:
+        listener = await self._port.listen(topics, asyncio.get_running_loop())
+        try:
+            yield []
+            while True:
+                yield await listener.batch()
+        finally:
+            listener.close()
 
     # Peers
 

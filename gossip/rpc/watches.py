@@ -1,67 +1,92 @@
-"""The watches of a process that does not run the node. Each has a connection to the worker."""
+"""The watchers and listeners of a process that does not run the node.
+
+Each has a connection to the worker.
+"""
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable, Hashable
 from contextlib import aclosing
+from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
-from gossip.rpc.calls import Batch, RemotePort
+import msgspec
+
+from gossip.rpc.calls import RemotePort
 from gossip.rpc.client import RpcClient
+from gossip.runtime import listeners
+from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.ports import Unavailable
-from gossip.runtime.watch import Change, Interest, Watch, WatchEnded, WatchRefused
-from gossip.runtime.watchers import WatchCounts, Watchers
+from gossip.runtime.watch import (
+    Change,
+    Filter,
+    Interest,
+    Subscription,
+    T,
+    Watch,
+    WatchEnded,
+    WatchRefused,
+)
+from gossip.runtime.watchers import OF_CHANGES, Kind, WatchCounts, Watchers
+
+B = TypeVar("B")
 
 
-class RemoteWatches:
-    """Begins watches at the worker, and carries their changes into this process."""
+class _Subscriptions(Generic[T]):
+    """Carries items from the worker into this process. `identity` is equal for copies of one."""
 
-    def __init__(self, client: RpcClient) -> None:
-        self._client = client
-        self._watchers = Watchers(self._leave)
-        self._following: dict[Watch, asyncio.Task[None]] = {}
+    def __init__(self, kind: Kind, identity: Callable[[T], Hashable]) -> None:
+        self._identity = identity
+        self._watchers: Watchers[T] = Watchers(self._leave, kind=kind)
+        self._following: dict[Subscription[T], asyncio.Task[None]] = {}
         self._beginning = 0
-        self._waiting: WeakValueDictionary[str, Change] = WeakValueDictionary()
-        """The changes that some watcher still holds, by id."""
+        self._waiting: WeakValueDictionary[Hashable, T] = WeakValueDictionary()
+        """The items that some reader still holds."""
 
     @property
     def counts(self) -> WatchCounts:
         return self._watchers.counts
 
-    async def watch(
-        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
-    ) -> Watch:
-        """See `NodePort.watch`. The node keeps the latest changes, so any process can resume."""
+    def close(self) -> None:
+        """End all, or their readers would wait for ever, and some servers for those."""
+        for watch in self._watchers:
+            watch.end(WatchEnded("stopping", "this process is stopping"))
+            self._leave(watch)
+
+    async def _begin(self, interest: Filter, batches: AsyncGenerator[B, None]) -> B:
+        """Return the first batch, with which the worker says that the subscription has begun."""
         self._watchers.admit(interest, self._beginning)
-        batches = self._client.stream(None, RemotePort.changes, interest, after)
         self._beginning += 1
         try:
-            begun = await anext(batches)
+            return await anext(batches)
         except WatchRefused as refusal:
             self._watchers.count_refusal(interest, refusal)
             raise
         finally:
             self._beginning -= 1
-        missed: list[Change] | None = [] if begun.resumed else None
-        watch = Watch(interest, begun.start, self._leave, reader=reader, missed=missed)
+
+    def _add(
+        self,
+        watch: Subscription[T],
+        batches: AsyncGenerator[B, None],
+        items: Callable[[B], list[T]],
+    ) -> None:
         self._watchers.add(watch)
-        self._following[watch] = asyncio.create_task(self._follow(watch, batches))
-        return watch
+        self._following[watch] = asyncio.create_task(self._follow(watch, batches, items))
 
-    def close(self) -> None:
-        """End all watches, or their readers would wait for ever, and some servers for those."""
-        for watch in self._watchers:
-            watch.end(WatchEnded("stopping", "this process is stopping"))
-            self._leave(watch)
-
-    async def _follow(self, watch: Watch, batches: AsyncGenerator[Batch, None]) -> None:
+    async def _follow(
+        self,
+        watch: Subscription[T],
+        batches: AsyncGenerator[B, None],
+        items: Callable[[B], list[T]],
+    ) -> None:
         try:
             async with aclosing(batches):
                 async for batch in batches:
-                    if not all(watch.put(self._shared(change)) for change in batch.changes):
+                    if not all(watch.put(self._shared(item)) for item in items(batch)):
                         self._watchers.drop(watch)
                         return
                     # The next batch may be hours away, and this one has copies of its own.
-                    batch.changes.clear()
+                    items(batch).clear()
         except WatchEnded as ended:
             watch.end(ended)
         except Unavailable as error:
@@ -69,14 +94,52 @@ class RemoteWatches:
         finally:
             self._leave(watch)
 
-    def _shared(self, change: Change) -> Change:
-        """Return the one copy of this change for all watchers: each connection brings its own."""
-        shared = self._waiting.get(change.id)
+    def _shared(self, item: T) -> T:
+        """Return the one copy of this item for all readers: each connection brings its own."""
+        identity = self._identity(item)
+        shared = self._waiting.get(identity)
         if shared is None:
-            shared = self._waiting[change.id] = change
-            self._watchers.count_change(change)
+            shared = self._waiting[identity] = item
+            self._watchers.count_change(item)
         return shared
 
-    def _leave(self, watch: Watch) -> None:
+    def _leave(self, watch: Subscription[T]) -> None:
         if self._watchers.remove(watch):
             self._following.pop(watch).cancel()
+
+
+class RemoteWatches(_Subscriptions[Change]):
+    """Begins watches at the worker."""
+
+    def __init__(self, client: RpcClient) -> None:
+        super().__init__(OF_CHANGES, lambda change: change.id)
+        self._client = client
+
+    async def watch(
+        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
+    ) -> Watch:
+        """See `NodePort.watch`. The node keeps the latest changes, so any process can resume."""
+        batches = self._client.stream(None, RemotePort.changes, interest, after)
+        begun = await self._begin(interest, batches)
+        missed: list[Change] | None = [] if begun.resumed else None
+        watch = Watch(interest, begun.start, self._leave, reader=reader, missed=missed)
+        self._add(watch, batches, lambda batch: batch.changes)
+        return watch
+
+
+class RemoteListeners(_Subscriptions[Message | Gap]):
+    """Listens at the worker. A message has no id, so equal ones share a copy too."""
+
+    def __init__(self, client: RpcClient) -> None:
+        super().__init__(listeners.LISTENERS, msgspec.structs.astuple)
+        self._client = client
+
+    async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
+        """See `NodePort.listen`."""
+        batches = self._client.stream(None, RemotePort.messages, topics)
+        await self._begin(topics, batches)
+        listener: Listener = Subscription(
+            topics, self._leave, reader=reader, bound=listeners.QUEUED
+        )
+        self._add(listener, batches, lambda batch: batch)
+        return listener

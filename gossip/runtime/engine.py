@@ -253,6 +253,7 @@ class Engine:
         if self._driver is not None:
             # First, so that watchers learn why their watch ends.
             self._driver.feed.close()
+            self._driver.listeners.close()
         await self._others.stop()
         try:
             if self._driver is not None:

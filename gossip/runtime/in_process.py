@@ -11,14 +11,17 @@ from typing import Protocol
 import msgspec
 
 from gossip.core.errors import WriteRefused
-from gossip.core.events import ForgetRequested, KeyWrite, LinksWanted
+from gossip.core.events import ForgetRequested, KeyWrite, LinksWanted, TagRequested
+from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
+from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import STEP, Unsure
+from gossip.runtime.senders import SendRefused
 from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
@@ -141,6 +144,8 @@ class InProcessPort:
                 writes_waiting=driver.writes_waiting,
                 events_waiting=driver.events_waiting,
                 outbound_waiting=driver.outbound_waiting,
+                sends_waiting=len(driver.senders),
+                sends_refused=driver.senders.refused,
             )
         )
 
@@ -149,6 +154,10 @@ class InProcessPort:
 
     async def ask_for_links(self) -> None:
         self._driver.post(LinksWanted())
+
+    async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
+        self._check_writable()
+        await self._driver.tag(TagRequested(name, value, lifetime))
 
     async def forget(self, node_id: str) -> None:
         self._driver.post(ForgetRequested(node_id))
@@ -188,6 +197,18 @@ class InProcessPort:
     @property
     def watch_counts(self) -> WatchCounts:
         return self._driver.feed.counts
+
+    async def send(self, messages: list[Outgoing]) -> None:
+        if self._shows:
+            raise SendRefused("offline", f"this is what {self._shows} holds, to be read")
+        await self._driver.senders.send(messages)
+
+    async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
+        return self._driver.listeners.listen(topics, reader)
+
+    @property
+    def listener_counts(self) -> WatchCounts:
+        return self._driver.listeners.counts
 
 
 async def _steps(entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:

@@ -15,12 +15,14 @@ from gossip.core.effects import Dial, Fetch
 from gossip.core.errors import GossipError
 from gossip.core.events import KeyWrite, RequestId
 from gossip.core.members.record import PeerRecord
+from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime.histogram import Histogram
 from gossip.runtime.history import Record
+from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
 from gossip.runtime.watchers import WatchCounts
@@ -156,7 +158,7 @@ class Unsure(Unavailable):
 class NodePort(Protocol):
     """The interface through which services use the node.
 
-    Use coroutines, iterators and `watch` in `loop` only. `ready`, `stale_for` and `watch_counts`
+    Use coroutines, iterators and `watch` in `loop` only. `ready`, `stale_for` and the counts
     return at once, in any thread.
 
     A read that begins after a write was acknowledged to any client sees that write, or a later one
@@ -236,6 +238,12 @@ class NodePort(Protocol):
     async def ask_for_links(self) -> None:
         """Ask the members for their links. Soon after, `members` returns them."""
 
+    async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
+        """Set a tag of this node for `lifetime` milliseconds, or remove it (None).
+
+        `overview` shows it when this returns. Raises `WriteRefused` and `WriteUnanswered`.
+        """
+
     async def forget(self, node_id: str) -> None:
         """Soon remove a member from the lists. Ignored while the node has a link to it."""
 
@@ -252,6 +260,20 @@ class NodePort(Protocol):
     @property
     def watch_counts(self) -> WatchCounts:
         """How many watchers there are, and how many were refused or dropped."""
+
+    async def send(self, messages: list[Outgoing]) -> None:
+        """Send messages within `Limits`, in order: all of them or none.
+
+        Returns once the node has accepted them, and waits while it is congested. Raises
+        `SendRefused`, or `WriteUnanswered` if the answer of another process is lost.
+        """
+
+    async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
+        """Listen to all messages from now on, also while the node catches up. See `watch`."""
+
+    @property
+    def listener_counts(self) -> WatchCounts:
+        """Like `watch_counts`, for listeners."""
 
 
 class OpenLink(Protocol):

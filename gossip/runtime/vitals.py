@@ -23,6 +23,10 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """Events that wait for the node, mostly frames."""
     outbound_waiting: int
     """Characters queued for the sockets, on all links."""
+    sends_waiting: int = 0
+    """Calls that wait to send messages."""
+    sends_refused: int = 0
+    """Such calls that were refused as `overloaded`, since the start."""
     worker: str = ""
     """Host name and process id of the worker that runs the node, if it is one of several."""
     standby_since: int | None = None

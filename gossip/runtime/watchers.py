@@ -3,17 +3,19 @@
 Watchers share the changes that wait for them, so a bound for each says little about their sum. The
 sum has its own rule: a sweep comes after every `HELD / 2` bytes of changes. If more than that is
 unread, it drops each watcher that still has not read what waited for it at the previous sweep.
+
+The listeners to messages are a second set with the same rules.
 """
 
 import asyncio
 import resource
 from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import Final
+from typing import Final, Generic, NamedTuple
 
 import msgspec
 
-from gossip.runtime.watch import Change, Interest, Watch, WatchRefused
+from gossip.runtime.watch import Filter, Subscription, T, WatchRefused
 from gossip.utils.log import get_logger
 from gossip.utils.rare_warnings import RareWarnings
 
@@ -40,15 +42,28 @@ class WatchCounts(msgspec.Struct, frozen=True):
     dropped: int
 
 
-class Watchers:
+class Kind(NamedTuple):
+    """A kind of reader: its name in logs and refusals, and its `DESCRIPTORS`."""
+
+    name: str
+    descriptors: int
+
+
+OF_CHANGES: Final = Kind("watcher", DESCRIPTORS)
+
+
+class Watchers(Generic[T]):
     """A set of watches in one event loop. It calls `leave` for a watch that it drops."""
 
-    def __init__(self, leave: Callable[[Watch], None], held: int = HELD) -> None:
+    def __init__(
+        self, leave: Callable[[Subscription[T]], None], held: int = HELD, kind: Kind = OF_CHANGES
+    ) -> None:
+        self._kind = kind
         self._leave = leave
         self._between_sweeps = held // 2
         self._handed_out = 0
-        self._all: dict[Watch, None] = {}
-        self._by_start: dict[str, dict[Interest, dict[Watch, None]]] = {}
+        self._all: dict[Subscription[T], None] = {}
+        self._by_start: dict[str, dict[Filter, dict[Subscription[T], None]]] = {}
         """By the text with which their keys begin, so that a change costs only its own watchers."""
         self._lengths: Counter[int] = Counter()
         """How many watchers have such a text of each length."""
@@ -58,7 +73,7 @@ class Watchers:
         self._turns = asyncio.Semaphore(AT_ONCE)
         self._warnings = RareWarnings()
 
-    def __iter__(self) -> Iterator[Watch]:
+    def __iter__(self) -> Iterator[Subscription[T]]:
         return iter(tuple(self._all))
 
     def __len__(self) -> int:
@@ -69,24 +84,25 @@ class Watchers:
         """For any thread."""
         return WatchCounts(len(self._all) - self._internal, self._refused, self._dropped)
 
-    def admit(self, interest: Interest, beginning: int = 0) -> None:
+    def admit(self, interest: Filter, beginning: int = 0) -> None:
         """Raise `WatchRefused` if there is no room, beside `beginning` watches not yet added."""
-        most = INTERNAL if interest.internal else _room()
+        most = INTERNAL if interest.internal else _room(self._kind.descriptors)
         if (self._internal if interest.internal else self.counts.watching + beginning) < most:
             return
-        remedy = "watch at another node"
+        remedy = "use another node"
         if not interest.internal and most < WATCHERS:
-            remedy = f"raise its `ulimit -n` to {WATCHERS * DESCRIPTORS}"
-        refusal = WatchRefused(f"this node has as many watchers as it can, {most}: {remedy}")
+            remedy = f"raise its `ulimit -n` to {WATCHERS * self._kind.descriptors}"
+        name = self._kind.name
+        refusal = WatchRefused(f"this node has as many {name}s as it can, {most}: {remedy}")
         self.count_refusal(interest, refusal)
         raise refusal
 
-    def count_refusal(self, interest: Interest, refusal: WatchRefused) -> None:
+    def count_refusal(self, interest: Filter, refusal: WatchRefused) -> None:
         if not interest.internal:
             self._refused += 1
-        self._warnings.warn("watchers_refused", detail=str(refusal))
+        self._warnings.warn(f"{self._kind.name}s_refused", detail=str(refusal))
 
-    def add(self, watch: Watch) -> None:
+    def add(self, watch: Subscription[T]) -> None:
         interest, start = watch.interest, _start(watch.interest)
         watch.turn = self._turn
         self._all[watch] = None
@@ -94,7 +110,7 @@ class Watchers:
         self._lengths[len(start)] += 1
         self._internal += interest.internal
 
-    def remove(self, watch: Watch) -> bool:
+    def remove(self, watch: Subscription[T]) -> bool:
         """Return whether the watch was there."""
         if watch not in self._all:
             return False
@@ -110,9 +126,9 @@ class Watchers:
         self._internal -= interest.internal
         return True
 
-    def send(self, change: Change) -> None:
+    def send(self, change: T) -> None:
         """Give a change to all who want it."""
-        wanting: list[Watch] = []
+        wanting: list[Subscription[T]] = []
         for start in self._starts(change):
             for interest, watches in self._by_start.get(start, {}).items():
                 if interest.covers(change):
@@ -124,7 +140,7 @@ class Watchers:
         # Also if nobody wants it: a watcher that resumes may.
         self.count_change(change)
 
-    def count_change(self, change: Change) -> None:
+    def count_change(self, change: T) -> None:
         """Count the memory of a change, once for all its watchers."""
         self._handed_out += change.size
         if self._handed_out >= self._between_sweeps:
@@ -134,11 +150,11 @@ class Watchers:
                 if not watch.sweep(strict=crowded):
                     self.drop(watch)
 
-    def drop(self, watch: Watch) -> None:
+    def drop(self, watch: Subscription[T]) -> None:
         """Count and remove a watch that has ended as too slow."""
         if not watch.interest.internal:
             self._dropped += 1
-            _log.info("watcher_dropped", reason="slow")
+            _log.info(f"{self._kind.name}_dropped", reason="slow")
         self._leave(watch)
 
     async def _turn(self) -> None:
@@ -147,19 +163,18 @@ class Watchers:
             async with self._turns:
                 await asyncio.sleep(0)
 
-    def _starts(self, change: Change) -> list[str]:
-        if change.entry is None:
+    def _starts(self, change: T) -> list[str]:
+        if (key := change.key) is None:
             return list(self._by_start)
-        key = change.subject
         return [key[:length] for length in self._lengths if length <= len(key)]
 
 
-def _start(interest: Interest) -> str:
+def _start(interest: Filter) -> str:
     return interest.key or interest.prefix
 
 
-def _room() -> int:
+def _room(each: int) -> int:
     descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if descriptors == resource.RLIM_INFINITY:
         return WATCHERS
-    return min(WATCHERS, descriptors // DESCRIPTORS)
+    return min(WATCHERS, descriptors // each)

@@ -13,7 +13,8 @@ stop the node that they wait for.
     ├── UnknownMember   there is no such member to forget; also a KeyError
     ├── ForgetRefused   the member is connected
     ├── WriteRefused    the node did not write, and will not
-    ├── WatchRefused    there are too many watchers already, or the node stops
+    ├── SendRefused     the node sent nothing: the addressee is unreachable, or peers lag behind
+    ├── WatchRefused    there are too many watchers or listeners already, or the node stops
     ├── WatchEnded      the watch is over: its reader was too slow, or the node stops or is lost
     └── WriteUnanswered the node did not answer, or stops: the write may still happen
 """
@@ -24,9 +25,11 @@ from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
 from gossip.runtime.histogram import Distribution
 from gossip.runtime.history import SAMPLE, Record, Sample
+from gossip.runtime.listeners import Gap, Listener, Message
 from gossip.runtime.ports import Unavailable
+from gossip.runtime.senders import SendRefused
 from gossip.runtime.vitals import Vitals
-from gossip.runtime.watch import Change, ChangeKind, Watch, WatchEnded, WatchRefused
+from gossip.runtime.watch import Change, ChangeKind, Subscription, Watch, WatchEnded, WatchRefused
 from gossip.runtime.watchers import WatchCounts
 from gossip.services.batches import (
     Write,
@@ -71,18 +74,22 @@ from gossip.services.data import (
     set,  # noqa: A004  (the word that users know)
 )
 from gossip.services.errors import ForgetRefused, NoEngine, UnknownKey, UnknownMember
+from gossip.services.listening import LONGEST_WAIT, aask, alisten, ask, listen, listener_counts
 from gossip.services.listing import aentries, aslices, entries, slices
+from gossip.services.sending import Outgoing, areply, asend, asend_many, reply, send, send_many
 from gossip.services.watching import watch, watch_counts
 
 __all__ = [
-    "LIMITS", "LONGEST_TTL", "SAMPLE", "Absent", "All", "AtVersion", "Change", "ChangeKind",
-    "Condition", "Distribution", "Entry", "EntryFault", "ForgetRefused", "GossipError", "Health",
-    "MemberView", "NoEngine", "OneOf", "PeerCounts", "Present", "Readiness", "Record", "Sample",
-    "Simple", "Unavailable", "UnknownKey", "UnknownMember", "Vitals", "Watch", "WatchCounts",
-    "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "aaside", "abatch",
-    "adelete", "adelete_prefix", "adrop_aside", "aentries", "aforget", "aget", "ahealth",
-    "ahistory", "amembers", "amerge", "aoverview", "aset", "aside", "ask_for_links", "aslices",
-    "avitals", "batch", "checked_key", "delete", "delete_prefix", "drop_aside", "entries", "forget",
-    "get", "health", "history", "members", "merge", "overview", "ready", "set", "slices",
-    "stale_for", "vitals", "watch", "watch_counts",
+    "LIMITS", "LONGEST_TTL", "LONGEST_WAIT", "SAMPLE", "Absent", "All", "AtVersion", "Change",
+    "ChangeKind", "Condition", "Distribution", "Entry", "EntryFault", "ForgetRefused", "Gap",
+    "GossipError", "Health", "Listener", "MemberView", "Message", "NoEngine", "OneOf", "Outgoing",
+    "PeerCounts", "Present", "Readiness", "Record", "Sample", "SendRefused", "Simple",
+    "Subscription", "Unavailable", "UnknownKey", "UnknownMember", "Vitals", "Watch", "WatchCounts",
+    "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "aaside", "aask",
+    "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries", "aforget", "aget", "ahealth",
+    "ahistory", "alisten", "amembers", "amerge", "aoverview", "areply", "asend", "asend_many",
+    "aset", "aside", "ask", "ask_for_links", "aslices", "avitals", "batch", "checked_key", "delete",
+    "delete_prefix", "drop_aside", "entries", "forget", "get", "health", "history", "listen",
+    "listener_counts", "members", "merge", "overview", "ready", "reply", "send", "send_many", "set",
+    "slices", "stale_for", "vitals", "watch", "watch_counts",
 ]  # fmt: skip

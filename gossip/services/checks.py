@@ -1,4 +1,4 @@
-"""Checks keys, values and times to live. Invalid ones raise `EntryFault`."""
+"""Checks keys, topics, values and times to live. Invalid ones raise `EntryFault`."""
 
 import math
 
@@ -15,13 +15,22 @@ LONGEST_TTL = 3_155_760_000
 
 def checked_key(key: str) -> str:
     """Return the key if it has 1 to 512 bytes of UTF-8, else raise `EntryFault("key")`."""
+    return _checked_name("key", key)
+
+
+def checked_topic(topic: str) -> str:
+    """Like `checked_key`; raises `EntryFault("topic")`."""
+    return _checked_name("topic", topic)
+
+
+def _checked_name(what: str, name: str) -> str:
     try:
-        size = len(key.encode())
+        size = len(name.encode())
     except UnicodeEncodeError:
-        raise EntryFault("key", "the key is not valid Unicode") from None
+        raise EntryFault(what, f"the {what} is not valid Unicode") from None
     if not 1 <= size <= LIMITS.key:
-        raise EntryFault("key", f"a key has 1 to {LIMITS.key} bytes, this one {size}")
-    return key
+        raise EntryFault(what, f"a {what} has 1 to {LIMITS.key} bytes, this one {size}")
+    return name
 
 
 def value_text(value: object) -> bytes:

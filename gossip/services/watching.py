@@ -1,14 +1,17 @@
 """Watches changes as they happen."""
 
 import asyncio
-from collections.abc import AsyncIterator, Collection
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Collection, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any, TypeVar
 
-from gossip.runtime.watch import ChangeKind, Interest, Watch, WatchEnded
+from gossip.runtime.watch import ChangeKind, Interest, Subscription, Watch, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services.asking import read, serving_port
 from gossip.services.checks import checked_key
 from gossip.utils.streams import STREAMS
+
+S = TypeVar("S", bound=Subscription[Any])
 
 
 @asynccontextmanager
@@ -39,7 +42,13 @@ async def watch(
     if key is not None:
         checked_key(key)
     interest = Interest(frozenset(kinds), prefix, internal, key)
-    watching = await read(port, port.watch(interest, after, reader))
+    with opened(await read(port, port.watch(interest, after, reader))) as watching:
+        yield watching
+
+
+@contextmanager
+def opened(watching: S) -> Iterator[S]:
+    """Close a subscription after the block, and end it when the server of its request stops."""
     try:
         with STREAMS.opened(lambda: watching.end(WatchEnded("stopping", "this process stops"))):
             yield watching

@@ -62,6 +62,7 @@ class MemoryEngine:
         """Stop like a real node."""
         self.ready = False
         self._driver.feed.close()
+        self._driver.listeners.close()
         await self._driver.settle()
         self._driver.leave()
         await self._running

@@ -75,6 +75,16 @@ class ResettableNode:
     def unsure(self, key: str | None = None) -> str | None:
         return self._core.unsure(key)
 
+    def check_tag(self, name: str, value: str | None) -> None:
+        self._core.check_tag(name, value)
+
+    def unreachable(self, to: str) -> str | None:
+        return self._core.unreachable(to)
+
+    @property
+    def congested(self) -> bool:
+        return False
+
     @property
     def catching_up(self) -> bool:
         return self._core.catching_up

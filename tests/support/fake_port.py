@@ -11,12 +11,15 @@ import msgspec
 from gossip.core.errors import WriteRefused, WriteUnanswered
 from gossip.core.events import KEEP_EXPIRY, KeyWrite
 from gossip.core.members.record import PeerRecord
+from gossip.core.posts import Message, Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
+from gossip.runtime.listeners import Listener, Listeners, Topics
 from gossip.runtime.ports import STEP, Unavailable, Unsure
+from gossip.runtime.senders import SendRefused
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
 from gossip.runtime.watchers import WatchCounts
@@ -62,6 +65,11 @@ class FakePort:
         """The number of writes that wait for the gate."""
         self._arrival = asyncio.Event()
         self.feed = Feed()
+        self.listeners = Listeners()
+        """`listeners.deliver` adds messages and gaps as if peers had sent them."""
+        self.sent: list[Outgoing] = []
+        self.send_refusal: SendRefused | None = None
+        """If set, every send raises it."""
         self.past = History(lambda _: None)
 
     @property
@@ -112,6 +120,13 @@ class FakePort:
 
     async def ask_for_links(self) -> None:
         self._answer()
+
+    async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
+        if self.refusal is not None:
+            raise self.refusal
+        me = self._overview.me
+        tags = {key: text for key, text in {**me.tags, name: value}.items() if text is not None}
+        self.tell(me=msgspec.structs.replace(me, tags=tags))
 
     async def forget(self, node_id: str) -> None:
         self.views = [view for view in self.views if view.linked or view.record.node_id != node_id]
@@ -184,6 +199,30 @@ class FakePort:
     @property
     def watch_counts(self) -> WatchCounts:
         return self.feed.counts
+
+    async def send(self, messages: list[Outgoing]) -> None:
+        self._answer()
+        if self.send_refusal is not None:
+            raise self.send_refusal
+        me = ME.node_id
+        known = {"", me, *(view.record.node_id for view in self.views if view.linked)}
+        for message in messages:
+            if message.to not in known:
+                raise SendRefused("unreachable", f"Member '{message.to}' is not listed")
+        self.sent += messages
+        self.listeners.deliver(
+            Message(me, each.topic, each.value, each.to, each.reply)
+            for each in messages
+            if each.to in {"", me}
+        )
+
+    async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
+        self._answer()
+        return self.listeners.listen(topics, reader)
+
+    @property
+    def listener_counts(self) -> WatchCounts:
+        return self.listeners.counts
 
     # For tests
 

@@ -1,0 +1,134 @@
+"""The messages that reach this node, and those who listen to them.
+
+Listeners have the queues and the rules of watchers (`gossip.runtime.watchers`), but a feed of their
+own: so a flood of messages drops no watcher, and no watcher sees a message. Nothing is kept for a
+listener that comes later.
+"""
+
+import asyncio
+from collections.abc import Iterable
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from gossip.core import posts
+from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
+from gossip.runtime.watchers import Kind, WatchCounts, Watchers
+
+QUEUED: Final = 16 * 1_048_576
+"""Bytes that may wait for one listener: a burst of 10,000 messages of a kilobyte."""
+RECORD: Final = 300
+"""Bytes that a message takes beside the content of its fields, roughly."""
+REPLIES: Final = "_reply/"
+"""The prefix of the topics of replies, which only the asker gets."""
+LISTENERS: Final = Kind("listener", descriptors=8)
+"""Half as many as watchers if file descriptors are scarce, so that a quarter is left to others."""
+
+
+class Message(msgspec.Struct, frozen=True, weakref=True, tag=True):
+    """A message that reached this node."""
+
+    sender: str
+    """The node id of the member that sent it, perhaps this node."""
+    topic: str
+    value: bytes
+    """Normalised JSON text."""
+    to: str | None = None
+    """The id of this node; None if the message is for all."""
+    reply: str | None = None
+    """The topic for replies, if the message is a query."""
+
+    @property
+    def data(self) -> Any:
+        """The value as a Python object."""
+        return msgspec.json.decode(self.value)
+
+    @property
+    def key(self) -> str:
+        """The topic, by which listeners select messages as watchers select keys."""
+        return self.topic
+
+    @property
+    def size(self) -> int:
+        """Bytes of memory, roughly."""
+        return RECORD + len(self.topic) + len(self.value) + len(self.reply or "")
+
+
+class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):
+    """Messages of this member were lost. Their topics are unknown, so every listener gets it."""
+
+    sender: str
+
+    @property
+    def key(self) -> None:
+        return None
+
+    @property
+    def size(self) -> int:
+        return RECORD
+
+
+Listener: TypeAlias = Subscription[Message | Gap]
+
+
+class Topics(msgspec.Struct, frozen=True):
+    """The messages that a listener wants."""
+
+    prefix: str = ""
+    internal: bool = False
+    """See `Interest.internal`."""
+    key: str | None = None
+    """For an asker, the topic of its replies. It gets nothing else, not even gaps."""
+    sender: str | None = None
+    """For an asker, the only member that it asked."""
+
+    def covers(self, item: Message | Gap, /) -> bool:
+        if isinstance(item, Gap):
+            return self.key is None
+        if self.key is not None:
+            return item.topic == self.key and self.sender in {None, item.sender}
+        return item.topic.startswith(self.prefix) and not item.topic.startswith(REPLIES)
+
+
+class Listeners:
+    """The feed of messages. Everything here runs in the node's event loop."""
+
+    def __init__(self) -> None:
+        self._listeners: Watchers[Message | Gap] = Watchers(self._leave, kind=LISTENERS)
+        self._closed = False
+
+    @property
+    def counts(self) -> WatchCounts:
+        return self._listeners.counts
+
+    def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
+        """Add a listener that reads in the event loop `reader`. Raises `WatchRefused`."""
+        if self._closed:
+            raise WatchRefused("the node is stopping")
+        self._listeners.admit(topics)
+        listener: Listener = Subscription(topics, self._leave, reader=reader, bound=QUEUED)
+        self._listeners.add(listener)
+        return listener
+
+    def deliver(self, items: Iterable[posts.Message | posts.Gap]) -> None:
+        """Give what the core delivers to those who want it."""
+        if self._listeners:
+            for item in items:
+                self._listeners.send(heard(item))
+
+    def close(self) -> None:
+        """End all listeners because the node stops. They still get the messages that wait."""
+        self._closed = True
+        for listener in self._listeners:
+            listener.end(WatchEnded("stopping", "the node is stopping"))
+            self._leave(listener)
+
+    def _leave(self, listener: Listener) -> None:
+        self._listeners.remove(listener)
+
+
+def heard(item: posts.Message | posts.Gap) -> Message | Gap:
+    """Return an item of the core as listeners get it."""
+    if isinstance(item, posts.Gap):
+        return Gap(item.sender)
+    return Message(item.sender, item.topic, item.value, item.to or None, item.reply or None)

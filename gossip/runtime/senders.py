@@ -1,0 +1,156 @@
+"""The local clients that send messages.
+
+Theory of operation. A message is accepted at once while the node is not congested and less than
+`TURN` bytes wait for it. The node takes all accepted messages in one event, so those of one turn of
+the event loop share a frame. Other senders wait in the order of their calls, and are refused after
+`PATIENCE`.
+"""
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from typing import Final, Protocol
+
+from gossip.core.errors import GossipError
+from gossip.core.events import SendRequested
+from gossip.core.posts import Outgoing
+
+TURN: Final = 65_536
+"""Bytes after which the node first has to take the accepted messages: milliseconds of work."""
+PATIENCE: Final = 3.0
+"""Seconds that a sender waits. A guess: longer than a busy peer lags, and well below the time-outs
+of clients."""
+WAITING: Final = 16 * 1_048_576
+"""Bytes of all senders that wait; beyond it one is refused at once."""
+RECORD: Final = 200
+"""Bytes that a message takes beside its topic and value, roughly."""
+CALL: Final = 1_000
+"""Bytes that a waiting sender takes beside its messages, roughly."""
+
+_UNREACHABLE: Final = {
+    "unknown": "is not listed",
+    "gone": "has left or is lost",
+    "unsupported": "runs software that takes no messages",
+}
+
+
+class SendRefused(GossipError):
+    """Nothing was sent.
+
+    `reason` is `unreachable` (the addressee cannot get messages), `overloaded` (the peers take
+    messages more slowly than they come), `offline` (the server only shows a backup) or `stopping`.
+    """
+
+    def __init__(self, reason: str, detail: str = "") -> None:
+        super().__init__(detail or reason)
+        self.reason = reason
+
+
+class Routes(Protocol):
+    """What `gossip.core.node.Node` tells senders."""
+
+    def unreachable(self, to: str) -> str | None: ...
+    @property
+    def congested(self) -> bool: ...
+
+
+class Senders:
+    """Collects messages for the node. After it has called `announce`, the driver calls `take`."""
+
+    def __init__(self, node: Routes, announce: Callable[[], None]) -> None:
+        self._node = node
+        self._announce = announce
+        self._accepted: list[Outgoing] = []
+        self._accepted_size = 0
+        self._waiting: OrderedDict[asyncio.Future[None], Sequence[Outgoing]] = OrderedDict()
+        self._waiting_size = 0
+        self._open = True
+        self.refused = 0
+        """Calls that were refused as `overloaded`."""
+
+    def __len__(self) -> int:
+        """How many senders wait."""
+        return len(self._waiting)
+
+    async def send(self, messages: Sequence[Outgoing]) -> None:
+        """Return once all these messages are accepted. Raises `SendRefused`, and sends none."""
+        if not self._open:
+            raise SendRefused("stopping", "the node is stopping")
+        self._check_addressees(messages)
+        if not self._waiting and self._has_room:
+            self._accept(messages)
+        else:
+            await self._wait(messages)
+
+    def take(self) -> SendRequested:
+        """Remove the accepted messages, and return them as an event."""
+        event = SendRequested(tuple(self._accepted))
+        self._accepted.clear()
+        self._accepted_size = 0
+        return event
+
+    def admit(self) -> None:
+        """Accept the messages of waiting senders while there is room. Call it after events."""
+        while self._waiting and self._has_room:
+            turn, messages = self._waiting.popitem(last=False)
+            if turn.done():  # the sender was cancelled, or refused
+                continue
+            try:
+                # The congestion may have ended because the addressee is gone.
+                self._check_addressees(messages)
+            except SendRefused as refusal:
+                turn.set_exception(refusal)
+            else:
+                self._accept(messages)
+                turn.set_result(None)
+
+    def close(self) -> None:
+        """Refuse the senders that wait, and all later ones."""
+        self._open = False
+        for turn in self._waiting:
+            if not turn.done():
+                turn.set_exception(SendRefused("stopping", "the node is stopping"))
+
+    @property
+    def _has_room(self) -> bool:
+        return self._accepted_size < TURN and not self._node.congested
+
+    def _check_addressees(self, messages: Sequence[Outgoing]) -> None:
+        for message in messages:
+            if message.to and (why := self._node.unreachable(message.to)):
+                detail = f"Member '{message.to}' {_UNREACHABLE.get(why, why)}"
+                raise SendRefused("unreachable", detail)
+
+    def _accept(self, messages: Sequence[Outgoing]) -> None:
+        if messages and not self._accepted:
+            self._announce()
+        self._accepted += messages
+        self._accepted_size += _size(messages)
+
+    async def _wait(self, messages: Sequence[Outgoing]) -> None:
+        size = CALL + _size(messages)
+        if self._waiting_size + size > WAITING:
+            raise self._overloaded("too many messages wait to be sent")
+        loop = asyncio.get_running_loop()
+        turn = loop.create_future()
+        timer = loop.call_later(PATIENCE, self._give_up, turn)
+        self._waiting[turn] = messages
+        self._waiting_size += size
+        try:
+            await turn
+        finally:
+            timer.cancel()
+            self._waiting.pop(turn, None)
+            self._waiting_size -= size
+
+    def _give_up(self, turn: asyncio.Future[None]) -> None:
+        if not turn.done():
+            turn.set_exception(self._overloaded("the peers do not take messages as fast"))
+
+    def _overloaded(self, detail: str) -> SendRefused:
+        self.refused += 1
+        return SendRefused("overloaded", f"{detail}: nothing was sent, try again later")
+
+
+def _size(messages: Sequence[Outgoing]) -> int:
+    return sum(RECORD + len(message.topic) + len(message.value) for message in messages)

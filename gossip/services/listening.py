@@ -1,0 +1,205 @@
+"""Listens to messages, and to the replies to a query."""
+
+import asyncio
+import secrets
+from collections import deque
+from collections.abc import AsyncIterator, Coroutine
+from concurrent import futures
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from typing import Any, Final, Generic, Self, cast
+
+from gossip.core import posts
+from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.runtime.listeners import REPLIES, Gap, Listener, Message, Topics
+from gossip.runtime.watch import Subscription, T, WatchEnded
+from gossip.runtime.watchers import WatchCounts
+from gossip.services import asking
+from gossip.services.asking import read, serving_port
+from gossip.services.checks import checked_topic
+from gossip.services.sending import asend_checked, checked_message
+from gossip.services.watching import opened
+
+LONGEST_WAIT: Final = 300
+"""Seconds that a query may wait for replies. For that time it takes the place of a listener."""
+_LOOK: Final = 1.0
+"""Seconds between two checks of a waiting thread that the node's event loop still runs."""
+
+
+@asynccontextmanager
+async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[Listener]:
+    """Listen to the messages whose topics have this prefix, from entering the context on.
+
+        async with services.alisten("sign") as messages:
+            async for message in messages:
+                if isinstance(message, services.Message) and message.reply:
+                    await services.areply(message, sign(message.data))
+
+    A `Gap` says that messages of a member were lost. Iterating ends when the node stops. It raises
+    `WatchEnded` if 16 MiB of messages is unread, or if this process loses the worker. Works in any
+    event loop. Raises `EntryFault`, `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for
+    the node's own use.
+    """
+    with opened(await _begin(_topics(prefix, internal=internal))) as listener:
+        yield listener
+
+
+def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message | Gap]":
+    """`alisten` for threads. Listens from this call on, for `wait` seconds or until closed."""
+    topics = _topics(prefix)
+    if wait is not None:
+        _check_wait(wait)
+    return asking.wait("alisten", lambda: _blocking(_begin(topics), wait))
+
+
+def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0) -> "Query":
+    """Send a query to all members or to one, and yield the replies of the next `wait` seconds.
+
+        async with services.aask("sign", document) as replies:
+            async for reply in replies:
+                ...  # break when there are enough
+
+    Entering the context sends the query, and raises what `asend` and `alisten` raise. `async for`
+    works without a context too. A member may reply several times, or not at all.
+    """
+    return Query(_query(topic, value, to, wait), wait)
+
+
+def ask(
+    topic: str, value: object, *, to: str | None = None, wait: float = 5.0
+) -> "Blocking[Message]":
+    """`aask` for threads. This call sends the query."""
+    query = _query(topic, value, to, wait)
+    return asking.wait("aask", lambda: _blocking(_send_query(query), wait), WriteUnanswered)
+
+
+def listener_counts() -> WatchCounts:
+    """Like `watch_counts`, for listeners and open queries."""
+    return serving_port().listener_counts
+
+
+class Query:
+    """A query that is yet to be sent: see `aask`."""
+
+    def __init__(self, query: posts.Outgoing, wait: float) -> None:
+        self._context: AbstractAsyncContextManager[Subscription[Message]] = _replies(query, wait)
+
+    async def __aenter__(self) -> Subscription[Message]:
+        return await self._context.__aenter__()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._context.__aexit__(None, None, None)
+
+    async def __aiter__(self) -> AsyncIterator[Message]:
+        async with self as replies:
+            async for reply in replies:
+                yield reply
+
+
+class Blocking(Generic[T]):
+    """Messages for a thread: an iterator, and a context manager that closes it.
+
+    Create it in the event loop in which the subscription is read.
+    """
+
+    def __init__(self, subscription: Subscription[T], wait: float | None) -> None:
+        self._subscription = subscription
+        self._loop = asyncio.get_running_loop()
+        self._timer = None if wait is None else self._loop.call_later(wait, _finish, subscription)
+        self._batch: deque[T] = deque()
+        self._next: futures.Future[list[T]] | None = None
+        """Kept if the thread is interrupted, so that its messages are not lost."""
+        self._closed = False
+
+    def close(self) -> None:
+        """Stop listening, and end the iteration. For any thread, any number of times."""
+        self._closed = True
+        # The node's event loop may have ended, and its listeners with it.
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(_finish, self._subscription, self._timer)
+
+    def __del__(self) -> None:
+        self.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> T:
+        while not self._closed and not self._batch and self._loop.is_running():
+            self._fetch()
+        if self._closed or not self._batch:
+            raise StopIteration
+        return self._batch.popleft()
+
+    def _fetch(self) -> None:
+        if self._next is None:
+            self._next = asyncio.run_coroutine_threadsafe(self._subscription.batch(), self._loop)
+        try:
+            self._batch.extend(self._next.result(_LOOK))
+        except TimeoutError:
+            return
+        except futures.CancelledError:
+            self.close()
+        except WatchEnded as ended:
+            self.close()
+            if ended.reason not in {"stopping", "over"}:
+                raise
+        self._next = None
+
+
+def _topics(prefix: str, *, internal: bool = False) -> Topics:
+    return Topics(prefix and checked_topic(prefix), internal)
+
+
+def _check_wait(wait: float) -> None:
+    if not 0 < wait <= LONGEST_WAIT:
+        raise EntryFault("wait", f"a wait is more than 0 and at most {LONGEST_WAIT} seconds")
+
+
+def _query(topic: str, value: object, to: str | None, wait: float) -> posts.Outgoing:
+    _check_wait(wait)
+    return checked_message(topic, value, to, REPLIES + secrets.token_hex(8))
+
+
+async def _begin(topics: Topics) -> Listener:
+    port = serving_port()
+    return await read(port, port.listen(topics, asyncio.get_running_loop()))
+
+
+async def _send_query(query: posts.Outgoing) -> Subscription[Message]:
+    """Listen first, because a reply may come before the sender runs again."""
+    replies = await _begin(Topics(key=query.reply, sender=query.to or None))
+    try:
+        await asend_checked([query])
+    except BaseException:
+        replies.close()
+        raise
+    # These topics cover no gap.
+    return cast("Subscription[Message]", replies)
+
+
+@asynccontextmanager
+async def _replies(query: posts.Outgoing, wait: float) -> AsyncIterator[Subscription[Message]]:
+    with opened(await _send_query(query)) as replies:
+        timer = asyncio.get_running_loop().call_later(wait, _finish, replies)
+        try:
+            yield replies
+        finally:
+            timer.cancel()
+
+
+async def _blocking(begin: Coroutine[Any, Any, Subscription[T]], wait: float | None) -> Blocking[T]:
+    return Blocking(await begin, wait)
+
+
+def _finish(subscription: Subscription[T], timer: asyncio.TimerHandle | None = None) -> None:
+    """Take no more messages. The reader still gets those that came in time."""
+    if timer is not None:
+        timer.cancel()
+    subscription.end(WatchEnded("over", "the time is over"))
+    subscription.close()

@@ -1,4 +1,4 @@
-"""What keeps suspicions rare in a large cluster whose network loses three packets in ten."""
+"""What keeps suspicions rare in a cluster whose network loses four packets in ten."""
 
 import pytest
 
@@ -7,18 +7,18 @@ from gossip.core.members import probes
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
-LOSSY = Conditions(latency=0.05, jitter=0.0, loss=0.3, resend=0.2)
+LOSSY = Conditions(latency=0.05, jitter=0.0, loss=0.4, resend=0.2)
 """TCP sends a lost packet again after 0.2 s, after 0.4 s more, and so on; later packets wait."""
 
 
 def suspicions() -> int:
-    """Return the number of suspicions, over all lists of fifty nodes, in five seconds at rest."""
-    cluster = Cluster(1, 50, conditions=LOSSY, keep_notices=(NoticeKind.PEER_SUSPECTED,))
+    """Return the number of suspicions, over all lists of ten nodes, in half a minute at rest."""
+    cluster = Cluster(1, 10, conditions=LOSSY, keep_notices=(NoticeKind.PEER_SUSPECTED,))
     cluster.start(apart=0.02)
     cluster.run(30)
     before = len(cluster.world.notices)
-    cluster.run(5)
-    assert {len(cluster.statuses(host.name)) for host in cluster.up} == {49}
+    cluster.run(30)
+    assert {len(cluster.statuses(host.name)) for host in cluster.up} == {9}
     return len(cluster.world.notices) - before
 
 

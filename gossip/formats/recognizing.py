@@ -53,7 +53,14 @@ def _of_array(scanner: Scanner) -> Format:
         return Format.EXPORT
     if first.keys() & {"flags", "Flags"}:
         return Format.CONSUL
+    return _list_unless_base64(first)
+
+
+def _list_unless_base64(first: dict[str, Any]) -> Format:
     value = first.get("value")
+    # Consul's interface gives a folder the value null.
+    if value is None and str(first.get("key")).endswith("/"):
+        value = ""
     if "version" not in first and isinstance(value, str) and _is_base64(value):
         raise ArchiveFault(
             "its values may be texts or Base64: say which with --format list or --format consul"
@@ -69,7 +76,7 @@ def _of_object(scanner: Scanner) -> Format:
     if names >= {"key", "flags", "value"} and not alone:
         return Format.CONSUL
     if "key" in names and (not alone or (names <= ENTRY_FIELDS and "version" in names)):
-        return Format.LIST
+        return _list_unless_base64(first)
     if {"key", "value"} <= names <= ENTRY_FIELDS | {"flags"}:
         raise ArchiveFault(
             "it may be one entry or several keys: say which with --format list, consul or object"

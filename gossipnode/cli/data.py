@@ -72,6 +72,7 @@ def set_value(
 
 
 def delete(
+    ctx: typer.Context,
     key: Key,
     url: Url = None,
     token: Token = None,
@@ -88,6 +89,9 @@ def delete(
         raise Failure("--prefix and --if-version exclude each other", Code.USAGE)
     if dry_run and not prefix:
         raise Failure("--dry-run needs --prefix", Code.USAGE)
+    if prefix and "" in (url, ctx.find_root().params["url"]):
+        # An unset variable in a script must not empty a prefix of another cluster.
+        raise Failure("--url is empty", Code.USAGE)
     if prefix:
         _delete_prefix(key, url, token, dry_run=dry_run)
         return

@@ -16,7 +16,7 @@ import logging
 import math
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from typing import Any, Final, Generic, TypeVar
 
 import httpx
@@ -73,6 +73,7 @@ class Following(Generic[T]):
         self._begun = self._greeted = self._complete = False
         self._next_reading = -math.inf
         self._last_id: str | None = None
+        self._source: Hashable = None
 
     @property
     def to_read(self) -> Call[Any] | None:
@@ -107,7 +108,7 @@ class Following(Generic[T]):
         for event in self._events.read(received):
             self._last_id = event.id or self._last_id
             if event.kind == "hello":
-                self._greet(resumed=event.data["resumed"])
+                self._greet(event.data)
                 # For an older node, the greeting stands in for the heartbeat.
                 is_silent = self._has_others
                 continue
@@ -158,16 +159,19 @@ class Following(Generic[T]):
             self.node, self._complete = (self.node + 1) % self._nodes.count, False
         return 0.0 if into_round else min(pause(rounds), left)
 
-    def _greet(self, *, resumed: bool) -> None:
+    def _greet(self, hello: dict[str, Any]) -> None:
         self._begun = self._greeted = True
-        if resumed:
+        if self._has_others:
+            # A node that was replaced or has crashed may lag like any other, at the same URL.
+            self._source = self.node, hello.get("nodeId"), hello.get("startedAt")
+        if hello["resumed"]:
             self._failed = 0
         else:
             self._complete = False
             self._begin_reading()
 
     def _begin_reading(self) -> None:
-        self._subject.begin_reading(self.node)
+        self._subject.begin_reading(self._source)
         if self._has_others:
             self._next_reading = self._clock() + READ_AGAIN
 

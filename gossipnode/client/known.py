@@ -16,6 +16,7 @@ node that last showed it: any other may not have got it yet.
 
 import json
 from collections import OrderedDict
+from collections.abc import Hashable
 from typing import Final, NamedTuple
 
 from gossipnode.client.values import Change
@@ -27,7 +28,7 @@ DELETES: Final = 100_000
 class _Value(NamedTuple):
     version: int
     digest: int
-    node: int
+    node: Hashable
     """The node that last showed it."""
 
 
@@ -38,24 +39,24 @@ class Known:
         self._several_nodes = several_nodes
         self._values: dict[str, _Value] = {}
         self._deletes: OrderedDict[str, int] = OrderedDict()
-        self._silent: dict[str, int] = {}
+        self._silent: dict[str, Hashable] = {}
         """Keys that were read but not reported, with the node: an event is news even if it says
         the same."""
         self._unseen: set[str] = set()
         self._missing: set[str] = set()
-        self._node = 0
+        self._node: Hashable = None
 
     def hear(self, change: Change) -> bool:
         """Remember the change in an event; return whether to report it."""
         was_silent = change.key in self._silent
         # The first reading may be ahead of the events of its own node, which are still news.
-        is_early = self._silent.get(change.key) == self._node
+        is_early = was_silent and self._silent[change.key] == self._node
         if self._several_nodes and self._is_outdated(change) and not is_early:
             return False
         self._silent.pop(change.key, None)
         return self._learn(change) or was_silent
 
-    def begin_reading(self, node: int) -> None:
+    def begin_reading(self, node: Hashable) -> None:
         """Prepare for a reading of all keys. The events come from this node too from now on."""
         if node != self._node:
             self._node, self._missing = node, set()

@@ -1,7 +1,7 @@
 """What a watch follows: keys or members. No I/O."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from dataclasses import replace
 from typing import Any, Generic, TypeVar
 
@@ -26,7 +26,7 @@ class Subject(ABC, Generic[T]):
         """Whether the last reading took one request."""
 
     @abstractmethod
-    def begin_reading(self, node: int) -> None:
+    def begin_reading(self, node: Hashable) -> None:
         """Set `to_read` to the first call of a reading at this node."""
 
     @abstractmethod
@@ -50,7 +50,7 @@ class Keys(Subject[Change]):
         self._exact = exact
         self._known = Known(several_nodes=nodes > 1)
 
-    def begin_reading(self, node: int) -> None:
+    def begin_reading(self, node: Hashable) -> None:
         self._known.begin_reading(node)
         self.is_small = True
         self.to_read = page(self.name, limit=1 if self._exact else PAGE)
@@ -86,9 +86,10 @@ class Members(Subject[Member]):
         super().__init__("members", {"types": kinds})
         self._tells = current
         self._known: dict[str, Member] = {}
-        self._node = self._last_node = 0
+        self._node: Hashable = None
+        self._last_node: Hashable = None
 
-    def begin_reading(self, node: int) -> None:
+    def begin_reading(self, node: Hashable) -> None:
         self._node = node
         self.to_read = members("all")
 

@@ -239,10 +239,22 @@ def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_p
         ["export", "-", "--token", "x"],
         ["--url", "", "import", "-"],
         ["import", "-", "--url", ""],
+        ["--url", "", "delete", "--prefix", "a"],
+        ["delete", "--prefix", "a", "--url", ""],
     ],
     ids=" ".join,
 )
-def test_no_command_ignores_a_url_or_token(run: Run, arguments: list[str]) -> None:
+def test_no_command_ignores_a_url_or_token(
+    run: Run, arguments: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("GOSSIP_URL", f"http://127.0.0.1:{free_port()}")
     done = run(*arguments)
     assert (done.code, done.output) == (Code.USAGE, "")
     assert "--url" in done.errors or "--token" in done.errors
+
+
+def test_an_import_refuses_an_empty_prefix(run: Run) -> None:
+    nobody = f"http://127.0.0.1:{free_port()}"
+    done = run("import", saved({"a": 1}), "--overwrite", "--prefix", "", "--url", nobody)
+    assert done.code == Code.USAGE
+    assert "--prefix: it is empty" in done.errors

@@ -270,3 +270,15 @@ def test_a_delete_is_reported_even_if_the_first_read_contained_it() -> None:
     assert read(following, listing(a=(5, None))) == []
     deleted = event("data_deleted", 1, key="a", version=5)
     assert list(following.receive(deleted * 2)) == [Change("a", version=5, deleted=True)]
+
+
+@pytest.mark.parametrize("now", [{"nodeId": "new"}, {"startedAt": "later"}])
+def test_a_replaced_or_restarted_node_that_lacks_a_key_brings_no_delete(
+    now: dict[str, str],
+) -> None:
+    following = follow("p/", current=False, nodes=2, retries=0)
+    before = {"nodeId": "old", "startedAt": "early"}
+    for node, keys in ((before, {"a": 1}), (before | now, {}), (before | now, {})):
+        following.request()
+        assert list(following.receive(event("hello", 0, resumed=False, **node))) == []
+        assert read(following, state("p/", **keys)) == []

@@ -134,6 +134,8 @@ def test_the_format_option_settles_a_file_that_fits_two() -> None:
         ('[{"key":"a","flags":0,"value":"/w=="}]', r"line 1 .* binary.* \(key 'a'\)"),
         ('[{"key":"a","flags":0,"value":"a b"}]', "line 1 .* not Base64"),
         ('[{"key": "a", "value": "dGV4dA=="}]', "--format list or --format consul"),
+        ('{"key": "a", "value": "dGV4dA=="}\n' * 2, "--format list or --format consul"),
+        ('[{"key":"a/","value":null},{"key":"b","value":"eA=="}]', "list or --format consul"),
         ('{"key": "a", "value": 1}', "one entry or several keys"),
         ('{"success":false,"message":"Unauthorized"}', "saved error of a node: 'Unauthorized'"),
         ('{"success":true,"data":5}', "`data` is no object"),

@@ -1,6 +1,6 @@
 """The options of `import` and `export`."""
 
-from argparse import ArgumentParser
+from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final, Self
@@ -31,13 +31,14 @@ class Options:
     def parsed(cls, given: Mapping[str, Any]) -> Self:
         """Return the options among the results of a parser."""
         known = {field.name: given[field.name] for field in fields(cls)}
+        known["prefix"] = given["prefix"] or ""
         return cls(**known | {"format": given["format"] and Format(given["format"])})
 
 
 def add_export_options(parser: ArgumentParser) -> None:
     """Add the arguments of `export`."""
     parser.add_argument("file", help="replaced once the new one is whole; - is the output")
-    _add_prefix(parser)
+    parser.add_argument("--prefix", type=text, default="", help="only keys that begin with it")
 
 
 def add_import_options(parser: ArgumentParser) -> None:
@@ -47,7 +48,7 @@ def add_import_options(parser: ArgumentParser) -> None:
         help="an export, the directory of a backup, or the JSON of `list --json`, /gossip/data,"
         " /gossip/state, `consul kv export` or a plain object; - is the input",
     )
-    _add_prefix(parser)
+    parser.add_argument("--prefix", type=prefix, help="only keys that begin with it")
     parser.add_argument(
         "--restore",
         action="store_true",
@@ -67,8 +68,11 @@ def add_import_options(parser: ArgumentParser) -> None:
     )
 
 
-def _add_prefix(parser: ArgumentParser) -> None:
-    parser.add_argument("--prefix", type=text, default="", help="only keys that begin with it")
+def prefix(given: str) -> str:
+    """Return the prefix of an import. An unset variable in a script must not select every key."""
+    if not given:
+        raise ArgumentTypeError("it is empty: leave the option out to import every key")
+    return text(given)
 
 
 def text(given: str) -> str:

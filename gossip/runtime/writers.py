@@ -18,11 +18,11 @@ from gossip.core.replica.entries import Entry
 SMALL_KEYS: Final = 50
 """Keys of a batch that needs no turn, unless it is larger than a single value may be."""
 LARGE_WAITING: Final = 100
-"""Large batches that may wait for their answer; beyond it one is refused as `overloaded`."""
+"""Full batches that may wait for their answer; beyond it one is refused as `overloaded`."""
 PAUSE: Final = 0.5
-"""Seconds that a large batch waits for congested links: a frozen peer must not stop an import."""
+"""Seconds that a full batch waits for congested links: a frozen peer must not stop an import."""
 _POLL: Final = 0.005
-_SMALL_BYTES: Final = Limits().value
+_LIMITS: Final = Limits()
 
 
 class Writers:
@@ -46,6 +46,7 @@ class Writers:
         self._request_ids = count(1)
         self._turns = asyncio.Lock()
         self._large = 0
+        """Bytes of the large batches that wait, as `_weight` counts them."""
         self._open = True
         self.committing: set[RequestId] = set()
         """The requests that the journal has."""
@@ -59,16 +60,17 @@ class Writers:
         Raises `WriteRefused`, or `WriteUnanswered` if the node ends while the journal commits the
         batch. If the caller is cancelled, the batch may still be written.
         """
-        if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _SMALL_BYTES):
+        if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value):
             return await self._ask(writes)
-        self._check(self._large, LARGE_WAITING)
-        self._large += 1
+        self._check(self._large, LARGE_WAITING * _LIMITS.batch_bytes)
+        weight = _weight(writes)
+        self._large += weight
         try:
             async with self._turns:
-                await self._let_links_drain()
+                await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
                 return await self._ask(writes)
         finally:
-            self._large -= 1
+            self._large -= weight
 
     def reply(self, effect: Reply) -> None:
         """Give a writer the answer of the node."""
@@ -114,8 +116,13 @@ class Writers:
             self._refused("overloaded")
             raise WriteRefused("overloaded", "too many writes are under way")
 
-    async def _let_links_drain(self) -> None:
+    async def _let_links_drain(self, within: float) -> None:
         loop = asyncio.get_running_loop()
-        ends = loop.time() + PAUSE
+        ends = loop.time() + within
         while self._open and self._congested() and loop.time() < ends:  # noqa: ASYNC110  # no event says so
             await asyncio.sleep(_POLL)
+
+
+def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
+    """The bytes of a batch, or more if its keys are the greater part of a full batch."""
+    return max(batch_size(writes), len(writes) * _LIMITS.batch_bytes // _LIMITS.batch_keys)

@@ -1,6 +1,6 @@
 """The journal's write-behind queue: the latest state of each key and each member."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import NamedTuple, TypeVar
 
@@ -79,15 +79,23 @@ class Backlog:
         """Queue a standing behind the entries that wait now. It replaces an earlier one."""
         self._standing, self._ahead = standing, len(self._waiting.entries)
 
-    def take(self, limit: int) -> Learned:
-        """Take out at most `limit` members and entries, oldest first; the few members go first."""
+    def take(self, limit: int, written: Iterable[str] = ()) -> Learned:
+        """Take out at most `limit` members and entries, oldest first; the few members go first.
+
+        Removals of the `written` keys come on top: an import may be older than their tombstones.
+        """
         peers = _take(self._waiting.peers, limit)
         entries = _take(self._waiting.entries, limit - len(peers))
         # A removal must not overtake an older entry of the same key.
         room = limit - len(peers) - len(entries)
         dropped = {} if self._waiting.entries else _take(self._waiting.dropped, room)
         records = _take(self._waiting.records, RECORDS)
-        self._ahead = max(0, self._ahead - len(entries))
+        ahead = max(0, self._ahead - len(entries))
+        for key in self._waiting.dropped.keys() & written:
+            dropped[key] = self._waiting.dropped.pop(key)
+            if key in self._waiting.entries:
+                entries[key] = self._waiting.entries.pop(key)
+        self._ahead = min(ahead, len(self._waiting.entries))
         standing = None
         if not self._ahead:
             standing, self._standing = self._standing, None

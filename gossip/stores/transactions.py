@@ -48,7 +48,7 @@ class Transactions:
         before = connection.connection
         self._committing = None
         try:
-            self._transact([*learned.entries.values(), *written], learned)
+            self._transact(written, learned)
         except DatabaseFailure as error:
             stale = self._lost(before)
             if self._committing is not None:
@@ -85,7 +85,11 @@ class Transactions:
             if isinstance(driver, sqlite.Connection):
                 driver.checkpoint_at(sqlite.CHECKPOINT)
 
-    def _transact(self, entries: list[Entry], learned: Learned) -> None:
+    def _upsert(self, entries: Sequence[Entry]) -> None:
+        if upsert_entries(self._alias, entries) < len(entries):
+            replace_damaged(self._alias, entries)
+
+    def _transact(self, written: Sequence[Entry], learned: Learned) -> None:
         self._connect()
         kept = [peer for peer in learned.peers.values() if peer is not None]
         forgotten = [node_id for node_id, peer in learned.peers.items() if peer is None]
@@ -93,11 +97,12 @@ class Transactions:
             # First, to lock the node's row: we wait for a takeover, and later ones wait for us.
             if not lock_epoch(self._alias, self._epoch):
                 raise EpochOver(self._epoch, stored_epoch(self._alias))
-            if upsert_entries(self._alias, entries) < len(entries):
-                replace_damaged(self._alias, entries)
+            self._upsert(list(learned.entries.values()))
             if learned.dropped:
                 delete_tombstones(self._alias, learned.dropped.values())
                 note_dropped(self._alias, learned.dropped)
+            # After the removals, or a dropped tombstone would beat an older entry of an import.
+            self._upsert(written)
             if kept:
                 upsert_peers(self._alias, kept)
             if forgotten:

@@ -11,16 +11,16 @@ from gossip.runtime import writers as module
 from gossip.runtime.writers import LARGE_WAITING, SMALL_KEYS, Writers
 from tests.support.runtime import until
 
-LARGE = [KeyWrite(str(number), b"1") for number in range(SMALL_KEYS + 1)]
+LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 
 
 async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> None:
     asked: list[WriteRequested] = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10)
-    batches = [*[LARGE] * LARGE_WAITING, LARGE[1:]]
+    batches = [*[LARGE] * LARGE_WAITING, LARGE[:SMALL_KEYS]]
     tasks = [asyncio.create_task(writers.write(batch)) for batch in batches]
     await until(lambda: asked)
-    assert [list(each.writes) for each in asked] == [LARGE, LARGE[1:]]
+    assert [list(each.writes) for each in asked] == [LARGE, LARGE[:SMALL_KEYS]]
     with pytest.raises(WriteRefused, match="too many"):
         await writers.write(LARGE)
     writers.reply(Reply(asked[0].request))
@@ -48,3 +48,12 @@ async def test_a_large_batch_waits_for_a_congested_link_but_not_for_ever(
     assert set(looks) == {0}
     writers.reply(Reply(asked[0].request))
     await writing
+
+
+async def test_a_batch_takes_room_by_its_size() -> None:
+    def answer(asked: WriteRequested) -> None:
+        asyncio.get_running_loop().call_soon(writers.reply, Reply(asked.request))
+
+    writers = Writers(answer, lambda _: None, lambda: False, 10)
+    crowd = [writers.write(LARGE[: SMALL_KEYS + 1]) for _ in range(2 * LARGE_WAITING)]
+    assert set(await asyncio.gather(*crowd)) == {()}

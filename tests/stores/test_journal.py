@@ -338,3 +338,17 @@ async def test_the_journal_measures_the_time_to_commit(alias: str) -> None:
         await answers.wait(1)
         assert journal.commit_seconds.read().counts[-1] == 1
         assert journal.commit_seconds.read().sum > 0
+
+
+@pytest.mark.parametrize("tombstone_waits", [False, True])
+async def test_a_dropped_tombstone_does_not_beat_an_older_entry_that_is_imported(
+    alias: str, tombstone_waits: bool
+) -> None:
+    tombstone, imported = Entry("k", 9, None), Entry("k", 5, b"1")
+    async with running(alias) as (journal, answers):
+        journal.store_entry(tombstone)
+        await until(lambda: tombstone_waits or journal.backlog == 0)
+        journal.forget_entry(tombstone)
+        journal.commit(RequestId(1), imported)
+        await answers.wait(1)
+    assert (answers.committed, await stored(alias)) == ([1], {"k": imported})

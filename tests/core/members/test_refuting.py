@@ -176,7 +176,8 @@ def test_health_drops_the_other_node_five_minutes_after_it_left() -> None:
     outdone(subject)
     gone = twin(subject, by=5, left=subject.wall + 60_000)
     tell(subject, gone)
-    subject.wait(1.1)
+    # It may refute again after a second, and does so with the next tick.
+    subject.wait(2.1)
     assert subject.own().incarnation > gone.version // 4
     assert reasons(subject)
     subject.wait(301.0)

@@ -9,7 +9,7 @@ stop the node that they wait for.
     ├── NoEngine        no node runs in this process, nor beside it
     ├── Unavailable     the node cannot answer now
     ├── UnknownKey      this key has no entry to delete; also a KeyError
-    ├── EntryFault      the key or the value breaks the rules; nothing was written
+    ├── EntryFault      the key, the value or the tag breaks the rules; nothing was written
     ├── UnknownMember   there is no such member to forget; also a KeyError
     ├── ForgetRefused   the member is connected
     ├── WriteRefused    the node did not write, and will not
@@ -77,6 +77,7 @@ from gossip.services.errors import ForgetRefused, NoEngine, UnknownKey, UnknownM
 from gossip.services.listening import LONGEST_WAIT, aask, alisten, ask, listen, listener_counts
 from gossip.services.listing import aentries, aslices, entries, slices
 from gossip.services.sending import Outgoing, areply, asend, asend_many, reply, send, send_many
+from gossip.services.tagging import atag, atags, auntag, tag, tags, untag
 from gossip.services.watching import watch, watch_counts
 
 __all__ = [
@@ -88,8 +89,9 @@ __all__ = [
     "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "aaside", "aask",
     "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries", "aforget", "aget", "ahealth",
     "ahistory", "alisten", "amembers", "amerge", "aoverview", "areply", "asend", "asend_many",
-    "aset", "aside", "ask", "ask_for_links", "aslices", "avitals", "batch", "checked_key", "delete",
-    "delete_prefix", "drop_aside", "entries", "forget", "get", "health", "history", "listen",
-    "listener_counts", "members", "merge", "overview", "ready", "reply", "send", "send_many", "set",
-    "slices", "stale_for", "vitals", "watch", "watch_counts",
+    "aset", "aside", "ask", "ask_for_links", "aslices", "atag", "atags", "auntag", "avitals",
+    "batch", "checked_key", "delete", "delete_prefix", "drop_aside", "entries", "forget", "get",
+    "health", "history", "listen", "listener_counts", "members", "merge", "overview", "ready",
+    "reply", "send", "send_many", "set", "slices", "stale_for", "tag", "tags", "untag", "vitals",
+    "watch", "watch_counts",
 ]  # fmt: skip

@@ -1,4 +1,4 @@
-"""Django signals for changes of the entries and the members.
+"""Django signals for changes of the entries and the members, and for messages.
 
     @receiver(entry_changed)
     def forget_flag(key: str, **_: object) -> None:
@@ -10,6 +10,7 @@ function; others run in a thread, one after another, so that a slow receiver del
 """
 
 import asyncio
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -20,7 +21,7 @@ from django.dispatch import Signal
 from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
-from gossip.services import Change, ChangeKind
+from gossip.services import Change, ChangeKind, Gap, Message
 
 entry_changed: Final = Signal()
 """A key was set or deleted, on this node or another. Arguments: `key`; `entry`, its entry now,
@@ -28,7 +29,12 @@ perhaps a tombstone. If this process may have missed changes, or its node has ju
 entry is sent."""
 member_changed: Final = Signal()
 """Something happened to another member. Arguments: `node_id`; `kind`, a `ChangeKind`; `detail`, for
-people."""
+people; `tags`, its tags now."""
+message_received: Final = Signal()
+"""A message reached this node. Argument: `message`, a `services.Message`."""
+messages_missed: Final = Signal()
+"""Messages may have been lost. Argument: `node_id`, their sender; None if this process missed some,
+of any sender."""
 
 RETRY: Final = 1.0
 """Seconds before a watch that ended begins again."""
@@ -59,10 +65,40 @@ async def send_changes() -> None:
         await asyncio.sleep(RETRY)
 
 
+@run_in_background
+async def send_messages() -> None:
+    """Send a signal for each message and each gap, until cancelled."""
+    listened = False
+    while message_received.has_listeners() or messages_missed.has_listeners():
+        with suppress(GossipError):
+            async with services.alisten() as listener:
+                if listened:
+                    await _send_heard([None])
+                listened = True
+                while True:
+                    await _send_heard(await listener.batch())
+        await asyncio.sleep(RETRY)
+
+
+async def _send_heard(items: Iterable[Message | Gap | None]) -> None:
+    await sync_to_async(close_old_connections)()
+    for item in items:
+        if isinstance(item, Message):
+            await message_received.asend_robust(None, message=item)
+        else:
+            await messages_missed.asend_robust(None, node_id=item and item.sender)
+        # Receivers that never wait would otherwise hold the event loop for a whole burst.
+        await asyncio.sleep(0)
+
+
 async def _send_members() -> None:
     for view in await services.amembers("active"):
         await member_changed.asend_robust(
-            None, node_id=view.record.node_id, kind=ChangeKind.PEER_JOINED, detail=""
+            None,
+            node_id=view.record.node_id,
+            kind=ChangeKind.PEER_JOINED,
+            detail="",
+            tags=dict(view.tags),
         )
 
 
@@ -79,7 +115,7 @@ async def _send(change: Change) -> None:
         await entry_changed.asend_robust(None, key=change.subject, entry=change.entry)
     else:
         await member_changed.asend_robust(
-            None, node_id=change.subject, kind=change.kind, detail=change.detail
+            None, node_id=change.subject, kind=change.kind, detail=change.detail, tags=change.tags
         )
 
 

@@ -7,8 +7,15 @@ from typing import Any
 import pytest
 
 from gossip import services, signals
-from gossip.runtime import serving, watch
-from gossip.signals import entry_changed, member_changed, send_changes
+from gossip.runtime import listeners, serving, watch
+from gossip.signals import (
+    entry_changed,
+    member_changed,
+    message_received,
+    messages_missed,
+    send_changes,
+    send_messages,
+)
 from gossip.testing import MemoryNode, memory_node
 from tests.api.conftest import FakeNode
 from tests.stores.databases import until
@@ -95,3 +102,34 @@ async def test_receivers_hear_once_of_what_a_new_node_fetched_and_whom_it_met(
 @pytest.mark.usefixtures("node")
 async def test_without_receivers_no_watch_is_opened() -> None:
     await asyncio.wait_for(send_changes(), 5)
+    await asyncio.wait_for(send_messages(), 5)
+
+
+async def test_receivers_get_messages_and_learn_that_they_missed_some(
+    node: MemoryNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(signals, "RETRY", 0.001)
+    monkeypatch.setattr(listeners, "QUEUED", 5_000)
+    heard: list[object] = []
+
+    def received(message: services.Message, **_: Any) -> None:
+        services.reply(message, message.data + 1)
+
+    def missed(node_id: str | None, **_: Any) -> None:
+        heard.append(node_id)
+
+    message_received.connect(received)
+    messages_missed.connect(missed)
+    sending = asyncio.create_task(send_messages())
+    try:
+        await until(lambda: services.listener_counts().watching == 1)
+        node.deliver("b", "add", 1, query=True)
+        node.deliver_gap("b")
+        await until(lambda: heard == ["b"])
+        assert [(each.to, each.data) for each in node.sent] == [("b", 2)]
+        node.deliver("b", "large", "x" * 5_000)
+        await until(lambda: heard == ["b", None])
+    finally:
+        sending.cancel()
+        message_received.disconnect(received)
+        messages_missed.disconnect(missed)

@@ -202,14 +202,19 @@ class Runner:
             if follower is not None:
                 serving.unregister(follower)
             await engine.begin()
-            if prefixes := self._settings.published_prefixes:
+            if any(self._published):
                 publishing = Tasks()
                 held.push_async_callback(publishing.stop)
-                publishing.start(publisher.publish_shared(prefixes))
+                publishing.start(publisher.publish_shared(*self._published))
             self._pause = FIRST_PAUSE
             self._admit_requests()
             await self._wait(engine.wait_failed())
             raise NodeFailed("the node failed and is stopped; the log says why")
+
+    @property
+    def _published(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
+        """The prefixes of the keys and of the topics that go to the channel layer."""
+        return self._settings.published_prefixes, self._settings.published_topics
 
     async def _leave(self, engine: Engine, election: Election) -> None:
         if self._role is Role.GUEST and engine.ready:
@@ -232,8 +237,8 @@ class Runner:
         idle = settings.offline or self._role is Role.WORKER or self._stopping.is_set()
         if settings.embedded and not idle:
             background.start(self._jobs)
-        if settings.published_prefixes and not idle:
-            self._jobs.start(publisher.publish_in_memory(settings.published_prefixes))
+        if any(self._published) and not idle:
+            self._jobs.start(publisher.publish_in_memory(*self._published))
 
     async def _wait(self, step: Awaitable[T]) -> T:
         """Return the result of a step that may take long. A stop cancels it."""

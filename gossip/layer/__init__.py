@@ -1,4 +1,4 @@
-"""Changes of the entries and the members on the channel layer, for consumers.
+"""Changes of the entries and the members, and messages, on the channel layer, for consumers.
 
     class Flags(AsyncWebsocketConsumer):
         async def connect(self):
@@ -15,7 +15,7 @@
 `groups` names the groups, `messages` says what arrives there, and `publisher` sends it.
 """
 
-from gossip.layer.groups import entries_group, members_group
+from gossip.layer.groups import entries_group, members_group, messages_group
 from gossip.layer.messages import Position
 
-__all__ = ["Position", "entries_group", "members_group"]
+__all__ = ["Position", "entries_group", "members_group", "messages_group"]

@@ -14,6 +14,7 @@ from gossip import services
 
 ENTRIES: Final = "gossip.entries"
 MEMBERS: Final = "gossip.members"
+MESSAGES: Final = "gossip.messages"
 """The types of the messages, with which the names of their groups begin."""
 
 _asked: Final[Future[None]] = Future()
@@ -30,6 +31,11 @@ async def entries_group() -> str:
 async def members_group() -> str:
     """Return the group whose consumers get `gossip_members`. Raises `NoEngine`, `Unavailable`."""
     return await _group(MEMBERS)
+
+
+async def messages_group() -> str:
+    """Return the group whose consumers get `gossip_messages`. Raises `NoEngine`, `Unavailable`."""
+    return await _group(MESSAGES)
 
 
 def group_name(message_type: str, node_id: str) -> str:

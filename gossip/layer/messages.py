@@ -5,14 +5,18 @@
 `number` counts the messages of one group within a stream. A new stream begins whenever the
 publisher may have missed changes itself. `changes` is JSON text, for two reasons: MessagePack has
 no integers beyond 64 bits, and the layer in memory copies every list and dict for each consumer.
+In the group for the messages of members, that field is called `messages`.
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, TypeAlias
 
 import msgspec
 
-from gossip.services import Change
+from gossip.layer.groups import MESSAGES
+from gossip.services import Change, Gap, Message
+
+Item: TypeAlias = Change | Message | Gap
 
 _encode = msgspec.json.Encoder().encode
 
@@ -34,19 +38,40 @@ class Position:
 
 
 def message_of(
-    message_type: str, stream: str, number: int, changes: Iterable[Change]
+    message_type: str, stream: str, number: int, changes: Iterable[Item]
 ) -> dict[str, Any]:
     """Return the message that carries these changes."""
     text = _encode([_described(change) for change in changes]).decode()
-    return {"type": message_type, "stream": stream, "number": number, "changes": text}
+    field = "messages" if message_type == MESSAGES else "changes"
+    return {"type": message_type, "stream": stream, "number": number, field: text}
 
 
-def _described(change: Change) -> dict[str, object]:
+def _described(item: Item) -> dict[str, object]:
+    if isinstance(item, Change):
+        return _described_change(item)
+    if isinstance(item, Gap):
+        return {"kind": "gap", "from": item.sender}
+    return {
+        "kind": "message",
+        "from": item.sender,
+        "topic": item.topic,
+        "value": msgspec.Raw(item.value),
+        "to": item.to,
+        "reply": item.reply,
+    }
+
+
+def _described_change(change: Change) -> dict[str, object]:
     entry = change.entry
     if entry is None:
         # The text of an error may have lone surrogates. Keys, values and ids never do.
         detail = change.detail.encode(errors="backslashreplace").decode()
-        return {"kind": change.kind, "nodeId": change.subject, "detail": detail}
+        return {
+            "kind": change.kind,
+            "nodeId": change.subject,
+            "detail": detail,
+            "tags": change.tags,
+        }
     return {
         "kind": change.kind,
         "key": entry.key,

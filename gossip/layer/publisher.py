@@ -1,4 +1,4 @@
-"""Sends the changes of the node to its groups on the channel layer.
+"""Sends the changes and the messages of the node to its groups on the channel layer.
 
 Theory of operation. The publisher is a watcher, so the node never waits for it. If it lags too far
 behind, or the engine moves to another process, its watch ends, and it begins another with a new
@@ -10,7 +10,9 @@ begins, soon after a change or a failure, and now and then at rest.
 
 import asyncio
 import secrets
-from contextlib import suppress
+from collections.abc import Callable, Mapping
+from contextlib import AbstractAsyncContextManager, suppress
+from functools import partial
 from time import monotonic
 from typing import Any, Final
 
@@ -19,10 +21,10 @@ from channels.layers import InMemoryChannelLayer, get_channel_layer
 
 from gossip import services
 from gossip.core.errors import GossipError
-from gossip.layer.groups import ENTRIES, MEMBERS, group_name, wait_until_asked
-from gossip.layer.messages import message_of
+from gossip.layer.groups import ENTRIES, MEMBERS, MESSAGES, group_name, wait_until_asked
+from gossip.layer.messages import Item, message_of
 from gossip.rpc.outage import Outage
-from gossip.services import Change, Watch, WatchEnded
+from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import get_logger
 
 PAUSE: Final = 0.025
@@ -41,7 +43,7 @@ RETRY: Final = 1.0
 _log = get_logger()
 
 
-async def publish_shared(prefixes: tuple[str, ...]) -> None:
+async def publish_shared(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
     """Publish until cancelled, if processes share the layer. For the process of the engine."""
     try:
         layer = get_channel_layer()
@@ -51,10 +53,10 @@ async def publish_shared(prefixes: tuple[str, ...]) -> None:
     if layer is None:
         _log.warning("layer_missing", detail="CHANNEL_LAYERS has no default: nothing is published")
     elif not isinstance(layer, InMemoryChannelLayer):
-        await publish(layer, prefixes)
+        await publish(layer, prefixes, topics)
 
 
-async def publish_in_memory(prefixes: tuple[str, ...]) -> None:
+async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
     """Publish until cancelled, if the layer is in memory. For every process that serves.
 
     Run it in the event loop of the server: the queues of that layer wake nobody in another.
@@ -62,21 +64,45 @@ async def publish_in_memory(prefixes: tuple[str, ...]) -> None:
     await wait_until_asked()
     layer = get_channel_layer()
     if isinstance(layer, InMemoryChannelLayer):
-        await publish(layer, prefixes)
+        await publish(layer, prefixes, topics)
 
 
-async def publish(layer: Any, prefixes: tuple[str, ...]) -> None:
-    """Send the changes of members, and of keys with these prefixes, until cancelled."""
+async def publish(layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
+    """Publish until cancelled.
+
+    With `prefixes`, that is the changes of such keys and of members; with `topics`, the messages
+    whose topics begin so, and gaps.
+    """
+
+    def wanted_entry(item: Item) -> bool:
+        return item.key is not None and item.key.startswith(prefixes)
+
+    def wanted_message(item: Item) -> bool:
+        return item.key is None or item.key.startswith(topics)
+
+    async with asyncio.TaskGroup() as tasks:
+        if prefixes:
+            watch = partial(services.watch, prefix=_only(prefixes), internal=True)
+            wanted = {ENTRIES: wanted_entry, MEMBERS: lambda item: item.key is None}
+            tasks.create_task(_publish(layer, watch, wanted))
+        if topics:
+            listen = partial(services.alisten, _only(topics), internal=True)
+            tasks.create_task(_publish(layer, listen, {MESSAGES: wanted_message}))
+
+
+async def _publish(
+    layer: Any,
+    subscribe: Callable[[], AbstractAsyncContextManager[Subscription[Any]]],
+    wanted: Mapping[str, Callable[[Item], bool]],
+) -> None:
+    """Send each group, named by the type of its messages, the items that it wants."""
     outage = Outage("publishing")
-    # A watch filters by one prefix only.
-    prefix = prefixes[0] if len(prefixes) == 1 else ""
     while True:
         try:
-            async with services.watch(prefix=prefix, internal=True) as watch:
+            async with subscribe() as watch:
                 node_id = (await services.aoverview()).me.node_id
-                entries = _Group(layer, ENTRIES, node_id, outage)
-                members = _Group(layer, MEMBERS, node_id, outage)
-                await _forward(watch, prefixes, entries, members)
+                groups = {_Group(layer, kind, node_id, outage): wanted[kind] for kind in wanted}
+                await _forward(watch, groups)
         except WatchEnded as ended:
             if ended.reason == "slow":
                 _log.info("publishing_behind", detail="consumers miss changes")
@@ -84,6 +110,11 @@ async def publish(layer: Any, prefixes: tuple[str, ...]) -> None:
             # The node is catching up, or another process is about to take it over.
             _log.debug("publishing_waits", detail=str(error))
         await asyncio.sleep(RETRY)
+
+
+def _only(prefixes: tuple[str, ...]) -> str:
+    """Return the prefix for a subscription, which filters by one only."""
+    return prefixes[0] if len(prefixes) == 1 else ""
 
 
 class _Group:
@@ -99,7 +130,7 @@ class _Group:
         self.due = monotonic()
         """When the group gets a message even without changes."""
 
-    async def send(self, changes: list[Change]) -> None:
+    async def send(self, changes: list[Item]) -> None:
         """Send these changes; if there are none, an empty message when that is due."""
         if not changes and monotonic() < self.due:
             return
@@ -122,23 +153,23 @@ class _Group:
 
 
 async def _forward(
-    watch: Watch, prefixes: tuple[str, ...], entries: _Group, members: _Group
+    watch: Subscription[Any], groups: Mapping[_Group, Callable[[Item], bool]]
 ) -> None:
     paused_until = 0.0
     while True:
-        changes = await _batch(watch, min(entries.due, members.due) - monotonic())
+        changes = await _batch(watch, min(group.due for group in groups) - monotonic())
         # Not right after a message: a single change would wake the process twice.
         await asyncio.sleep(paused_until - monotonic())
         full = await _fill(changes, watch)
         began = monotonic()
-        await entries.send([c for c in changes if c.entry and c.subject.startswith(prefixes)])
-        await members.send([c for c in changes if c.entry is None])
+        for group, wants in groups.items():
+            await group.send([change for change in changes if wants(change)])
         # A layer in memory works in the node's event loop, for long if it has many consumers.
         pause = max(PAUSE, min(monotonic() - began, SEND_WITHIN))
         paused_until = 0.0 if full else monotonic() + pause
 
 
-async def _batch(watch: Watch, within: float) -> list[Change]:
+async def _batch(watch: Subscription[Any], within: float) -> list[Item]:
     """Return the next changes; none if there are none within these seconds."""
     with suppress(TimeoutError):
         async with asyncio.timeout(within):
@@ -146,7 +177,7 @@ async def _batch(watch: Watch, within: float) -> list[Change]:
     return []
 
 
-async def _fill(changes: list[Change], watch: Watch) -> bool:
+async def _fill(changes: list[Item], watch: Subscription[Any]) -> bool:
     """Add the changes that wait already. Return whether they fill a message."""
     size = sum(change.size for change in changes)
     while size < FULL and watch.has_changes:

@@ -28,11 +28,14 @@ def of_entries(before: Mapping[str, Entry], after: Mapping[str, Entry]) -> Itera
 def of_members(
     before: Mapping[str, MemberView], after: Mapping[str, MemberView]
 ) -> Iterator[Notice]:
-    """Yield a notice for each member whose status changed."""
+    """Yield a notice for each member whose status or tags changed."""
     for node_id in sorted(before.keys() | after.keys()):
-        kind = _kind(_status(before.get(node_id)), _status(after.get(node_id)))
-        if kind is not None:
-            yield Notice(kind, node_id)
+        was, now = before.get(node_id), after.get(node_id)
+        tags = (now or before[node_id]).tags
+        if (kind := _kind(_status(was), _status(now))) is not None:
+            yield Notice(kind, node_id, tags=tags)
+        elif was is not None and was.tags != tags:
+            yield Notice(NoticeKind.PEER_UPDATED, node_id, tags=tags)
 
 
 def _status(view: MemberView | None) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 from gossip.core.effects import Dial, Fetch
 from gossip.core.events import Started
+from gossip.core.posts import Gap, Message, Outgoing
 from gossip.core.stats import MemberView
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessPort
@@ -12,6 +13,7 @@ from gossip.runtime.ports import DialRefused, FetchRefused, Hub
 from gossip.runtime.timers import instant
 from gossip.testing import changes
 from gossip.testing.journal import NullJournal
+from gossip.testing.messages import Conversation
 from gossip.testing.resettable import ResettableNode, State
 
 
@@ -26,6 +28,7 @@ class MemoryEngine:
         self.node = ResettableNode()
         self._driver = Driver(self.node, dialer=_nobody, fetcher=_nothing, journal=journal)
         self.port = _Port(self.node, self._driver, self)
+        self.conversation = Conversation()
         self.hub: Hub = self._driver
         self.reasons: tuple[str, ...] = ()
         self.ready = True
@@ -41,8 +44,12 @@ class MemoryEngine:
         before, self.node.listed = self.node.listed, members
         self._tell_of_members(before)
 
+    async def deliver(self, *items: Message | Gap) -> None:
+        """Give listeners these items, as if other members had sent them."""
+        self._driver.listeners.deliver(items)
+
     async def state(self) -> State:
-        """Entries and members now, for `restore`."""
+        """Entries, members and tags now, for `restore`."""
         return self.node.state
 
     async def restore(self, state: State) -> None:
@@ -53,6 +60,8 @@ class MemoryEngine:
         before = self.node.state
         # The timers that the new core sets replace those of the old one.
         self._driver.start(self.node.reset(state, instant()))
+        for request in state.lasting_tags(instant()):
+            await self._driver.tag(request)
         if self._driver.feed.watched:
             for entry in changes.of_entries(before.entries, state.entries):
                 self._driver.feed.entry(entry)
@@ -85,6 +94,11 @@ class _Port(InProcessPort):
         if node_id in listed and not listed[node_id].linked:
             others = {key: listed[key] for key in listed if key != node_id}
             await self._engine.list_members(others)
+
+    async def send(self, messages: list[Outgoing]) -> None:
+        await super().send(messages)
+        engine = self._engine
+        await engine.deliver(*engine.conversation.replies(messages, engine.node.listed))
 
 
 async def _nobody(dial: Dial, hub: Hub) -> None:  # noqa: ARG001

@@ -1,19 +1,25 @@
 """The node of a test."""
 
 import os
+import secrets
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import msgspec
 
+from gossip.core import posts
 from gossip.core.members.member import Status
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.runtime import serving
+from gossip.runtime.listeners import REPLIES, Message
 from gossip.runtime.timers import instant
+from gossip.services.checks import checked_topic, value_text
 from gossip.testing.background import BackgroundLoop
 from gossip.testing.engine import MemoryEngine
+from gossip.testing.messages import Answer
+from gossip.testing.resettable import NODE_ID
 
 
 class MemoryNode:
@@ -27,7 +33,8 @@ class MemoryNode:
         """Add another member to the list, or change it there.
 
         `status` is `active`, `suspected`, `inactive` (it left properly) or `lost`. `record` has
-        further fields of `PeerRecord`, such as `api_endpoint`; those left out stay as they were.
+        further fields of `PeerRecord`, such as `api_endpoint` and `tags`; those left out stay as
+        they were.
         """
         listed = self._engine.node.listed
         known = listed[node_id].record if node_id in listed else PeerRecord(node_id=node_id)
@@ -39,13 +46,49 @@ class MemoryNode:
         )
         self._background.run(self._engine.list_members({**listed, node_id: view}))
 
+    @property
+    def sent(self) -> list[Message]:
+        """The messages, queries and replies that this node has sent, oldest first."""
+        return list(self._engine.conversation.sent)
+
+    def deliver(self, sender: str, topic: str, value: object, *, query: bool = False) -> None:
+        """Give listeners a message that another member sent to all; list it as active if it is new.
+
+        Replies to a `query` show in `sent`. Raises `EntryFault`.
+        """
+        reply = REPLIES + secrets.token_hex(8) if query else ""
+        message = posts.Message(sender, checked_topic(topic), value_text(value), "", reply)
+        self._meet(sender)
+        self._background.run(self._engine.deliver(message))
+
+    def deliver_gap(self, sender: str) -> None:
+        """Tell listeners that messages of this member were lost."""
+        self._background.run(self._engine.deliver(posts.Gap(sender)))
+
+    def answer(self, node_id: str, topic: str, answer: Answer) -> None:
+        """Let a member reply to queries with this topic while it is active; list it if it is new.
+
+        `answer` gets the query and returns the value of the reply. It runs in the node's event
+        loop, and the asker gets what it raises.
+        """
+        self._meet(node_id)
+        conversation = self._engine.conversation
+        conversation.answers = {**conversation.answers, (node_id, topic): answer}
+
+    def _meet(self, node_id: str) -> None:
+        if node_id != NODE_ID and node_id not in self._engine.node.listed:
+            self.set_member(node_id)
+
     @contextmanager
     def undone(self) -> Iterator[None]:
-        """Restore entries and members at the end exactly as they were at the beginning."""
+        """Restore entries, members, tags, answers and `sent` at the end as they were before."""
         state = self._background.run(self._engine.state())
+        conversation = self._engine.conversation
+        sent, answers = self.sent, conversation.answers
         try:
             yield
         finally:
+            conversation.sent, conversation.answers = sent, answers
             self._background.run(self._engine.restore(state))
 
 
@@ -65,8 +108,8 @@ os.register_at_fork(after_in_child=_start_anew)
 def memory_node() -> Iterator[MemoryNode]:
     """Yield the node of this test, and start one if there is none yet.
 
-    At the end, all changes of its entries and members are undone. Raises `RuntimeError` if this
-    process runs a real node, because no test may write to one.
+    At the end, all changes of its entries, members and tags are undone. Raises `RuntimeError` if
+    this process runs a real node, because no test may write to one.
     """
     with ExitStack() as held:
         node = _current or held.enter_context(_started())

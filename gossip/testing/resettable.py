@@ -9,13 +9,15 @@ import msgspec
 
 from gossip.core.config import Config
 from gossip.core.effects import Effect
-from gossip.core.events import Event, Instant, Restored, Started
+from gossip.core.events import Event, Instant, Restored, Started, TagRequested
+from gossip.core.members.member import Status
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
 
+NODE_ID = "test-node"
 _CONFIG = Config(
-    node_id="test-node",
+    node_id=NODE_ID,
     public_key="",
     gossip_endpoint=None,
     # The host of Django's test client: a program that follows this must not find a real node.
@@ -30,6 +32,17 @@ class State(NamedTuple):
     """By key, tombstones included."""
     members: Mapping[str, MemberView] = {}
     """By node id: the members that a test has set. The core does not know them."""
+    tags: Mapping[str, tuple[TagRequested, Instant]] = {}
+    """By name: the latest request for each tag, and its time."""
+
+    def lasting_tags(self, now: Instant) -> Iterator[TagRequested]:
+        """Yield the requests that set the tags again, for the rest of their time."""
+        for request, at in self.tags.values():
+            passed = round((now.monotonic - at.monotonic) * 1000)
+            if request.lifetime is None:
+                yield request
+            elif request.lifetime > passed:
+                yield TagRequested(request.name, request.value, request.lifetime - passed)
 
 
 class ResettableNode:
@@ -42,18 +55,22 @@ class ResettableNode:
         self._core = _core()
         self.listed: Mapping[str, MemberView] = {}
         """Replaced but never modified, so that a `State` may keep it."""
+        self._tags: Mapping[str, tuple[TagRequested, Instant]] = {}
 
     @property
     def state(self) -> State:
-        return State({entry.key: entry for entry in self._core.entries()}, self.listed)
+        entries = {entry.key: entry for entry in self._core.entries()}
+        return State(entries, self.listed, self._tags)
 
     def reset(self, state: State, now: Instant) -> Started:
         """Replace everything by this state. Returns the event that the new core needs next."""
-        self._core, self.listed = _core(), state.members
+        self._core, self.listed, self._tags = _core(), state.members, {}
         self._core.handle(Restored(tuple(state.entries.values())), now)
         return Started(incarnation=now.wall)
 
     def handle(self, event: Event, now: Instant) -> list[Effect]:
+        if isinstance(event, TagRequested):
+            self._tags = {**self._tags, event.name: (event, now)}
         return self._core.handle(event, now)
 
     def get(self, key: str) -> Entry | None:
@@ -79,7 +96,9 @@ class ResettableNode:
         self._core.check_tag(name, value)
 
     def unreachable(self, to: str) -> str | None:
-        return self._core.unreachable(to)
+        if to not in self.listed:
+            return self._core.unreachable(to)
+        return None if self.listed[to].status in {Status.ACTIVE, Status.SUSPECTED} else "gone"
 
     @property
     def congested(self) -> bool:

@@ -17,6 +17,7 @@ from gossip.core.effects import Dial
 from gossip.core.errors import WriteRefused
 from gossip.core.events import KeyWrite
 from gossip.core.node import Node
+from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.host.backends import open_layer
@@ -24,7 +25,9 @@ from gossip.host.lease_election import LeaseElection
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
 from gossip.runtime.engine import Engine, Parts
+from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.ports import STEP, DialRefused, Hub, NodePort
+from gossip.runtime.senders import SendRefused
 from gossip.runtime.watch import ChangeKind, Interest, WatchRefused
 from gossip.stores.lease import worker_place
 from gossip.stores.redis_client import open_redis
@@ -433,3 +436,34 @@ async def test_the_vitals_of_an_idle_node_show_a_working_store_and_empty_queues(
 async def test_forgetting_an_unknown_member_does_nothing(port: NodePort) -> None:
     await port.forget("nobody")
     assert await port.members() == []
+
+
+async def test_listeners_get_their_topics_in_order_and_a_refused_batch_sends_nothing(
+    port: NodePort,
+) -> None:
+    me = (await port.overview()).me.node_id
+    listener = await port.listen(Topics("a"), port.loop)
+    asker = await port.listen(Topics(key="_reply/1"), port.loop)
+    assert (port.listener_counts.watching, port.watch_counts.watching) == (2, 0)
+    with pytest.raises(SendRefused, match="'nobody' is not listed") as refusal:
+        await port.send([Outgoing("a", b"0"), Outgoing("a", b"0", "nobody")])
+    assert refusal.value.reason == "unreachable"
+    await port.send([Outgoing("a/1", b"1", reply="_reply/1"), Outgoing("b", b"2")])
+    await port.send([Outgoing("_reply/12", b"3", me), Outgoing("_reply/1", b"4", me)])
+    await port.send([Outgoing("a/2", b"5"), Outgoing("a/2", b"5")])
+    async with asyncio.timeout(5):
+        assert [await anext(listener) for _ in range(3)] == [
+            Message(me, "a/1", b"1", None, "_reply/1"),
+            *[Message(me, "a/2", b"5")] * 2,
+        ]
+        assert await asker.batch() == [Message(me, "_reply/1", b"4", me)]
+    listener.close()
+    asker.close()
+    assert port.listener_counts.watching == 0
+
+
+async def test_a_tag_shows_when_the_call_returns(port: NodePort) -> None:
+    await port.tag("role", "signer", 60_000)
+    assert (await port.overview()).me.tags == {"role": "signer"}
+    await port.tag("role", None, None)
+    assert (await port.overview()).me.tags == {}

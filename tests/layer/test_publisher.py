@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 
 from gossip import services
 from gossip.conf import load
-from gossip.layer import Position, entries_group, publisher
+from gossip.layer import Position, entries_group, messages_group, publisher
 from gossip.layer.groups import ENTRIES, MEMBERS, group_name
 from gossip.layer.messages import message_of
 from gossip.runtime import watch
@@ -88,13 +88,10 @@ async def test_changes_that_wait_share_messages_of_bounded_size(layer: Layer) ->
     ]
 
 
-async def test_a_consumer_notices_that_the_publisher_fell_behind(
-    layer: Layer, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(watch, "QUEUED", 5_000)
+async def test_a_consumer_notices_that_the_publisher_fell_behind(layer: Layer) -> None:
     await layer.hang()
-    for number in range(20):
-        await services.aset(f"k{number}", number)
+    for number in range(watch.QUEUED // 100_000 + 1):
+        await services.aset(f"k{number}", "x" * 100_000)
     layer.open.set()
     assert [await layer.heard() for _ in range(2)] == [(False, ["first"]), (True, [])]
     assert services.watch_counts() == services.WatchCounts(0, 0, 0)
@@ -149,3 +146,32 @@ def test_every_node_id_gives_a_valid_name() -> None:
 )
 def test_the_setting_lists_prefixes(text: str, prefixes: tuple[str, ...]) -> None:
     assert load({"GOSSIP_LAYER_PREFIXES": text}, Path("/")).published_prefixes == prefixes
+
+
+async def test_only_messages_with_listed_topics_are_published_and_no_replies() -> None:
+    async def heard() -> list[dict[str, Any]]:
+        message = await asyncio.wait_for(layer.receive("consumer"), 20)
+        assert message["type"] == "gossip.messages"
+        return list(json.loads(message["messages"]))
+
+    with memory_node() as node:
+        layer = InMemoryChannelLayer()
+        for group in (await messages_group(), await entries_group()):
+            await layer.group_add(group, "consumer")
+        publishing = asyncio.create_task(publisher.publish(layer, (), ("chat/", "_")))
+        assert await heard() == []
+        await services.aset("chat/key", 1)
+        node.deliver("b", "sign", "secret")
+        node.deliver("b", "_reply/1", "secret")
+        node.deliver("b", "chat/a", {"n": 1})
+        message = {"from": "b", "topic": "chat/a", "value": {"n": 1}, "to": None, "reply": None}
+        assert await heard() == [{"kind": "message", **message}]
+        node.deliver_gap("b")
+        assert await heard() == [{"kind": "gap", "from": "b"}]
+        publishing.cancel()
+        await asyncio.wait((publishing,))
+
+
+@pytest.mark.parametrize("prefixes", ["", "*"])
+def test_no_message_is_published_unless_topics_are_listed(prefixes: str, tmp_path: Path) -> None:
+    assert load({"GOSSIP_LAYER_PREFIXES": prefixes}, tmp_path).published_topics == ()

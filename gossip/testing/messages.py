@@ -1,0 +1,35 @@
+"""The messages that the node of a test sends, and the replies of the members that a test plays."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TypeAlias
+
+from gossip.core import posts
+from gossip.core.members.member import Status
+from gossip.core.stats import MemberView
+from gossip.runtime.listeners import Message
+from gossip.services.checks import value_text
+from gossip.testing.resettable import NODE_ID
+
+Answer: TypeAlias = Callable[[Message], object]
+
+
+class Conversation:
+    """Records what the node sends, and replies to its queries."""
+
+    def __init__(self) -> None:
+        self.sent: list[Message] = []
+        self.answers: Mapping[tuple[str, str], Answer] = {}
+        """By member and topic. Replaced but never modified, because another thread reads it."""
+
+    def replies(
+        self, messages: Iterable[posts.Outgoing], members: Mapping[str, MemberView]
+    ) -> Iterator[posts.Message]:
+        """Record these messages, and yield the replies of the active members."""
+        active = {node_id for node_id, view in members.items() if view.status == Status.ACTIVE}
+        for each in messages:
+            message = Message(NODE_ID, each.topic, each.value, each.to or None, each.reply or None)
+            self.sent.append(message)
+            for (node_id, topic), answer in self.answers.items():
+                asked = each.reply and each.topic == topic and each.to in {"", node_id}
+                if asked and node_id in active:
+                    yield posts.Message(node_id, each.reply, value_text(answer(message)), NODE_ID)

@@ -1,0 +1,172 @@
+"""Messages, queries and tags as a program uses them, with the node of a test."""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack
+from itertools import islice, repeat
+
+import pytest
+
+from gossip import services
+from gossip.runtime import listeners, watchers
+from gossip.services import EntryFault, Gap, Message, Outgoing, SendRefused, WatchEnded
+from gossip.testing import MemoryNode, memory_node
+from tests.support.waiting import eventually
+
+ME = "test-node"
+
+
+@pytest.fixture(autouse=True)
+def node() -> Iterator[MemoryNode]:
+    with memory_node() as running:
+        yield running
+
+
+def nobody_listens() -> bool:
+    return eventually(lambda: services.listener_counts().watching == 0)
+
+
+def test_a_thread_hears_its_topics_and_gaps_and_replies(node: MemoryNode) -> None:
+    with services.listen("sign", wait=20) as messages:
+        node.deliver("b", "other", 0)
+        services.send("sign/own", [1])
+        assert next(messages) == Message(ME, "sign/own", b"[1]")
+        node.deliver_gap("b")
+        node.deliver("b", "sign", {"n": 2}, query=True)
+        gap, query = islice(messages, 2)
+        assert gap == Gap("b")
+        assert isinstance(query, Message)
+        services.reply(query, query.data["n"])
+    assert node.sent[-1] == Message(ME, query.reply or "", b"2", "b")
+    assert list(messages) == []
+    assert nobody_listens()
+
+
+def test_a_waiting_thread_ends_when_another_closes_its_listener() -> None:
+    messages = services.listen()
+    with ThreadPoolExecutor() as pool:
+        reading = pool.submit(list, messages)
+        messages.close()
+        assert reading.result(20) == []
+
+
+def test_a_query_yields_the_replies_of_those_asked_until_its_time_is_over(node: MemoryNode) -> None:
+    for name in "bcd":
+        node.answer(name, "double", lambda query: query.data * 2)
+    node.set_member("d", "suspected")
+    with services.listen(wait=20) as bystander:
+        replies = services.ask("double", 2, wait=0.01)
+        assert [(reply.sender, reply.data) for reply in replies] == [("b", 4), ("c", 4)]
+        assert [reply.sender for reply in services.ask("double", 2, to="c", wait=0.01)] == ["c"]
+        services.send("last", None)
+        assert [each.key for each in islice(bystander, 2)] == ["double", "last"]
+    assert nobody_listens()
+
+
+def test_an_asker_that_has_enough_or_is_refused_leaves_no_listener(node: MemoryNode) -> None:
+    node.answer("b", "ping", lambda _: "pong")
+    node.set_member("c", "inactive")
+    assert next(services.ask("ping", None, wait=300)).data == "pong"
+    with pytest.raises(SendRefused, match="'c' has left"):
+        services.ask("ping", None, to="c", wait=300)
+    assert nobody_listens()
+
+
+async def test_a_query_takes_no_reply_of_a_member_that_it_did_not_ask(node: MemoryNode) -> None:
+    node.set_member("b")
+    async with services.aask("ping", None, to="b") as replies:
+        for sender in "cb":
+            node.deliver(sender, node.sent[0].reply or "", sender)
+        assert (await anext(replies)).data == "b"
+
+
+async def test_a_query_is_iterable_without_a_context(node: MemoryNode) -> None:
+    node.answer("b", "ping", lambda _: "pong")
+    assert [reply.data async for reply in services.aask("ping", 1, wait=0.01)] == ["pong"]
+
+
+@pytest.mark.parametrize(
+    ("reason", "call"),
+    [
+        ("topic", lambda: services.send("", 1)),
+        ("topic", lambda: services.send("x" * 513, 1)),
+        ("topic", lambda: services.listen("\ud800")),
+        ("value-json", lambda: services.send("a", float("nan"))),
+        ("to", lambda: services.send("a", 1, to="")),
+        ("to", lambda: services.send("a", 1, to="\ud800")),
+        ("wait", lambda: services.ask("a", 1, wait=float("nan"))),
+        ("wait", lambda: services.ask("a", 1, wait=301)),
+        ("reply", lambda: services.reply(Message("b", "a", b"1"), 1)),
+        ("batch-size", lambda: services.send_many(repeat(Outgoing("a", 1)))),
+        ("batch-size", lambda: services.send_many([Outgoing("a", "x" * 120_000)] * 9)),
+    ],
+)
+def test_invalid_input_sends_nothing(
+    node: MemoryNode, reason: str, call: Callable[[], object]
+) -> None:
+    with pytest.raises(EntryFault) as fault:
+        call()
+    assert (fault.value.reason, node.sent) == (reason, [])
+
+
+async def test_a_burst_waits_whole_for_a_listener_and_disturbs_no_watcher() -> None:
+    async with services.alisten() as messages, services.watch() as changes:
+        for start in range(0, 10_000, 500):
+            numbers = range(start, start + 500)
+            await services.asend_many(Outgoing(f"{n}", "x" * 1_000) for n in numbers)
+        assert [(await anext(messages)).key for _ in range(10_000)] == [*map(str, range(10_000))]
+        await services.aset("key", 1)
+        assert (await anext(changes)).subject == "key"
+
+
+def test_a_slow_listener_ends_with_an_error(
+    node: MemoryNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(listeners, "QUEUED", 5_000)
+    messages = services.listen()
+    for number in range(20):
+        node.deliver("b", "a", number)
+    with pytest.raises(WatchEnded, match="too slow"):
+        next(messages)
+    assert services.listener_counts().dropped == 1
+
+
+async def test_stalled_listeners_of_different_topics_are_bounded_together(node: MemoryNode) -> None:
+    value = "x" * 131_000
+    async with AsyncExitStack() as held:
+        for topic in "abcdefgh":
+            await held.enter_async_context(services.alisten(topic))
+        # None of them reaches its own bound.
+        for topic in "abcdefgh" * (watchers.HELD // len(value) // 8 + 2):
+            node.deliver("b", topic, value)
+        assert services.listener_counts().dropped == 8
+
+
+async def test_one_listener_too_many_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watchers, "WATCHERS", 1)
+    async with services.alisten():
+        with pytest.raises(services.WatchRefused, match="as many listeners as it can"):
+            await asyncio.to_thread(services.ask, "a", 1)
+
+
+def test_tags_answers_and_sent_messages_are_undone(node: MemoryNode) -> None:
+    services.tag("role", "signer", ttl=600)
+    with memory_node():
+        services.tag("role", "other")
+        services.tag("zone", "a")
+        node.answer("b", "ping", lambda _: 1)
+        services.send("a", 1)
+    assert (services.tags(), node.sent) == ({"role": "signer"}, [])
+    node.set_member("b")
+    assert list(services.ask("ping", 1, wait=0.01)) == []
+
+
+async def test_the_tags_of_a_member_select_it_and_reach_watchers(node: MemoryNode) -> None:
+    node.set_member("b")
+    node.set_member("c")
+    async with services.watch() as changes:
+        node.set_member("b", tags={"role": "signer"})
+        change = await anext(changes)
+    assert (change.kind, change.tags) == ("peer_updated", {"role": "signer"})
+    assert [view.record.node_id for view in await services.amembers(tag="role=signer")] == ["b"]

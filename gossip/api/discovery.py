@@ -8,20 +8,23 @@ from collections.abc import Iterable
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
+from gossip.core.members.record import NATIVE
 from gossip.core.stats import MemberView
 
 _META: Final = "__meta_gossip_"
+_WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
+"""Nodes of version 0.1 count as legacy nodes, but have metrics."""
 _PORTS: Final = {"http": 80, "https": 443}
 
 _not_in_label = re.compile("[^A-Za-z0-9_]").sub
 
 
 def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
-    """Return a group for each member that has metrics; legacy nodes have none."""
+    """Return a group for each member that has metrics; TypeScript nodes have none."""
     return [
         _group(member, member.record.api_endpoint)
         for member in members
-        if member.record.native and member.record.api_endpoint
+        if member.record.api_endpoint and not _WITH_METRICS.isdisjoint(member.record.capabilities)
     ]
 
 

@@ -168,6 +168,9 @@ class PeerSerializer(ObjectSerializer[MemberView]):
     )
     version = serializers.CharField(source="record.version")
     heartbeatCount = CountField(source="heartbeat_count")
+    tags = serializers.DictField(
+        source="record.tags", child=serializers.CharField(), help_text="What it says about itself"
+    )
     name = serializers.CharField(source="record.name", required=False, help_text="Its display name")
     software = serializers.CharField(
         source="record.software",
@@ -184,9 +187,6 @@ class PeerSerializer(ObjectSerializer[MemberView]):
         child=serializers.CharField(),
         required=False,
         help_text="Names of the cluster keys that it accepts",
-    )
-    tags = serializers.DictField(
-        source="record.tags", child=serializers.CharField(), help_text="What it says about itself"
     )
 
 

@@ -106,7 +106,8 @@ async def test_writes_deletes_and_member_changes_are_sent_as_events(port: FakePo
         written, suspected, deleted = await heard(browser, 3)
     about = {"key": "k", "timestamp": NOW, "origin": ME.node_id}
     assert written[:2] == ("data_set", about | {"value": {"a": "line\nbreak"}, "version": NOW})
-    assert suspected[:2] == ("peer_suspected", {"nodeId": "0xpeer", "detail": "it is silent"})
+    member = {"nodeId": "0xpeer", "detail": "it is silent", "tags": {}}
+    assert suspected[:2] == ("peer_suspected", member)
     assert deleted[:2] == ("data_deleted", about | {"version": NOW + 2})
     assert len({written.id, suspected.id, deleted.id}) == 3
 

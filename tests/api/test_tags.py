@@ -5,6 +5,7 @@ from typing import Any
 import httpx
 import pytest
 
+from gossip.services import WriteRefused
 from tests.api.conftest import Configure
 from tests.support.fake_port import FakePort
 
@@ -29,7 +30,6 @@ async def test_a_tag_is_set_and_removed(client: httpx.AsyncClient) -> None:
         ("a%3Db", "signer", 400),
         ("role?ttl=0", "signer", 400),
         ("role?ifVersion=0", "signer", 400),
-        ("role", "x" * 1_024, 413),
     ],
 )
 async def test_an_invalid_tag_is_refused(
@@ -37,6 +37,15 @@ async def test_an_invalid_tag_is_refused(
 ) -> None:
     assert (await client.put(f"/gossip/tags/{target}", json=body)).status_code == status
     assert (await client.get("/gossip/tags")).json()["tags"] == {}
+
+
+@pytest.mark.parametrize(("reason", "status"), [("tags", 413), ("setting", 409)])
+async def test_a_refusal_that_lasts_has_no_retry_after(
+    client: httpx.AsyncClient, port: FakePort, reason: str, status: int
+) -> None:
+    port.refusal = WriteRefused(reason)
+    answer = await client.put("/gossip/tags/role", json="signer")
+    assert (answer.status_code, answer.headers.get("Retry-After")) == (status, None)
 
 
 async def test_a_tag_needs_the_right_to_write(configure: Configure, port: FakePort) -> None:

@@ -13,8 +13,8 @@ import msgspec
 
 from tests.benchmarks import nodes
 from tests.benchmarks.http import Connection, post
-from tests.support.flood import flood
-from tests.support.streams import Stream, following, opened, posting
+from tests.benchmarks.bursts import flood
+from tests.benchmarks.streams import Stream, following, opened, posting
 
 ROUNDS = 100
 PAUSE = 0.02

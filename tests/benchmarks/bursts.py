@@ -10,7 +10,7 @@ import msgspec
 
 from gossip.services import LIMITS
 from tests.benchmarks.http import Connection
-from tests.support.streams import Stream, following, posting
+from tests.benchmarks.streams import Stream, following, posting
 
 PATH = "/gossip/messages"
 PAUSE = 0.01

@@ -235,6 +235,8 @@ class Probes:
             probe.excused, probe.deadline = True, self._context.now.monotonic + self.timeout
         elif probe.helpers is None:
             self._ask_helpers(node_id, probe)
+            for link in self._links.to(node_id):
+                link.doubted = probe.helped_at
             if member.url is not None:
                 # Perhaps only the link is dead.
                 self._dials.dial(member.url, loopback=member.loopback, anew=True)

@@ -5,6 +5,7 @@ adds its id, the time and its signature, and others forward the frame.
 """
 
 from collections.abc import Iterable, Sequence
+from math import inf
 
 import msgspec
 from msgspec import Raw
@@ -32,6 +33,8 @@ _SEEN = 16_384
 """Signed frames that we remember, so that we forward each once: some seconds of a flood."""
 _CLOCKS_DIFFER = 2.0
 """Seconds by which the time of most clocks may differ between two nodes."""
+_SHOW_WAY_EVERY = 1.0
+"""Seconds between two marks that only show the way to us."""
 _NAMES = 2_048
 """Bytes of a frame for two node ids, which escapes may make six times as long."""
 
@@ -52,6 +55,7 @@ class Posts:
         self._senders = Senders(context, table)
         self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
         self._started_at = 0.0
+        self._shown_at = -inf
 
     def start(self) -> None:
         """Note that listeners can exist from now on."""
@@ -104,7 +108,10 @@ class Posts:
     def _route(self, post: Post) -> None:
         if (links := self._routes.direct(post.to)) is not None:
             self._routes.send(links, post)
-            return
+        else:
+            self._sign_and_spread(post)
+
+    def _sign_and_spread(self, post: Post) -> None:
         post = replace(post, origin=self._me, at=self._table.clocks.of_most(), hops=MOST_HOPS)
         self._routes.spread(replace(post, signature=self._key.sign(signed_text(post))))
 
@@ -182,6 +189,15 @@ class Posts:
             self._context.stats.posts_forwarded += self._routes.spread(onward, link)
         if post.to in ("", self._me):
             self._take(member, post, messages, age)
+        if post.flood and post.to == self._me:
+            self._show_way()
+
+    def _show_way(self) -> None:
+        """Send a mark to all, so that further frames for us find a way back and need no flood."""
+        now = self._context.now.monotonic
+        if now - self._shown_at >= _SHOW_WAY_EVERY:
+            self._shown_at = now
+            self._sign_and_spread(self._post("", self._destinations.get("") or Destination()))
 
     def _signer(self, post: Post) -> Member | None:
         """Return the origin of a frame if it has signed it."""
@@ -195,7 +211,11 @@ class Posts:
         """Check the messages of a frame. Raises `FrameFault`: no node forwards an invalid one."""
         sender, limits, messages = member.record.node_id, self._limits, []
         try:
-            for item in map(_item, post.items):
+            for text in map(bytes, post.items):
+                # Unknown fields are forwarded too, so they must be UTF-8 and of bounded depth.
+                item = _item(text.decode())
+                if values.depth_exceeds(text, limits.depth + 1):
+                    raise FrameFault("post")
                 if not all(fields.is_text(t, limits.key) for t in (item.topic, item.reply or "-")):
                     raise FrameFault("post")
                 value = values.normalise(bytes(item.value), limits)

@@ -1,0 +1,148 @@
+"""Tags and messages beside a node of an earlier release and a legacy node, which know neither."""
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from typing import Any, NamedTuple
+
+import httpx
+import pytest
+import pytest_asyncio
+
+from tests.interop.double.double import Double
+from tests.interop.double.settings import Settings
+from tests.interop.mixed import active, running, soon
+from tests.support.ports import free_ports
+from tests.support.process import NodeProcess
+from tests.support.released import FORMAT_2, checkout, run_from
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+FAULTS = 20
+"""Bad frames after which the earlier release closes a link."""
+
+
+class Mixed(NamedTuple):
+    """Nobody can dial `left` and `right`, so they reach each other only through others."""
+
+    old: NodeProcess
+    legacy: Double
+    left: NodeProcess
+    right: NodeProcess
+    bridge: NodeProcess
+    """A node of this release that all can dial. It does not run at first."""
+
+    @property
+    def nodes(self) -> list[NodeProcess]:
+        return [node for node in (self.old, self.left, self.right, self.bridge) if node.is_running]
+
+    def is_whole(self) -> bool:
+        """Whether all know each other, and all that can be linked are."""
+        others = len(self.nodes)
+        for node in self.nodes:
+            hidden = node in (self.left, self.right)
+            assert len(active(node.client)) == others
+            assert node.client.stats()["links"] == others - hidden
+        return len(active(self.legacy)) == others
+
+    def harm(self) -> list[object]:
+        """All that grows or changes if a node is harmed."""
+        counters = ("linksClosed", "refused", "refutations")
+        stats = [node.client.stats() for node in self.nodes]
+        ours = [{name: each[name] for name in counters} for each in stats]
+        return [*ours, self.legacy.died, self.legacy.open_sockets, active(self.legacy)]
+
+    def pass_a_write(self, key: str) -> None:
+        """Wait until all nodes have handled what the new ones sent so far: links keep the order."""
+        for node in (self.left, self.right):
+            node.client.set(f"{key}/{node.port}", True)
+        eventually(lambda: all(len(node.client.data(key)) == 2 for node in self.nodes))
+        eventually(lambda: self.legacy.get(f"{key}/{self.left.port}") is True)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed]:
+    directory = tmp_path_factory.mktemp("mixed")
+    old, left, right, bridge = (NodeProcess(at, directory / f"node-{at}") for at in free_ports(4))
+    # The checks of Django 6.1 open the database before that release has made it.
+    old.data_dir.mkdir(mode=0o700)
+    (old.data_dir / "gossip.sqlite3").touch()
+    run_from(old, checkout(directory / "code", FORMAT_2))
+    for node in (left, right, bridge):
+        node.settings["GOSSIP_BOOTSTRAP_PEERS"] = old.url
+    left.settings |= {"GOSSIP_PUBLIC_URL": "none", "GOSSIP_TAGS": "role=signer"}
+    right.settings |= {"GOSSIP_PUBLIC_URL": "none"}
+    async with (
+        running(old),
+        Double(Settings("legacy", bootstrap=(old.url,))) as legacy,
+        running(left, right),
+    ):
+        cluster = Mixed(old, legacy, left, right, bridge)
+        await soon(cluster.is_whole)
+        yield cluster
+
+
+def tags(at: NodeProcess, of: NodeProcess) -> Any:
+    peers = at.client.get("/gossip/peers").json["peers"]
+    return {peer["nodeId"]: peer.get("tags") for peer in peers}[of.client.node_id()]
+
+
+async def test_tags_pass_through_an_earlier_release_intact(mixed: Mixed) -> None:
+    left, right = mixed.left, mixed.right
+    # As large as tags may be, and with characters that are escaped twice in a row.
+    value = "é\u2028😀" + '"\\' * 247
+
+    def change_tags() -> None:
+        before = mixed.harm()
+        assert tags(right, of=left) == {"role": "signer"}
+        answer = left.client.request("PUT", "/gossip/tags/note", json.dumps(value).encode())
+        assert answer.status == 200, answer
+        eventually(lambda: tags(right, of=left) == {"role": "signer", "note": value})
+        left.client.request("PUT", "/gossip/tags/note?ttl=0.1", json.dumps(value).encode())
+        eventually(lambda: tags(right, of=left) == {"role": "signer"})
+        mixed.pass_a_write("after-tags")
+        assert mixed.harm() == before
+        assert mixed.old.client.stats()["refused"] == {}
+        assert tags(mixed.old, of=left) is None
+
+    await asyncio.to_thread(change_tags)
+
+
+def send(node: NodeProcess, **message: object) -> int:
+    return node.client.request("POST", "/gossip/messages", json.dumps(message).encode()).status
+
+
+@contextmanager
+def listening(node: NodeProcess) -> Iterator[Iterator[Any]]:
+    """Yield the values of the messages that reach this node from now on."""
+    url = f"http://127.0.0.1:{node.port}/gossip/messages"
+    with httpx.stream("GET", url, timeout=20, trust_env=False) as answer:
+        lines = (line for line in answer.iter_lines() if line.startswith("data:"))
+        next(lines)
+        events = (json.loads(line.removeprefix("data:")) for line in lines)
+        yield (event["value"] for event in events if "topic" in event)
+
+
+async def test_messages_go_round_the_nodes_that_do_not_know_them(mixed: Mixed) -> None:
+    left, right = mixed.left, mixed.right
+
+    def send_messages() -> None:
+        before, addressee = mixed.harm(), right.client.node_id()
+        for deaf in (mixed.old.client.node_id(), "legacy"):
+            assert send(left, topic="sign", value=0, to=deaf) == 404
+        with listening(right) as heard:
+            # One by one, so that each has a frame of its own.
+            for number in range(FAULTS + 1):
+                assert send(left, topic="sign", value=number) == 202
+                assert next(heard) == number
+                assert send(left, topic="sign", value="you", to=addressee) == 202
+                assert next(heard) == "you"
+        mixed.pass_a_write("after-messages")
+        assert mixed.harm() == before
+        assert mixed.old.client.stats()["refused"] == {}
+
+    async with running(mixed.bridge):
+        await soon(mixed.is_whole)
+        await asyncio.to_thread(send_messages)

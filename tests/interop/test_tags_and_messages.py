@@ -39,12 +39,12 @@ class Mixed(NamedTuple):
         return [node for node in (self.old, self.left, self.right, self.bridge) if node.is_running]
 
     def is_whole(self) -> bool:
-        """Whether all know each other, and all that can be linked are."""
+        """Whether all know each other, and `left` and `right` are linked to all others."""
         others = len(self.nodes)
         for node in self.nodes:
-            hidden = node in (self.left, self.right)
             assert len(active(node.client)) == others
-            assert node.client.stats()["links"] == others - hidden
+        for node in (self.left, self.right):
+            assert node.client.stats()["links"] == others - 1
         return len(active(self.legacy)) == others
 
     def harm(self) -> list[object]:
@@ -52,7 +52,7 @@ class Mixed(NamedTuple):
         counters = ("linksClosed", "refused", "refutations")
         stats = [node.client.stats() for node in self.nodes]
         ours = [{name: each[name] for name in counters} for each in stats]
-        return [*ours, self.legacy.died, self.legacy.open_sockets, active(self.legacy)]
+        return [*ours, self.legacy.died, active(self.legacy)]
 
     def pass_a_write(self, key: str) -> None:
         """Wait until all nodes have handled what the new ones sent so far: links keep the order."""

@@ -48,10 +48,12 @@ class Mixed(NamedTuple):
         return len(active(self.legacy)) == others
 
     def harm(self) -> list[object]:
-        """All that grows or changes if a node is harmed."""
-        counters = ("linksClosed", "refused", "refutations")
+        """Assert that no node counts a fault; return what else changes if one is harmed."""
         stats = [node.client.stats() for node in self.nodes]
-        ours = [{name: each[name] for name in counters} for each in stats]
+        for each in stats:
+            # The legacy node names members that have no address, with or without tags.
+            assert each["refused"].keys() <= {"peer-record"}
+        ours = [(each["linksClosed"], each["refutations"]) for each in stats]
         return [*ours, self.legacy.died, active(self.legacy)]
 
     def pass_a_write(self, key: str) -> None:
@@ -75,10 +77,11 @@ async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed
     left.settings |= {"GOSSIP_PUBLIC_URL": "none", "GOSSIP_TAGS": "role=signer"}
     right.settings |= {"GOSSIP_PUBLIC_URL": "none"}
     async with (
-        running(old),
+        running(old, left, right),
         Double(Settings("legacy", bootstrap=(old.url,))) as legacy,
-        running(left, right),
     ):
+        # That release counts an empty state of a legacy node as an invalid entry.
+        legacy.set("first", 1)
         cluster = Mixed(old, legacy, left, right, bridge)
         await soon(cluster.is_whole)
         yield cluster
@@ -104,7 +107,6 @@ async def test_tags_pass_through_an_earlier_release_intact(mixed: Mixed) -> None
         eventually(lambda: tags(right, of=left) == {"role": "signer"})
         mixed.pass_a_write("after-tags")
         assert mixed.harm() == before
-        assert mixed.old.client.stats()["refused"] == {}
         assert tags(mixed.old, of=left) is None
 
     await asyncio.to_thread(change_tags)
@@ -141,7 +143,6 @@ async def test_messages_go_round_the_nodes_that_do_not_know_them(mixed: Mixed) -
                 assert next(heard) == "you"
         mixed.pass_a_write("after-messages")
         assert mixed.harm() == before
-        assert mixed.old.client.stats()["refused"] == {}
 
     async with running(mixed.bridge):
         await soon(mixed.is_whole)

@@ -97,6 +97,8 @@ async def _events(
             return
         else:
             yield b"".join(_event(kind, item) for item in items)
+            # If sending never has to wait, nobody would notice that the client has left.
+            await asyncio.sleep(0)
 
 
 def _event(kind: str, item: Message | Gap) -> bytes:

@@ -1,5 +1,6 @@
 """Shared by all commands that ask a node: the options for it, and the exit codes of errors."""
 
+import logging
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -9,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 import typer
 
 from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.text import tell
 
 if TYPE_CHECKING:
     from gossipnode.client import Client
@@ -33,6 +35,7 @@ _MEANING: Final = {
     "ConditionFailed": Code.CONDITION,
     "Unreachable": Code.UNREACHABLE,
     "Unavailable": Code.UNREACHABLE,
+    "Congested": Code.UNREACHABLE,
     "Refused": Code.REFUSED,
     "StateFull": Code.REFUSED,
     "AnswerLost": Code.UNKNOWN,
@@ -77,3 +80,22 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
             yield client
     except ClientError as error:
         raise Failure(str(error), _MEANING.get(type(error).__name__, Code.FAILED)) from error
+
+
+class _Told(logging.Handler):
+    """Prints warnings of the client in the form of our own."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        tell(record.getMessage())
+
+
+@contextmanager
+def telling_of_breaks() -> Iterator[None]:
+    """Print a line whenever the client has to connect again."""
+    log = logging.getLogger("gossipnode.client")
+    log.addHandler(_Told())
+    try:
+        yield
+    finally:
+        # The thread of `--debounce` would report that the client closes its connection.
+        log.disabled = True

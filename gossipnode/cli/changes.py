@@ -1,23 +1,18 @@
 """`gossipnode watch` and `gossipnode wait`."""
 
-import logging
-import signal
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from operator import attrgetter
 from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import Json, Key, Token, Url, node
+from gossipnode.cli.asking import Json, Key, Token, Url, node, telling_of_breaks
 from gossipnode.cli.bursts import LONGEST_QUIET, Bursts
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.data import described, say_entry
 from gossipnode.cli.programs import Program
 from gossipnode.cli.progress import waiting
-from gossipnode.cli.text import as_json, as_text, say, tell
+from gossipnode.cli.text import as_json, as_text, say, tag_list
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Member
@@ -44,7 +39,7 @@ def watch(
         bool, typer.Option("--exact", help="Follow only the key PREFIX, and no longer ones.")
     ] = False,
     members: Annotated[
-        bool, typer.Option("--members", help="Follow the status of members instead of keys.")
+        bool, typer.Option("--members", help="Follow the status and tags of members, not keys.")
     ] = False,
     debounce: Annotated[
         float | None,
@@ -61,12 +56,8 @@ def watch(
         raise Failure("--members takes no PREFIX and no --exact", Code.USAGE)
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
         raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", Code.USAGE)
-    run = None
-    if command is not None:
-        run = Program(command)
-        # This way the program that is running ends as well.
-        signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
-    with node(url, token) as client, _telling_of_breaks():
+    run = None if command is None else Program(command, "GOSSIP_WATCH_")
+    with node(url, token) as client, telling_of_breaks():
         if members:
             found = client.watch_members(current=current)
             reports = (_of_member(member, whole=json) for member in found)
@@ -80,7 +71,7 @@ def watch(
         for report in reports:
             status = 0
             if run is not None:
-                status = run(report.variables, report.input)
+                status = run(report.variables, report.input, report.subject)
             else:
                 say(report.output)
             if once:
@@ -100,27 +91,9 @@ def wait(
     json: Json = False,
 ) -> None:
     """Wait until a key has a value, and print that."""
-    with node(url, token) as client, _telling_of_breaks(), waiting(f"waiting for {key}"):
+    with node(url, token) as client, telling_of_breaks(), waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
     say_entry(entry, whole=json)
-
-
-class _Told(logging.Handler):
-    """Prints warnings of the client in the form of our own."""
-
-    def emit(self, record: logging.LogRecord) -> None:
-        tell(record.getMessage())
-
-
-@contextmanager
-def _telling_of_breaks() -> Iterator[None]:
-    log = logging.getLogger("gossipnode.client")
-    log.addHandler(_Told())
-    try:
-        yield
-    finally:
-        # The thread of `--debounce` would report that the client closes its connection.
-        log.disabled = True
 
 
 class _Report(NamedTuple):
@@ -153,7 +126,10 @@ def _of_member(member: "Member", *, whole: bool) -> _Report:
         "name": member.name,
         "apiEndpoint": member.api_endpoint,
     }
-    line = as_json(told) if whole else _line(*(text or "-" for text in told.values()))
+    if whole:
+        line = as_json(told | {"tags": member.tags} if member.tags else told)
+    else:
+        line = _line(*(text or "-" for text in told.values()), tag_list(member.tags))
     variables = {"EVENT": member.status, "MEMBER": member.node_id}
     return _Report(member.node_id, line, f"{line}\n", variables)
 

@@ -1,5 +1,6 @@
-"""`gossipnode members`, `forget` and `health`."""
+"""`gossipnode members`, `tag`, `forget` and `health`."""
 
+import sys
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
 
@@ -9,7 +10,7 @@ from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import Json, Token, Url, node
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.tables import show
-from gossipnode.cli.text import as_json, say
+from gossipnode.cli.text import as_json, say, say_value, tag_list
 
 if TYPE_CHECKING:
     from gossipnode.client import Member
@@ -29,12 +30,24 @@ class Status(StrEnum):
 def members(
     url: Url = None,
     token: Token = None,
-    status: Annotated[Status, typer.Option(help="Only these.")] = Status.ALL,
+    status: Annotated[
+        Status | None, typer.Option(help="Only these; all if not given, with --tag the active.")
+    ] = None,
+    tags: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--tag",
+            metavar="NAME[=VALUE]",
+            help="Only those with this tag; of several, all must hold. Exit code 3 if none has it.",
+        ),
+    ] = None,
     json: Json = False,
 ) -> None:
     """List the members of the cluster, the node that is asked first."""
     with node(url, token) as client:
-        found = client.members(status)
+        found = client.members(status, tag=tags or ())
+    if tags and not found:
+        raise Failure(f"No member has the tag {' and '.join(tags)}", Code.NOT_FOUND)
     if json:
         for member in found:
             seen = None if member.last_seen is None else member.last_seen.isoformat()
@@ -48,9 +61,12 @@ def members(
                 "version": member.version,
                 "software": member.software,
                 "lastSeen": seen,
+                "tags": member.tags,
             }
             say(as_json(told))
         return
+    # In a pipe the id stays the last cell, unless the script asks for tags.
+    has_tags = bool(tags) or (sys.stdout.isatty() and any(member.tags for member in found))
     rows = (
         (
             member.status,
@@ -59,10 +75,53 @@ def members(
             member.region,
             member.software or "-",
             member.node_id,
+            *([tag_list(member.tags) or "-"] if has_tags else []),
         )
         for member in found
     )
-    show(("STATUS", "NAME", "URL", "REGION", "SOFTWARE", "ID"), rows)
+    show(("STATUS", "NAME", "URL", "REGION", "SOFTWARE", "ID", *["TAGS"] * has_tags), rows)
+
+
+def tag(
+    name: Annotated[
+        str | None, typer.Argument(metavar="NAME", help="Or NAME=VALUE; all tags if not given.")
+    ] = None,
+    value: Annotated[
+        str | None, typer.Argument(metavar="VALUE", help="The tag is printed if not given.")
+    ] = None,
+    url: Url = None,
+    token: Token = None,
+    ttl: Annotated[float | None, typer.Option(help="Seconds until the tag is gone.")] = None,
+    delete: Annotated[bool, typer.Option("--delete", help="Remove the tag.")] = False,
+    json: Json = False,
+) -> None:
+    """Set, remove or print a tag of the node; of several URLs, that of the first."""
+    if name is not None and value is None and "=" in name:
+        name, _, value = name.partition("=")
+    if delete and (name is None or value is not None):
+        raise Failure("--delete takes a NAME and no VALUE", Code.USAGE)
+    if ttl is not None and value is None:
+        raise Failure("--ttl needs a NAME and a VALUE", Code.USAGE)
+    if json and (delete or value is not None):
+        raise Failure("--json is for printing tags, not for changing them", Code.USAGE)
+    with node(url, token) as client:
+        if name is not None and delete:
+            client.untag(name)
+        elif name is not None and value is not None:
+            client.tag(name, value, ttl=ttl)
+        else:
+            _say_tags(client.tags(), name, whole=json)
+
+
+def _say_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
+    if name is not None and name not in tags:
+        raise Failure(f"Tag '{name}' not found", Code.NOT_FOUND)
+    if whole:
+        say(as_json(tags if name is None else {name: tags[name]}))
+    elif name is None:
+        show(("NAME", "VALUE"), sorted(tags.items()))
+    else:
+        say_value(tags[name])
 
 
 def forget(

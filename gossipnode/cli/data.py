@@ -1,6 +1,5 @@
 """`gossipnode get`, `set`, `delete` and `list`."""
 
-import json
 import sys
 from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 
@@ -11,7 +10,7 @@ from gossipnode.cli.asking import Json, Key, Token, Url, node
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.progress import counted, waiting
 from gossipnode.cli.tables import show
-from gossipnode.cli.text import as_json, as_text, say, say_value, tell
+from gossipnode.cli.text import as_json, as_text, parsed, read_input, say, say_value, tell
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Entry
@@ -61,8 +60,8 @@ def set_value(
     """Write a key; return once the node has it on its disk."""
     if if_absent and if_version:
         raise Failure("--if-absent and --if-version exclude each other", Code.USAGE)
-    given = _input() if value is None else value
-    wanted = _parsed(given) if parse else given
+    given = read_input() if value is None else value
+    wanted = parsed(given) if parse else given
     if not parse and sys.stderr.isatty() and given.lstrip()[:1] in {"{", "["}:
         tell("this is stored as a text; with --parse it is what the JSON says")
     with node(url, token) as client:
@@ -152,17 +151,3 @@ def described(entry: "Entry | Change") -> dict[str, Any]:
     """Return an entry with the field names of the HTTP interface."""
     told = {"key": entry.key, "value": entry.value, "version": entry.version}
     return told if entry.expires_at is None else told | {"expiresAt": entry.expires_at}
-
-
-def _input() -> str:
-    try:
-        return sys.stdin.buffer.read().decode()
-    except UnicodeDecodeError as error:
-        raise Failure("the input is not UTF-8", Code.USAGE) from error
-
-
-def _parsed(text: str) -> Any:
-    try:
-        return json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise Failure(f"the value is not JSON: {error}", Code.USAGE) from error

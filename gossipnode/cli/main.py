@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from gossip import __version__
-from gossipnode.cli import changes, cluster, data
+from gossipnode.cli import changes, cluster, data, messages
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.operating import OPERATIONS, Forwarded, operate
 from gossipnode.cli.text import say, tell
@@ -69,6 +69,10 @@ def application() -> typer.Typer:
         ("members", cluster.members),
         ("health", cluster.health),
         ("forget", cluster.forget),
+        ("tag", cluster.tag),
+        ("send", messages.send),
+        ("listen", messages.listen),
+        ("ask", messages.ask),
     ):
         made.command(name)(function)
     for name, operation in OPERATIONS.items():

@@ -2,9 +2,37 @@
 
 import json
 import sys
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, Final
 
 from gossip.utils.escaping import in_line, in_text
+from gossipnode.cli.codes import Code, Failure
+
+LONGEST_INPUT: Final = 4 * 1_048_576
+"""Bytes of a value from a pipe: room for the largest value as JSON with escapes and indentation."""
+
+
+def read_input() -> str:
+    """Return standard input. Raises `Failure`."""
+    return decoded(sys.stdin.buffer.read(LONGEST_INPUT + 1), "the input")
+
+
+def decoded(read: bytes, source: str) -> str:
+    """Return the text that came from a pipe. Raises `Failure`."""
+    if len(read) > LONGEST_INPUT:
+        raise Failure(f"{source} is too large for a value", Code.USAGE)
+    try:
+        return read.decode()
+    except UnicodeDecodeError as error:
+        raise Failure(f"{source} is not UTF-8", Code.USAGE) from error
+
+
+def parsed(text: str) -> Any:
+    """Return the value of a JSON text. Raises `Failure`."""
+    try:
+        return json.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise Failure(f"the value is not JSON: {error}", Code.USAGE) from error
 
 
 def as_json(value: object) -> str:
@@ -15,6 +43,11 @@ def as_json(value: object) -> str:
 def as_text(value: Any) -> str:
     """Return a value for people: a text as it is, all else as JSON."""
     return value if isinstance(value, str) else as_json(value)
+
+
+def tag_list(tags: Mapping[str, str]) -> str:
+    """Return tags for people, in the form of `GOSSIP_TAGS`."""
+    return ",".join(f"{name}={value}" for name, value in sorted(tags.items()))
 
 
 def say(line: str) -> None:

@@ -8,8 +8,8 @@
             print(change.key, change.value)
 
 `AsyncClient` has the same methods as coroutines. Both use modules without I/O for requests and
-answers: `calls`, `batches`, `answers`, `attempts`, `events` and `following`. `errors` lists the
-exceptions.
+answers: `calls`, `batches`, `messages`, `answers`, `attempts`, `events`, `following` and `hearing`.
+`errors` lists the exceptions.
 """
 
 from gossipnode.client.batches import in_batches
@@ -20,6 +20,7 @@ from gossipnode.client.errors import (
     BadRequest,
     ClientError,
     ConditionFailed,
+    Congested,
     KeyMissing,
     MemberMissing,
     Refused,
@@ -30,11 +31,12 @@ from gossipnode.client.errors import (
     Unsupported,
     WaitTimeout,
 )
-from gossipnode.client.values import Change, Entry, Health, Member, Write
+from gossipnode.client.streams import AsyncStream, Stream
+from gossipnode.client.values import Change, Entry, Gap, Health, Member, Message, Write
 
 __all__ = [
-    "AnswerLost", "AsyncClient", "BadRequest", "Change", "Client", "ClientError",
-    "ConditionFailed", "Entry", "Health", "KeyMissing", "Member", "MemberMissing", "Refused",
-    "StateFull", "Unavailable", "UnexpectedAnswer", "Unreachable", "Unsupported", "WaitTimeout",
-    "Write", "in_batches",
+    "AnswerLost", "AsyncClient", "AsyncStream", "BadRequest", "Change", "Client", "ClientError",
+    "ConditionFailed", "Congested", "Entry", "Gap", "Health", "KeyMissing", "Member",
+    "MemberMissing", "Message", "Refused", "StateFull", "Stream", "Unavailable", "UnexpectedAnswer",
+    "Unreachable", "Unsupported", "WaitTimeout", "Write", "in_batches",
 ]  # fmt: skip

@@ -84,5 +84,12 @@ def _failure(response: httpx.Response, message: str) -> ClientError:
     if is_read or says_no:
         return Unavailable(text)
     if MAY_STILL_HAPPEN not in text:
-        text = f"{text}: the write may have happened"
+        text = f"{text}: {doubt(response.request)}"
     return AnswerLost(text)
+
+
+def doubt(request: httpx.Request) -> str:
+    """Return the words for what may have happened if the answer to this request is lost."""
+    if request.url.raw_path.endswith(b"/gossip/messages"):
+        return "the message may have been sent"
+    return "the write may have happened"

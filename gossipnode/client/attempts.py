@@ -2,7 +2,7 @@
 
 A read may be repeated any number of times. A write is repeated only if it was never sent: if only
 its answer was lost, a second write would overwrite what others wrote in between. A write also goes
-on to another node if a node says that it has written nothing.
+on to another node if a node says that it has written nothing. A message counts as a write.
 """
 
 import random
@@ -11,11 +11,13 @@ from typing import Final
 
 import httpx
 
+from gossipnode.client.answers import doubt
 from gossipnode.client.errors import (
     AnswerLost,
     BadRequest,
     ClientError,
     ConditionFailed,
+    Congested,
     Unavailable,
     UnexpectedAnswer,
     Unreachable,
@@ -78,6 +80,8 @@ class Attempts:
         Raises `ClientError` if there is none.
         """
         meant = meaning(error, is_read=self._is_read)
+        if isinstance(meant, Congested):
+            return self._back_off(meant)
         if is_passing(meant) or isinstance(meant, AnswerLost):
             self._nodes.avoid(self._node)
         elif isinstance(meant, ConditionFailed):
@@ -100,6 +104,14 @@ class Attempts:
         # Only a write decides: the next read should find it.
         if not self._is_read:
             self._nodes.prefer(self._node)
+
+    def _back_off(self, refusal: Congested) -> float:
+        """Wait for the same node: another would spread the flood, and mix the order of messages."""
+        if self._rounds == self._retries:
+            raise refusal
+        self._rounds += 1
+        self._only, self._count, self._errors = self._node, 1, {}
+        return min(refusal.retry_after, LONGEST_PAUSE)
 
 
 def of_all(errors: Sequence[ClientError]) -> ClientError:
@@ -144,7 +156,7 @@ def _meaning(error: Exception, *, is_read: bool) -> ClientError:
             lost = f"no answer from {_where(error)}: {_cause(error)}"
             if is_read:
                 return Unavailable(lost)
-            return AnswerLost(f"{lost}: the write may have happened")
+            return AnswerLost(f"{lost}: {doubt(error.request)}")
         case _:
             return UnexpectedAnswer(f"{_where(error)} sends no answer of a node: {_cause(error)}")
 

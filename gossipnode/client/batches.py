@@ -6,7 +6,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from gossipnode.client.answers import fields, require_route
-from gossipnode.client.calls import Call, checked_key, json_text
+from gossipnode.client.calls import FIRST, Call, checked_key, json_text
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.events import LONGEST
 from gossipnode.client.values import Change, Write
@@ -51,8 +51,8 @@ def batch(writes: Sequence[Write]) -> Call[list[Change]]:
         ]
 
     body = _body(b"writes", [_write_text(write) for write in writes])
-    has_condition = any(write.if_version is not None for write in writes)
-    return Call(read, "POST", "gossip/batch", body=body, has_condition=has_condition)
+    only = FIRST if any(write.if_version is not None for write in writes) else None
+    return Call(read, "POST", "gossip/batch", body=body, only=only)
 
 
 def merge(lines: Sequence[bytes]) -> Call[int]:

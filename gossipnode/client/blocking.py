@@ -10,13 +10,15 @@ from typing import Any, Self, TypeVar
 
 import httpx
 
-from gossipnode.client import batches, calls
+from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.following import Following, check_stream
+from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.streams import Stream
 from gossipnode.client.subjects import Keys, Members
-from gossipnode.client.values import Change, Entry, Health, Member, Write
+from gossipnode.client.values import Change, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
 
@@ -39,7 +41,7 @@ class Client:
         """`url` may have a path; by default it is `GOSSIP_URL`, or else a node on this machine.
 
         Several URLs are a list, or separated by commas. If a node fails, the client turns to the
-        next. Writes with a condition always go to the first.
+        next. Tags, and writes with a condition, always go to the first.
 
         `token` is one of the node's `GOSSIP_API_TOKENS`; by default it is `GOSSIP_TOKEN`.
         `timeout`: seconds without progress; `retries`: how often to repeat a request if it is safe.
@@ -47,12 +49,13 @@ class Client:
         nodes = options(url, token, timeout, tls)
         self._http = PerProcess(lambda: clients(httpx.Client, nodes))
         self._nodes = Nodes(len(nodes))
+        self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
         self._retries = retries
 
     def get(self, key: str) -> Entry | None:
         """Read a key; None if it has no value."""
-        return self._ask(calls.get(key))
+        return self._call(calls.get(key))
 
     def set(
         self,
@@ -70,17 +73,17 @@ class Client:
         have happened.
         """
         version = 0 if if_absent else if_version
-        return self._ask(calls.set_value(key, value, ttl=ttl, if_version=version))
+        return self._call(calls.set_value(key, value, ttl=ttl, if_version=version))
 
     def delete(self, key: str, *, if_version: int | None = None) -> int:
         """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
-        return self._ask(calls.delete(key, if_version=if_version))
+        return self._call(calls.delete(key, if_version=if_version))
 
     def entries(self, prefix: str = "") -> Iterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
         call: calls.Call[calls.Page] | None = calls.page(prefix)
         while call is not None:
-            page = self._ask(call)
+            page = self._call(call)
             yield from page.entries()
             call = page.next
 
@@ -91,7 +94,7 @@ class Client:
         has the `key` that is to blame. `in_batches` cuts more writes into several batches.
         """
         listed = list(writes)
-        return self._ask(batches.batch(listed)) if listed else []
+        return self._call(batches.batch(listed)) if listed else []
 
     def delete_prefix(self, prefix: str, dry_run: bool = False) -> int:
         """Delete all keys that begin with `prefix`, batch by batch; return their number.
@@ -101,7 +104,7 @@ class Client:
         count = 0
         call: calls.Call[calls.Page] | None = calls.page(batches.checked_prefix(prefix))
         while call is not None:
-            page = self._ask(call)
+            page = self._call(call)
             writes = [Write(entry.key, delete=True) for entry in page.entries()]
             if dry_run:
                 count += len(writes)
@@ -116,7 +119,7 @@ class Client:
 
         The first and the last line of an export are no entries.
         """
-        return self._ask(batches.merge(lines)) if lines else 0
+        return self._call(batches.merge(lines)) if lines else 0
 
     def export(self, prefix: str = "") -> Iterator[bytes]:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
@@ -141,15 +144,67 @@ class Client:
 
         Raises `MemberMissing`, and `ConditionFailed` if the member is connected.
         """
-        self._ask(calls.forget(node_id))
+        self._call(calls.forget(node_id))
 
-    def members(self, status: str = "all") -> list[Member]:
-        """Return the node that answers, then the other members; or only those of one status."""
-        return self._ask(calls.members(status))
+    def members(self, status: str | None = None, *, tag: str | Iterable[str] = ()) -> list[Member]:
+        """Return the node that answers, then the other members; or only those of one status.
+
+        `tag` selects by `NAME` or `NAME=VALUE`; of several, all must hold. It finds only active
+        members, unless you give a `status`, such as `all`.
+        """
+        return self._call(calls.members(status, tag))
+
+    def tag(self, name: str, value: str, *, ttl: float | None = None) -> None:
+        """Set a tag of the node of the first URL, until that restarts or for `ttl` seconds."""
+        self._call(calls.tag(name, value, ttl=ttl))
+
+    def untag(self, name: str) -> None:
+        """Remove a tag of the node of the first URL, if it has it."""
+        self._call(calls.untag(name))
+
+    def tags(self) -> dict[str, str]:
+        """Return the tags of the node of the first URL."""
+        return self._call(calls.tags())
+
+    def send(self, topic: str, value: object, *, to: str | None = None) -> None:
+        """Send a message to all members, or to the one with the id `to`.
+
+        It arrives at most once, at those who listen now. Raises `MemberMissing` and `Congested`.
+        After `AnswerLost`, it may have been sent.
+        """
+        self._call(messages.send(topic, value, to))
+
+    def send_many(self, pairs: Iterable[tuple[str, object]], *, to: str | None = None) -> None:
+        """Send up to 1,000 pairs of topic and value, 1 MiB in all: in order, and all or none."""
+        if listed := list(pairs):
+            self._call(messages.send_many(listed, to))
+
+    def listen(self, prefix: str = "") -> Stream[Message | Gap]:
+        """Return the messages whose topics begin with `prefix`, from now on.
+
+        The node is listening when this returns. If the connection breaks, the stream connects
+        again and yields a `Gap`.
+        """
+        return Stream.open(self._hear(Listening(prefix, self._urls, self._retries, self._timeout)))
+
+    def reply(self, message: Message, value: object) -> None:
+        """Reply to a query, as the member that delivered it."""
+        self._call(messages.reply(message, value, self._urls))
+
+    def ask(
+        self, topic: str, value: object, *, to: str | None = None, wait: float = WAIT
+    ) -> Stream[Message]:
+        """Send a query; return the replies of the next `wait` seconds.
+
+        The query is sent when this returns. Close the stream once you have enough replies. It
+        raises `AnswerLost` if the node fails before the time is over.
+        """
+        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
+        return Stream.open(self._hear(Asking(topic, value, to, wait, attempts)))
 
     def health(self) -> Health:
         """Return the health of the node."""
-        return self._ask(calls.health())
+        return self._call(calls.health())
 
     def watch(
         self, prefix: str = "", *, current: bool = False, exact: bool = False
@@ -164,7 +219,7 @@ class Client:
         return self._follow(Following(keys, self._nodes, retries=self._retries))
 
     def watch_members(self, *, current: bool = False) -> Generator[Member, None, None]:
-        """Yield each member that appears or changes its status, without end.
+        """Yield each member that appears or changes its status or tags, without end.
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
@@ -199,10 +254,9 @@ class Client:
     ) -> None:
         self.close()
 
-    def _ask(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
-        only = 0 if call.has_condition else None
+    def _call(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts(
-            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=only
+            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=call.only
         )
         while True:
             try:
@@ -238,6 +292,20 @@ class Client:
             else:
                 INHERITED.append(parts)
 
+    def _hear(self, hearing: Hearing[T]) -> Generator[T | None, None, None]:
+        while True:
+            broken: Exception | None = None
+            try:
+                stream = self._stream(hearing.begin(), hearing.request(), messages.check_events)
+                with closing(stream) as parts:
+                    for received in parts:
+                        yield from hearing.receive(received)
+                        if hearing.is_over:
+                            return
+            except FAILURES as error:
+                broken = error
+            time.sleep(hearing.pause_after(broken))
+
     def _follow(self, following: Following[T]) -> Generator[T, None, None]:
         while True:
             broken: Exception | None = None
@@ -247,7 +315,7 @@ class Client:
                     for received in parts:
                         yield from following.receive(received)
                         while following.to_read is not None:
-                            read = self._ask(following.to_read, following.attempts(self._timeout))
+                            read = self._call(following.to_read, following.attempts(self._timeout))
                             yield from following.take(read)
                         if following.is_due():
                             break

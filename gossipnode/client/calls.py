@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, Generic, NamedTuple, TypeVar
@@ -11,11 +11,19 @@ from urllib.parse import quote
 import httpx
 
 from gossipnode.client.answers import fields, require_route
-from gossipnode.client.errors import BadRequest, KeyMissing, MemberMissing, UnexpectedAnswer
+from gossipnode.client.errors import (
+    BadRequest,
+    KeyMissing,
+    MemberMissing,
+    UnexpectedAnswer,
+    Unsupported,
+)
 from gossipnode.client.values import Change, Entry, Health, Member
 
 PAGE: Final = 500
 """Keys in one page of a listing: usually some 100 kB, with the largest values some 64 MB."""
+FIRST: Final = 0
+"""The node of the first URL."""
 
 T = TypeVar("T")
 
@@ -27,10 +35,10 @@ class Call(Generic[T]):
     read: Callable[[httpx.Response], T]
     method: str
     path: str
-    query: Mapping[str, str | int] = field(default_factory=dict)
+    query: Mapping[str, str | float | list[str]] = field(default_factory=dict)
     body: bytes | None = None
-    has_condition: bool = False
-    """Whether only the first node may get it: a condition holds at one node."""
+    only: int | None = None
+    """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
 
     @property
     def is_read(self) -> bool:
@@ -96,13 +104,13 @@ def set_value(key: str, value: object, *, ttl: float | None, if_version: int | N
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Not PUT: a proxy may send that again to another process when the first is slow.
     body = json_text(given)
-    return Call(read, "POST", "gossip/data", body=body, has_condition=if_version is not None)
+    return Call(read, "POST", "gossip/data", body=body, only=None if if_version is None else FIRST)
 
 
 def delete(key: str, *, if_version: int | None) -> Call[int]:
     """Delete one key; the result is the version of the deletion."""
     query = {} if if_version is None else {"ifVersion": if_version}
-    return Call(_version, "DELETE", _path(key), query, has_condition=if_version is not None)
+    return Call(_version, "DELETE", _path(key), query, only=None if if_version is None else FIRST)
 
 
 def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
@@ -117,13 +125,40 @@ def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
     return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
 
 
-def members(status: str) -> Call[list[Member]]:
-    """List the members of this status, or `all`; the node that answers is the first."""
+def members(status: str | None, tag: str | Iterable[str] = ()) -> Call[list[Member]]:
+    """List the members of this status, or `all`, that have each `NAME` or `NAME=VALUE`."""
+    wanted = [tag] if isinstance(tag, str) else list(tag)
 
     def read(response: httpx.Response) -> list[Member]:
-        return [_member(told) for told in fields(response)["peers"]]
+        peers = fields(response)["peers"]
+        # An older node ignores the filter, and lists everybody.
+        if wanted and not all("tags" in told for told in peers):
+            raise Unsupported(f"{response.url} ignores tags: the node is too old")
+        return [_member(told) for told in peers]
 
-    return Call(read, "GET", "gossip/peers", {"status": status})
+    status = status or ("active" if wanted else "all")
+    return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
+
+
+def tag(name: str, value: str, *, ttl: float | None) -> Call[None]:
+    """Set a tag of the first node."""
+    query = {} if ttl is None else {"ttl": ttl}
+    return Call(_tagged, "PUT", _tag_path(name), query, json_text(value), only=FIRST)
+
+
+def untag(name: str) -> Call[None]:
+    """Remove a tag of the first node, if it has it."""
+    return Call(_tagged, "DELETE", _tag_path(name), only=FIRST)
+
+
+def tags() -> Call[dict[str, str]]:
+    """Read the tags of the first node."""
+
+    def read(response: httpx.Response) -> dict[str, str]:
+        require_route(response, "have tags")
+        return dict(fields(response)["tags"])
+
+    return Call(read, "GET", "gossip/tags", only=FIRST)
 
 
 def forget(node_id: str) -> Call[None]:
@@ -157,6 +192,17 @@ def _version(response: httpx.Response) -> int:
     return version
 
 
+def _tagged(response: httpx.Response) -> None:
+    require_route(response, "have tags")
+    fields(response)
+
+
+def _tag_path(name: str) -> str:
+    if not name:
+        raise BadRequest("the name of the tag is empty")
+    return f"gossip/tags/{_segment(name)}"
+
+
 def _health(response: httpx.Response) -> Health:
     told = fields(response)["health"]
     peers = told["peers"]
@@ -176,6 +222,7 @@ def _member(told: Mapping[str, Any]) -> Member:
         last_seen=None if seen is None else datetime.fromisoformat(seen),
         name=told.get("name", ""),
         software=told.get("software", ""),
+        tags=dict(told.get("tags", {})),
     )
 
 

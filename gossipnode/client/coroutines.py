@@ -9,13 +9,15 @@ from typing import Any, Self, TypeVar
 
 import httpx
 
-from gossipnode.client import batches, calls
+from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.following import Following, check_stream
+from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.streams import AsyncStream
 from gossipnode.client.subjects import Keys, Members
-from gossipnode.client.values import Change, Entry, Health, Member, Write
+from gossipnode.client.values import Change, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
 
@@ -38,13 +40,14 @@ class AsyncClient:
         nodes = options(url, token, timeout, tls)
         self._http = PerProcess(lambda: clients(httpx.AsyncClient, nodes))
         self._nodes = Nodes(len(nodes))
+        self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
         self._retries = retries
         self._turns = PerProcess(lambda: asyncio.Semaphore(AT_ONCE))
 
     async def get(self, key: str) -> Entry | None:
         """Read a key; None if it has no value."""
-        return await self._ask(calls.get(key))
+        return await self._call(calls.get(key))
 
     async def set(
         self,
@@ -57,17 +60,17 @@ class AsyncClient:
     ) -> Entry:
         """Write a key; return once it is on the node's disk. See `Client.set`."""
         version = 0 if if_absent else if_version
-        return await self._ask(calls.set_value(key, value, ttl=ttl, if_version=version))
+        return await self._call(calls.set_value(key, value, ttl=ttl, if_version=version))
 
     async def delete(self, key: str, *, if_version: int | None = None) -> int:
         """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
-        return await self._ask(calls.delete(key, if_version=if_version))
+        return await self._call(calls.delete(key, if_version=if_version))
 
     async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
         call: calls.Call[calls.Page] | None = calls.page(prefix)
         while call is not None:
-            page = await self._ask(call)
+            page = await self._call(call)
             for entry in page.entries():
                 yield entry
             call = page.next
@@ -75,14 +78,14 @@ class AsyncClient:
     async def batch(self, writes: Iterable[Write]) -> list[Change]:
         """Write and delete keys: all or none at this node. See `Client.batch`."""
         listed = list(writes)
-        return await self._ask(batches.batch(listed)) if listed else []
+        return await self._call(batches.batch(listed)) if listed else []
 
     async def delete_prefix(self, prefix: str, dry_run: bool = False) -> int:
         """Delete all keys that begin with `prefix`, batch by batch; return their number."""
         count = 0
         call: calls.Call[calls.Page] | None = calls.page(batches.checked_prefix(prefix))
         while call is not None:
-            page = await self._ask(call)
+            page = await self._call(call)
             writes = [Write(entry.key, delete=True) for entry in page.entries()]
             if dry_run:
                 count += len(writes)
@@ -94,7 +97,7 @@ class AsyncClient:
 
     async def merge(self, lines: Sequence[bytes]) -> int:
         """Merge one batch of the entries of an export; return how many were newer."""
-        return await self._ask(batches.merge(lines)) if lines else 0
+        return await self._call(batches.merge(lines)) if lines else 0
 
     async def export(self, prefix: str = "") -> AsyncIterator[bytes]:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
@@ -117,15 +120,61 @@ class AsyncClient:
 
     async def forget(self, node_id: str) -> None:
         """Remove a member that is gone for good, on all nodes."""
-        await self._ask(calls.forget(node_id))
+        await self._call(calls.forget(node_id))
 
-    async def members(self, status: str = "all") -> list[Member]:
-        """Return the node that answers, then the other members; or only those of one status."""
-        return await self._ask(calls.members(status))
+    async def members(
+        self, status: str | None = None, *, tag: str | Iterable[str] = ()
+    ) -> list[Member]:
+        """Return the node that answers, then the other members; or only those of one status.
+
+        `tag` selects by `NAME` or `NAME=VALUE`; of several, all must hold. It finds only active
+        members, unless you give a `status`, such as `all`.
+        """
+        return await self._call(calls.members(status, tag))
+
+    async def tag(self, name: str, value: str, *, ttl: float | None = None) -> None:
+        """Set a tag of the node of the first URL, until that restarts or for `ttl` seconds."""
+        await self._call(calls.tag(name, value, ttl=ttl))
+
+    async def untag(self, name: str) -> None:
+        """Remove a tag of the node of the first URL, if it has it."""
+        await self._call(calls.untag(name))
+
+    async def tags(self) -> dict[str, str]:
+        """Return the tags of the node of the first URL."""
+        return await self._call(calls.tags())
+
+    async def send(self, topic: str, value: object, *, to: str | None = None) -> None:
+        """Send a message to all members, or to the one with the id `to`. See `Client.send`."""
+        await self._call(messages.send(topic, value, to))
+
+    async def send_many(
+        self, pairs: Iterable[tuple[str, object]], *, to: str | None = None
+    ) -> None:
+        """Send up to 1,000 pairs of topic and value, 1 MiB in all: in order, and all or none."""
+        if listed := list(pairs):
+            await self._call(messages.send_many(listed, to))
+
+    async def listen(self, prefix: str = "") -> AsyncStream[Message | Gap]:
+        """Return the messages with this prefix, from now on. See `Client.listen`."""
+        return await AsyncStream.open(
+            self._hear(Listening(prefix, self._urls, self._retries, self._timeout))
+        )
+
+    async def reply(self, message: Message, value: object) -> None:
+        """Reply to a query, as the member that delivered it."""
+        await self._call(messages.reply(message, value, self._urls))
+
+    async def ask(
+        self, topic: str, value: object, *, to: str | None = None, wait: float = WAIT
+    ) -> AsyncStream[Message]:
+        """Send a query; return the replies of the next `wait` seconds. See `Client.ask`."""
+        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
+        return await AsyncStream.open(self._hear(Asking(topic, value, to, wait, attempts)))
 
     async def health(self) -> Health:
         """Return the health of the node."""
-        return await self._ask(calls.health())
+        return await self._call(calls.health())
 
     def watch(
         self, prefix: str = "", *, current: bool = False, exact: bool = False
@@ -138,7 +187,7 @@ class AsyncClient:
         return self._follow(Following(keys, self._nodes, retries=self._retries))
 
     def watch_members(self, *, current: bool = False) -> AsyncGenerator[Member, None]:
-        """Yield each member that appears or changes its status, without end.
+        """Yield each member that appears or changes its status or tags, without end.
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
@@ -173,10 +222,9 @@ class AsyncClient:
     ) -> None:
         await self.close()
 
-    async def _ask(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
-        only = 0 if call.has_condition else None
+    async def _call(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts(
-            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=only
+            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=call.only
         )
         while True:
             try:
@@ -215,6 +263,21 @@ class AsyncClient:
             else:
                 INHERITED.append(parts)
 
+    async def _hear(self, hearing: Hearing[T]) -> AsyncGenerator[T | None, None]:
+        while True:
+            broken: Exception | None = None
+            try:
+                stream = self._stream(hearing.begin(), hearing.request(), messages.check_events)
+                async with aclosing(stream) as parts:
+                    async for received in parts:
+                        for heard in hearing.receive(received):
+                            yield heard
+                        if hearing.is_over:
+                            return
+            except FAILURES as error:
+                broken = error
+            await _sleep(hearing.pause_after(broken))
+
     async def _follow(self, following: Following[T]) -> AsyncGenerator[T, None]:
         while True:
             broken: Exception | None = None
@@ -225,7 +288,7 @@ class AsyncClient:
                         for news in following.receive(received):
                             yield news
                         while following.to_read is not None:
-                            read = await self._ask(
+                            read = await self._call(
                                 following.to_read, following.attempts(self._timeout)
                             )
                             for news in following.take(read):

@@ -5,11 +5,12 @@
     ├── Refused           the node wants a token, or this client may not write; nothing was done
     │   └── StateFull     the write would grow the state beyond the node's quota
     ├── KeyMissing        there is nothing to delete under this key
-    ├── MemberMissing     there is no such member to forget
+    ├── MemberMissing     there is no such member to forget, or it cannot get messages
     ├── ConditionFailed   the condition of the write does not hold; nothing was written
     ├── Unreachable       no connection could be made; nothing was done
     ├── Unavailable       the node cannot do it now; nothing was written, try again later
-    ├── AnswerLost        the answer to a write was lost; the write may have happened
+    │   └── Congested     the node has too many messages to send; nothing was sent
+    ├── AnswerLost        the answer was lost; the write or the message may have arrived
     ├── UnexpectedAnswer  the answer is not from a node: perhaps the URL is wrong
     │   └── Unsupported   the node is too old for this request; nothing was done
     └── WaitTimeout       the key did not come in time
@@ -44,7 +45,7 @@ class KeyMissing(ClientError):
 
 
 class MemberMissing(ClientError):
-    """The node knows no member with this id."""
+    """The node knows no member with this id, or that member cannot get messages."""
 
 
 class ConditionFailed(ClientError):
@@ -59,8 +60,15 @@ class Unavailable(ClientError):
     """The node, or a proxy in front of it, cannot do it now."""
 
 
+class Congested(Unavailable):
+    """The node has too many messages to send, and refuses this one."""
+
+    retry_after: float = 1.0
+    """Seconds that the node asks senders to wait."""
+
+
 class AnswerLost(ClientError):
-    """A write was sent, and no answer says whether it happened."""
+    """A write or a message was sent, and no answer says what became of it."""
 
 
 class UnexpectedAnswer(ClientError):

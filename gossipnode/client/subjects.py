@@ -78,12 +78,13 @@ class Keys(Subject[Change]):
 
 
 class Members(Subject[Member]):
-    """The status of each member. An event only names a member, so it starts a reading."""
+    """The status and tags of each member. An event only names a member, so it starts a reading."""
 
     def __init__(self, *, current: bool) -> None:
         """`current`: begin with the current members."""
-        kinds = "peer_joined,peer_suspected,peer_refuted,peer_left,peer_removed"
-        super().__init__("members", {"types": kinds})
+        # An older node refuses `peer_updated` among the `types`. So this takes all types, and keeps
+        # the changes of keys away with a prefix that hardly any key has.
+        super().__init__("members", {"prefix": "\x7f"})
         self._tells = current
         self._known: dict[str, Member] = {}
         self._node = self._last_node = 0
@@ -96,7 +97,9 @@ class Members(Subject[Member]):
         for member in read:
             old = self._known.get(member.node_id)
             self._known[member.node_id] = member
-            if self._tells and (old is None or old.status != member.status):
+            if self._tells and (
+                old is None or (old.status, old.tags) != (member.status, member.tags)
+            ):
                 yield member
         # Another node may not have met everybody yet: it has until its second reading.
         if self._node == self._last_node:

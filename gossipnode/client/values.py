@@ -1,6 +1,7 @@
-"""The values of a client: entries, writes, changes, members and health."""
+"""The values of a client: entries, writes, changes, members, messages and health."""
 
-from dataclasses import KW_ONLY, dataclass
+from collections.abc import Mapping
+from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
 from typing import Any
 
@@ -67,6 +68,31 @@ class Member:
     """Its display name, if it has one."""
     software: str = ""
     """The release that it runs, if it says so."""
+    tags: Mapping[str, str] = field(default_factory=dict, hash=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Message:
+    """A message, or a reply to a query."""
+
+    sender: str
+    """The id of the member that sent it."""
+    topic: str
+    value: Any
+    to: str = ""
+    """The id of the member that it is for; empty if it is for all."""
+    reply: str = ""
+    """The topic for replies; empty if it is no query."""
+    via: str = field(default="", compare=False, repr=False)
+    """The URL of the node that delivered it, which also sends the reply."""
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """Messages may be missing at this place."""
+
+    sender: str = ""
+    """The id of the member that sent them; empty if they may be from anybody."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,9 +27,9 @@ class Waited:
 
         def call(*arguments: Any, **options: Any) -> Any:
             result = method(*arguments, **options)
-            if isinstance(result, AsyncIterator):
-                return self._each(result)
-            return self._runner.run(result)
+            if not isinstance(result, AsyncIterator):
+                result = self._runner.run(result)
+            return self._each(result) if isinstance(result, AsyncIterator) else result
 
         return call
 

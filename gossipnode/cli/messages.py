@@ -1,0 +1,168 @@
+"""`gossipnode send`, `listen` and `ask`."""
+
+import sys
+from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
+
+import typer
+
+from gossip.utils.escaping import in_line
+from gossipnode.cli.asking import Json, Token, Url, node, telling_of_breaks
+from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.programs import Program
+from gossipnode.cli.text import as_json, as_text, decoded, parsed, read_input, say, tell
+
+if TYPE_CHECKING:
+    from gossipnode.client import Client, Gap, Message
+
+Topic: TypeAlias = Annotated[str, typer.Argument(metavar="TOPIC")]
+Value: TypeAlias = Annotated[
+    str | None, typer.Argument(metavar="VALUE", help="From standard input if not given.")
+]
+To: TypeAlias = Annotated[
+    str | None, typer.Option(metavar="ID", help="Only to this member; to all if not given.")
+]
+Parse: TypeAlias = Annotated[
+    bool, typer.Option("--parse", help="VALUE is JSON; it is a text otherwise.")
+]
+
+
+def send(
+    topic: Topic,
+    value: Value = None,
+    url: Url = None,
+    token: Token = None,
+    to: To = None,
+    parse: Parse = False,
+) -> None:
+    """Send a message to those who listen now; it is not stored."""
+    given = _value(value, parse=parse)
+    with node(url, token) as client:
+        client.send(topic, given, to=to)
+
+
+def ask(
+    topic: Topic,
+    value: Value = None,
+    url: Url = None,
+    token: Token = None,
+    to: To = None,
+    parse: Parse = False,
+    wait: Annotated[float, typer.Option(metavar="SECONDS", help="How long to take replies.")] = 5.0,
+    count: Annotated[
+        int | None,
+        typer.Option(
+            min=1, help="End once so many members have replied, and print one reply of each."
+        ),
+    ] = None,
+    json: Json = False,
+) -> None:
+    """Send a query, and print the replies as they come; exit code 124 if too few came."""
+    if to is not None:
+        if count not in {None, 1}:
+            raise Failure("--to asks one member, so --count can only be 1", Code.USAGE)
+        count = 1
+    given = _value(value, parse=parse)
+    replied: set[str] = set()
+    with node(url, token) as client, client.ask(topic, given, to=to, wait=wait) as replies:
+        for reply in replies:
+            # A member that replies twice must not fill a quorum.
+            if count is None or reply.sender not in replied:
+                told = {"from": reply.sender, "value": reply.value}
+                say(as_json(told) if json else _line(reply.sender, as_text(reply.value)))
+            replied.add(reply.sender)
+            if len(replied) == count:
+                return
+    if not replied:
+        raise Failure("no member replied in time", Code.TIMEOUT)
+    if count is not None:
+        raise Failure(f"only {len(replied)} of {count} members replied in time", Code.TIMEOUT)
+
+
+def listen(
+    prefix: Annotated[str, typer.Argument(metavar="PREFIX", help="All topics if not given.")] = "",
+    url: Url = None,
+    token: Token = None,
+    command: Annotated[
+        str | None,
+        typer.Option(
+            "--exec",
+            metavar="COMMAND",
+            help="Run this for each message, with the value as its input and the topic in"
+            " GOSSIP_MESSAGE_TOPIC; no shell reads it. Its output is the reply to a query.",
+        ),
+    ] = None,
+    parse: Annotated[
+        bool, typer.Option("--parse", help="The output of COMMAND is JSON; it is a text otherwise.")
+    ] = False,
+    once: Annotated[bool, typer.Option("--once", help="End after the first message.")] = False,
+    json: Json = False,
+) -> None:
+    """Print each message whose topic begins with PREFIX, or let a program answer it."""
+    from gossipnode.client import Gap
+
+    if parse and command is None:
+        raise Failure("--parse needs --exec", Code.USAGE)
+    program = None if command is None else Program(command, "GOSSIP_MESSAGE_")
+    with node(url, token) as client, telling_of_breaks(), client.listen(prefix) as heard:
+        # A script that must not miss the first message waits for this line.
+        tell("listening")
+        for message in heard:
+            if isinstance(message, Gap):
+                _report(message, whole=json and program is None)
+                continue
+            status = 0
+            if program is not None:
+                status = _handle(client, program, message, whole=json, parse=parse)
+            elif json:
+                say(_described(message))
+            else:
+                say(_line(message.sender, message.topic, as_text(message.value)))
+            if once:
+                raise typer.Exit(status)
+
+
+def _handle(
+    client: "Client", program: Program, message: "Message", *, whole: bool, parse: bool
+) -> int:
+    """Run the program, and reply to a query if it succeeds. Return the exit code."""
+    from gossipnode.client import ClientError
+
+    about = {"TOPIC": message.topic, "FROM": message.sender, "QUERY": "1" if message.reply else ""}
+    given = f"{_described(message)}\n" if whole else as_text(message.value)
+    if not message.reply:
+        return program(about, given, message.topic)
+    status, output = program.capture(about, given, message.topic)
+    if status != 0:
+        return status
+    try:
+        text = decoded(output, "the output of --exec").removesuffix("\n")
+        client.reply(message, parsed(text) if parse else text)
+    except (Failure, ClientError) as error:
+        # One query must not end the service for all others.
+        tell(f"cannot reply to {message.topic!r}: {error}")
+        return Code.FAILED
+    return Code.DONE
+
+
+def _report(gap: "Gap", *, whole: bool) -> None:
+    if whole:
+        say(as_json({"event": "gap", "from": gap.sender or None}))
+    else:
+        tell(f"messages from {gap.sender or 'any member'} may be missing")
+
+
+def _described(message: "Message") -> str:
+    told = {"from": message.sender, "topic": message.topic, "value": message.value}
+    more = {name: text for name, text in (("to", message.to), ("reply", message.reply)) if text}
+    return as_json({"event": "message"} | told | more)
+
+
+def _value(argument: str | None, *, parse: bool) -> Any:
+    if argument is None:
+        # Many messages need no value, so a terminal is not asked for one.
+        argument = "" if sys.stdin.isatty() else read_input()
+    return parsed(argument) if parse else argument
+
+
+def _line(*cells: str) -> str:
+    return "\t".join(map(in_line, cells))

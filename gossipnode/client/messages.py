@@ -1,0 +1,61 @@
+"""The requests that send messages, and how to read their answers. No I/O."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+import httpx
+
+from gossipnode.client.answers import fields, require_route
+from gossipnode.client.calls import Call, json_text
+from gossipnode.client.errors import BadRequest, Congested, MemberMissing
+from gossipnode.client.following import check_stream
+from gossipnode.client.values import Message
+
+PATH: Final = "gossip/messages"
+
+
+def send(topic: str, value: object, to: str | None, wait: float | None = None) -> Call[None]:
+    """Send one message; with `wait` as a query, whose answer is a stream."""
+    body = _message(topic, value, to) | ({} if wait is None else {"wait": wait})
+    return Call(_sent, "POST", PATH, body=json_text(body))
+
+
+def send_many(pairs: Sequence[tuple[str, object]], to: str | None) -> Call[None]:
+    """Send pairs of topic and value in order, all or none."""
+    body = {"messages": [_message(topic, value, to) for topic, value in pairs]}
+    return Call(_sent, "POST", PATH, body=json_text(body))
+
+
+def reply(message: Message, value: object, urls: Sequence[str]) -> Call[None]:
+    """Reply through the node that delivered the query: the asker tells replies by their sender."""
+    if not message.reply:
+        raise BadRequest("the message is no query, so it takes no reply")
+    only = urls.index(message.via) if message.via in urls else None
+    return replace(send(message.reply, value, message.sender), only=only)
+
+
+def check_events(response: httpx.Response) -> None:
+    """Raise `ClientError` for an answer that brings neither messages nor replies."""
+    if not response.is_success:
+        _sent(response)
+    check_stream(response)
+
+
+def _message(topic: str, value: object, to: str | None) -> dict[str, object]:
+    # An unset variable of a script must not turn a message for one into a message for all.
+    if to == "":
+        raise BadRequest("the id of the member is empty")
+    return {"topic": topic, "value": value} | ({} if to is None else {"to": to})
+
+
+def _sent(response: httpx.Response) -> None:
+    require_route(response, "carry messages")
+    if response.status_code == 404:
+        raise MemberMissing(response.json()["message"])
+    if response.status_code == 429:
+        refusal = Congested("the node has too many messages to send: nothing was sent")
+        if (seconds := response.headers.get("Retry-After", "")).isdecimal():
+            refusal.retry_after = float(seconds)
+        raise refusal
+    fields(response)

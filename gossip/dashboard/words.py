@@ -300,6 +300,7 @@ REFUSED = {
     "quota": "Updates of peers for which the state had no room",
     "record": "Invalid or unsigned member records",
     "size": "Frames that are too large",
+    "tag": "Invalid tags",
     "type": "Unknown types of messages",
     "value-json": "Values that are not JSON",
     "value-size": "Values that are too large",

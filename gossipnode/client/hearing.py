@@ -139,7 +139,7 @@ class Asking(Hearing[Message]):
             if event.kind == "reply":
                 yield _message(event)
             elif event.kind == "end":
-                if event.data.get("reason") != "done":
+                if event.data.get("reason") != "over":
                     raise Unavailable(_reason(event))
                 self.is_over = True
 

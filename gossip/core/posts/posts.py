@@ -167,6 +167,7 @@ class Posts:
         name = post.signature, post.flood
         if post.origin == self._me or name in self._seen or self._senders.has(post):
             self._context.stats.duplicates += 1
+            self._routes.learn_spare(post, link)
             return
         # No fault of the peer: it may have another record of the origin than we have.
         if (member := self._signer(post)) is None:

@@ -11,6 +11,8 @@ bound the link gets no more messages, and its listeners get a gap.
     Dalal, Metcalfe: Reverse path forwarding of broadcast packets (1978).
 """
 
+from typing import NamedTuple
+
 from msgspec.structs import replace
 
 from gossip.core.bounded import BoundedDict
@@ -26,6 +28,19 @@ from gossip.core.wire.messages import Post
 SLACK = 65_536
 """Bytes of messages for a blocked link before senders wait: a link that is busy with entries does
 not stop a few messages."""
+_WAYS = 4
+"""Links that we remember as ways back to one member, since nodes exchange links all the time."""
+
+
+class _Way(NamedTuple):
+    """The way back to one member."""
+
+    stamp: tuple[int, int]
+    """The time and the number of its latest signed frame."""
+    hops: int
+    """The hops that the first copy of that frame had left."""
+    links: list[LinkId]
+    """The best comes first."""
 
 
 class Routes:
@@ -34,8 +49,7 @@ class Routes:
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._table = table
-        self._back = BoundedDict[str, tuple[tuple[int, int], LinkId]](context.config.limits.members)
-        """By member: the time and number of its latest frame, and the link that brought it."""
+        self._back = BoundedDict[str, _Way](context.config.limits.members)
 
     def links(self) -> list[Link]:
         """The links to all peers that take messages."""
@@ -62,14 +76,21 @@ class Routes:
         return links if reached.issuperset(able) else None
 
     def learn(self, post: Post, link: Link) -> None:
-        """Note the link on which a signed frame came first.
+        """Note the link on which a signed frame came first, unless a later frame has come."""
+        stamp, way = (post.at, post.n), self._back.get(post.origin)
+        if way is None or stamp > way.stamp:
+            self._back[post.origin] = _Way(stamp, post.hops, [link.id])
 
-        Only a later frame counts. So each step back leads to a node that had the same frame sooner
-        or has a later one, and the steps form no loop.
+    def learn_spare(self, post: Post, link: Link) -> None:
+        """Note the link of a further copy, if its peer is no further from the origin than we are.
+
+        Spare ways form a loop only if three such nodes lose their best ways together.
         """
-        stamp, known = (post.at, post.n), self._back.get(post.origin)
-        if known is None or stamp > known[0]:
-            self._back[post.origin] = stamp, link.id
+        way = self._back.get(post.origin)
+        if way is None or way.stamp != (post.at, post.n):
+            return
+        if post.hops + 1 >= way.hops and len(way.links) < _WAYS:
+            way.links.append(link.id)
 
     def spread(self, post: Post, came_on: Link | None = None) -> int:
         """Send a signed frame on its way. Returns the number of links that it takes."""
@@ -77,8 +98,9 @@ class Routes:
         working = [link for link in links if post.to and self._works(link)]
         chosen = [link for link in working if link.peer == post.to]
         if post.to and not chosen and not post.flood:
-            _, back = self._back.get(post.to, (None, None))
-            chosen = [link for link in working if link.id == back and link.peer != sender]
+            back = self._back[post.to].links if post.to in self._back else []
+            ways = (link for each in back for link in working if link.id == each)
+            chosen = [link for link in ways if link.peer != sender][:1]
             if not chosen:
                 # The nodes that it has passed may know another way.
                 return self.send(links, replace(post, flood=True))

@@ -35,7 +35,7 @@ def elements(text: bytes) -> Iterator[bytes]:
     entry.
     """
     depth, start = 0, 1
-    left = len(text) // _SMALLEST
+    left = max(1, len(text) // _SMALLEST)
     for token in _structure(text):
         match token[0]:
             case b"{" | b"[":

@@ -1,0 +1,202 @@
+"""Messages at one node: order, gaps, forwarding, and what peers cannot make it do."""
+
+from collections.abc import Iterable
+from typing import Any
+
+import msgspec
+import pytest
+from msgspec import Raw
+
+from gossip.core.effects import Deliver, Effect
+from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
+from gossip.core.limits import Limits
+from gossip.core.members.record import NATIVE, NodeKey, bound_id
+from gossip.core.posts import CAPABILITY, Gap, Outgoing
+from gossip.core.posts.posts import signed_text
+from gossip.core.posts.senders import FRESH
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import MOST_POSTED, Post
+from tests.support import meeting
+from tests.support.core import ME, Subject, closed, sent
+from tests.support.frames import WALL, Frame, key_of, record, row, rows
+
+ABLE: dict[str, Any] = {"capabilities": (NATIVE, CAPABILITY), "started": WALL}
+LONG = b'"%b"' % (b"x" * 100_000)
+
+
+def linked(**changes: Any) -> Subject:
+    """A node with the peers a and b, which take messages, and old, which does not."""
+    subject = Subject(suspicion_timeout=1e6, **changes)
+    subject.joined(1, "a", **ABLE)
+    subject.joined(2, "b", **ABLE)
+    subject.joined(3, "old")
+    subject.wait(5)
+    return subject
+
+
+def post(n: int, value: bytes | None = None, **fields: Any) -> Post:
+    """A frame with one message, whose value is its number by default."""
+    item = Raw(b'{"topic":"t","value":%b}' % (value or b"%d" % n))
+    return Post(**{"run": WALL, "n": n, "items": (item,)} | fields)
+
+
+def signed(subject: Subject, plain: Post, key: NodeKey | None = None, **fields: Any) -> bytes:
+    """The same frame as b signs it."""
+    fields = {"origin": "b", "at": subject.wall, "hops": 3} | fields
+    plain = msgspec.structs.replace(plain, **fields)
+    signature = (key or key_of("b")).sign(signed_text(plain))
+    return framed(msgspec.structs.replace(plain, signature=signature))
+
+
+def heard(effects: Iterable[Effect]) -> list[object]:
+    """The values that listeners got, and "gap" for each gap."""
+    items = (item for each in effects if isinstance(each, Deliver) for item in each.items)
+    return ["gap" if isinstance(item, Gap) else msgspec.json.decode(item.value) for item in items]
+
+
+def posts(effects: Iterable[Effect], link: int) -> list[Frame]:
+    exchanges = (frame["data"] for frame in sent(effects, link))
+    return [data for data in exchanges if isinstance(data, dict) and data.get("x") == "post"]
+
+
+def send(subject: Subject, value: bytes = b"1", to: str = "", times: int = 1) -> list[Effect]:
+    return subject.handle(SendRequested((Outgoing("t", value, to),) * times))
+
+
+def test_messages_share_frames_and_go_only_to_peers_that_take_them() -> None:
+    subject = linked()
+    subject.plain(4, "legacy")
+    effects = send(subject, times=MOST_POSTED + 1)
+    assert [len(each["items"]) for each in posts(effects, 1)] == [MOST_POSTED, 1]
+    assert len(heard(effects)) == MOST_POSTED + 1
+    effects += subject.wait(20)
+    assert posts(effects, 3) == posts(effects, 4) == []
+    reasons = [subject.node.unreachable(to) for to in ("a", ME, "old", "legacy", "nobody")]
+    assert reasons == [None, None, "unsupported", "unsupported", "unknown"]
+
+
+def test_a_first_frame_that_was_overtaken_is_delivered_first() -> None:
+    subject = linked()
+    assert heard(subject.receive(1, framed(post(2)))) == []
+    assert heard(subject.receive(1, framed(post(1))) + subject.wait(5)) == [1, 2]
+
+
+def test_a_frame_that_stays_away_is_a_gap_and_is_not_delivered_later() -> None:
+    subject = linked()
+    effects = [each for n in (1, 3, 5) for each in subject.receive(1, framed(post(n)))]
+    effects += subject.wait(2) + subject.receive(1, framed(post(2)))
+    assert heard(effects) == [1, "gap", 3, "gap", 5]
+
+
+def test_frames_of_an_earlier_run_are_dropped() -> None:
+    subject = linked()
+    frames = post(1), post(1, b"7", run=WALL + 9), post(2)
+    assert heard(e for each in frames for e in subject.receive(1, framed(each))) == [1, "gap", 7]
+
+
+def test_early_frames_take_bounded_memory() -> None:
+    subject = linked(limits=Limits(posts_held=250_000))
+    for n in 2, 3:
+        assert heard(subject.receive(1, framed(post(n, LONG)))) == []
+    assert len(heard(subject.receive(1, framed(post(4, LONG))))) == 4
+
+
+@pytest.mark.parametrize(
+    "item",
+    [
+        b'{"topic":"","value":1}',
+        b'{"topic":"%b","value":1}' % (b"t" * 513),
+        b'{"topic":"t","value":1,"reply":"%b"}' % (b"r" * 513),
+        b'{"topic":"t"}',
+        b'{"topic":"t","value":"%b"}' % (b"x" * 131_072),
+        b'{"topic":"t","value":%b}' % (b"[" * 33 + b"]" * 33),
+        b'{"topic":"t","value":1,"more":%b}' % (b"[" * 33 + b"]" * 33),
+        b'{"topic":"t","value":1,"more":"\xff"}',
+        b'{"topic":"t","value":1,"more":"%b"}' % (b"x" * 256_000),
+    ],
+    ids=range(9),
+)
+def test_an_invalid_message_is_neither_delivered_nor_forwarded(item: bytes) -> None:
+    subject = linked()
+    assert subject.receive(2, signed(subject, post(1, items=(Raw(item),)))) == []
+    assert subject.refused.total() == 1
+
+
+def test_a_signed_frame_is_forwarded_once_and_while_it_has_hops() -> None:
+    subject = linked()
+    frame = signed(subject, post(1, to="a"))
+    effects = subject.receive(2, frame) + subject.receive(2, frame)
+    effects += subject.receive(2, signed(subject, post(2, to="a"), hops=0))
+    assert [(each["n"], each["hops"]) for each in posts(effects, 1)] == [(1, 2)]
+    assert heard(effects) == []
+
+
+def test_a_replay_delivers_nothing_after_its_sender_was_forgotten() -> None:
+    subject = linked()
+    frame = signed(subject, post(1), flood=True)
+    assert heard(subject.receive(1, signed(subject, post(1)))) == [1]
+    left = record("b", incarnation=WALL + 1, left=subject.wall + 1_000, **ABLE)
+    subject.receive(2, rows(row(left)))
+    subject.lose(2, 1000)
+    subject.wait(3 * FRESH)
+    assert subject.node.unreachable("b") == "unknown"
+    subject.joined(4, "b", incarnation=WALL + 2, **ABLE)
+    assert heard(subject.receive(1, frame) + subject.wait(3)) == ["gap"]
+
+
+def test_under_require_another_key_cannot_take_over_an_id_that_comes_from_a_key() -> None:
+    met = meeting.Meeting(meeting.rules(), meeting.rules())
+    subject, victim = met.acceptor, bound_id(bytes.fromhex(key_of("b").public))
+    real = record(victim, node_key=key_of("b").public, gossip_endpoint=None, **ABLE)
+    subject.receive(1, rows(row(real, key=key_of("b"))))
+    subject.wait(1)
+    assert heard(subject.receive(1, signed(subject, post(1), origin=victim))) == [1]
+    subject.receive(1, rows(row(real, 1, subject.wall + 60_000, key=key_of("b"))))
+    false = msgspec.structs.replace(real, node_key=key_of("liar").public, incarnation=WALL + 1)
+    subject.receive(1, rows(row(false, key=key_of("liar"))))
+    assert subject.record(victim).node_key == false.node_key
+    assert heard(subject.receive(1, signed(subject, post(2), key_of("liar"), origin=victim))) == []
+
+
+def test_a_blocked_link_makes_senders_wait_until_it_drains() -> None:
+    subject = linked()
+    subject.handle(LinkBlocked(LinkId(1)))
+    send(subject)
+    assert not subject.node.congested
+    send(subject, LONG)
+    assert subject.node.congested
+    subject.handle(LinkWritable(LinkId(1)))
+    assert not subject.node.congested
+
+
+def test_a_frozen_peer_holds_no_sender_up() -> None:
+    subject = Subject(probe_interval=1.0)
+    subject.joined(1, "a", **ABLE)
+    subject.handle(LinkBlocked(LinkId(1)))
+    send(subject, LONG)
+    assert subject.node.congested
+    subject.wait(3)
+    assert not subject.node.congested
+
+
+def test_a_forwarder_drops_what_a_blocked_link_has_no_room_for_but_passes_marks() -> None:
+    subject = linked(limits=Limits(posts_behind=250_000))
+    subject.handle(LinkBlocked(LinkId(1)))
+    frames = [*(post(n, LONG) for n in range(1, 6)), post(5, items=())]
+    effects = [e for each in frames for e in subject.receive(2, signed(subject, each))]
+    assert [each["n"] for each in posts(effects, 1)] == [1, 2, 5]
+    assert (subject.refused["post-blocked"], closed(effects)) == (3, {})
+
+
+def test_a_new_link_gets_the_marks_long_after_the_last_frame() -> None:
+    subject = linked()
+    send(subject, to="a")
+    subject.wait(60)
+    subject.joined(4, "a", anew=True, **ABLE)
+    assert [(each["n"], each["to"]) for each in posts(subject.wait(1), 4)] == [(1, "a")]
+
+
+def test_numbers_are_not_used_again_after_a_destination_was_forgotten() -> None:
+    subject = linked(limits=Limits(members=2))
+    effects = [each for to in ("a", "b", "", "a") for each in send(subject, to=to)]
+    assert [each["n"] for each in posts(effects, 1) if "to" in each] == [1, 2]

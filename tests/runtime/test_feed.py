@@ -62,6 +62,15 @@ async def test_a_watcher_gets_only_notices_about_members(kind: NoticeKind, *, he
     assert len(await watch.batch()) == 1 + heard
 
 
+async def test_a_watcher_gets_the_tags_of_a_member_and_cannot_change_the_record() -> None:
+    feed, tags = Feed(), {"role": "signer"}
+    watch = begin(feed)
+    feed.member(Notice(NoticeKind.PEER_UPDATED, "0xpeer", tags=tags))
+    [change] = await watch.batch()
+    assert (change.kind, change.tags) == (ChangeKind.PEER_UPDATED, tags)
+    assert change.tags is not tags
+
+
 async def test_an_interest_selects_kinds_and_its_prefix_selects_keys_only() -> None:
     feed = Feed()
     kinds = frozenset({ChangeKind.DATA_SET, ChangeKind.PEER_JOINED})

@@ -12,7 +12,7 @@ from gossip.core.stats import Overview, Stats
 from gossip.runtime import recording
 from gossip.runtime.histogram import Histogram
 from gossip.runtime.history import SAMPLE, History, Sample
-from gossip.runtime.recording import AN_HOUR, MEETING, Recorder
+from gossip.runtime.recording import AN_HOUR, MEETING, TAGS_AN_HOUR, Recorder
 from gossip.runtime.vitals import Vitals
 from tests.support.runtime import overview, vitals
 
@@ -132,6 +132,12 @@ def test_a_flood_of_notices_leaves_room_for_what_else_happened(
     clock.wait(3_600.0)
     recorder.told(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
     assert len(told(recorder)) == AN_HOUR + 2
+
+
+def test_tags_that_change_all_the_time_take_little_of_the_history(recorder: Recorder) -> None:
+    for _ in range(TAGS_AN_HOUR + 1):
+        recorder.told(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
+    assert len(told(recorder)) == TAGS_AN_HOUR
 
 
 def figures(commits: Histogram, stats: Stats) -> tuple[Overview, Vitals]:

@@ -91,12 +91,14 @@ class Degree:
         """
         before = self._context.now.monotonic - SETTLED
         hidden = self._context.config.gossip_endpoint is None
-        return [
+        settled = [
             link
             for link in self._links.native()
             if link.opened < before
             and (hidden or ((m := self._table.get(link.peer or "")) and m.url is not None))
         ]
+        # Messages that are under way on a link are lost with it.
+        return [link for link in settled if link.sole_way_at < before] or settled
 
     def _shed(self) -> None:
         """Close some links if there are too many."""

@@ -98,12 +98,13 @@ class Query:
 class Blocking(Generic[T]):
     """Messages for a thread: an iterator, and a context manager that closes it.
 
-    Create it in the event loop in which the subscription is read.
+    Create it in the node's event loop, where the subscription is read.
     """
 
     def __init__(self, subscription: Subscription[T], wait: float | None) -> None:
         self._subscription = subscription
-        self._loop = asyncio.get_running_loop()
+        self._port = serving_port()
+        self._loop = self._port.loop
         self._timer = None if wait is None else self._loop.call_later(wait, _finish, subscription)
         self._batch: deque[T] = deque()
         self._next: futures.Future[list[T]] | None = None
@@ -137,6 +138,7 @@ class Blocking(Generic[T]):
         return self._batch.popleft()
 
     def _fetch(self) -> None:
+        asking.refuse_own_loop(self._port, "alisten")
         if self._next is None:
             self._next = asyncio.run_coroutine_threadsafe(self._subscription.batch(), self._loop)
         try:

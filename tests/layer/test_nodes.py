@@ -48,7 +48,7 @@ class Consumer:
         """Read on, and return the first message that is wanted."""
         for _ in range(1000):
             message = json.loads(self._socket.recv(timeout=40))
-            message["changes"] = json.loads(message["changes"])
+            message["changes"] = json.loads(message.get("changes") or message["messages"])
             self.messages.append(message)
             if wanted(message):
                 return message
@@ -115,7 +115,12 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
 
 def cache_set(process: NodeProcess, key: str, value: object) -> None:
     """Set a key through the cache, in a shell beside this process."""
-    program = f"from django.core.cache import caches; caches['gossip'].set({key!r}, {value!r})"
+    shell(
+        process, f"from django.core.cache import caches; caches['gossip'].set({key!r}, {value!r})"
+    )
+
+
+def shell(process: NodeProcess, program: str) -> None:
     done = run(
         [sys.executable, "-m", "django", "shell", "-c", program],
         cwd=ROOT,
@@ -178,6 +183,7 @@ def test_each_process_hears_a_change_once_and_notices_a_takeover(
 ) -> None:
     shared = {
         "GOSSIP_LAYER_PREFIXES": "*",
+        "GOSSIP_LAYER_TOPICS": "chat/",
         "GOSSIP_DATA_DIR": str(tmp_path / "node"),
         "PUBLIC_URL": "http://localhost",
     }
@@ -187,7 +193,13 @@ def test_each_process_hears_a_change_once_and_notices_a_takeover(
     consumers = [stage.consumer(leader), stage.consumer(follower)]
     if backend == MEMORY:
         # The first consumer of a process starts its publisher.
-        consumers[1].gap()
+        for consumer in consumers:
+            for kind in ("gossip.entries", "gossip.messages"):
+                if all(each["type"] != kind for each in consumer.messages):
+                    consumer.until(lambda each, kind=kind: each["type"] == kind)
+    shell(follower, "from gossip.services import send; send('sign', 1); send('chat/a', 2)")
+    for consumer in consumers:
+        assert consumer.change(kind="message")["topic"] == "chat/a"
     for key in "ab":
         cache_set(follower, key, 1)
     for consumer in consumers:

@@ -1,7 +1,11 @@
 """The watches of a process that does not run the node."""
 
+import pytest
+
+from gossip.core import posts
 from gossip.core.replica.entries import Entry
-from gossip.runtime.watch import Interest
+from gossip.runtime.listeners import Gap, Message, Topics
+from gossip.runtime.watch import Interest, WatchEnded
 from tests.rpc.test_remote import World, alias, world
 from tests.support.runtime import until
 
@@ -18,3 +22,16 @@ async def test_watchers_share_one_copy_of_a_change(world: World) -> None:
     assert one.subject == "k"
     assert one is other
     await world.stop()
+
+
+async def test_listeners_share_a_message_and_learn_that_the_worker_is_lost(world: World) -> None:
+    first, second = [await world.remote.listen(Topics(), world.remote.loop) for _ in range(2)]
+    world.node.listeners.deliver([posts.Message("b", "a", b"1"), posts.Gap("b")])
+    await until(lambda: first.has_changes and second.has_changes)
+    one, other = await first.batch(), await second.batch()
+    assert one == [Message("b", "a", b"1"), Gap("b")]
+    assert one[0] is other[0]
+    await world.stop()
+    with pytest.raises(WatchEnded) as ended:
+        await anext(first)
+    assert ended.value.reason == "lost"

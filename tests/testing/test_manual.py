@@ -20,4 +20,4 @@ def test_the_examples_of_the_testing_page_pass(tmp_path: Path) -> None:
     run = subprocess.run(
         command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
     )
-    assert "3 passed" in run.stdout, run.stdout + run.stderr
+    assert "4 passed" in run.stdout, run.stdout + run.stderr

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack
 from itertools import islice, repeat
 
 import pytest
@@ -130,17 +129,6 @@ def test_a_slow_listener_ends_with_an_error(
     with pytest.raises(WatchEnded, match="too slow"):
         next(messages)
     assert services.listener_counts().dropped == 1
-
-
-async def test_stalled_listeners_of_different_topics_are_bounded_together(node: MemoryNode) -> None:
-    value = "x" * 131_000
-    async with AsyncExitStack() as held:
-        for topic in "abcdefgh":
-            await held.enter_async_context(services.alisten(topic))
-        # None of them reaches its own bound.
-        for topic in "abcdefgh" * (watchers.HELD // len(value) // 8 + 2):
-            node.deliver("b", topic, value)
-        assert services.listener_counts().dropped == 8
 
 
 async def test_one_listener_too_many_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

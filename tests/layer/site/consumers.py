@@ -1,5 +1,6 @@
-"""A consumer that passes on all that arrives in both groups."""
+"""A consumer that passes on all that arrives in the node's groups."""
 
+from collections import defaultdict
 from typing import Any
 
 from channels.generic.websocket import AsyncJsonWebsocketConsumer
@@ -10,7 +11,8 @@ from gossip import layer
 class Changes(AsyncJsonWebsocketConsumer):
     async def connect(self) -> None:
         self.groups = [await layer.entries_group(), await layer.members_group()]
-        self.positions = {"gossip.entries": layer.Position(), "gossip.members": layer.Position()}
+        self.groups.append(await layer.messages_group())
+        self.positions: dict[str, layer.Position] = defaultdict(layer.Position)
         for group in self.groups:
             await self.channel_layer.group_add(group, self.channel_name)
         await self.accept()
@@ -18,4 +20,4 @@ class Changes(AsyncJsonWebsocketConsumer):
     async def gossip_entries(self, message: dict[str, Any]) -> None:
         await self.send_json(message | {"missed": self.positions[message["type"]].missed(message)})
 
-    gossip_members = gossip_entries
+    gossip_members = gossip_messages = gossip_entries

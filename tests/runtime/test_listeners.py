@@ -1,0 +1,31 @@
+"""The feed of messages."""
+
+import asyncio
+
+import pytest
+
+from gossip.core.posts import Message
+from gossip.runtime.listeners import QUEUED, Listeners, Topics
+from gossip.runtime.watch import WatchRefused
+from gossip.runtime.watchers import HELD
+
+
+async def test_stalled_listeners_are_bounded_together_and_a_prompt_one_stays() -> None:
+    listeners, loop, value = Listeners(), asyncio.get_running_loop(), b"1" * 131_072
+    stalled = [listeners.listen(Topics(topic), loop) for topic in "abcdefgh"]
+    prompt = listeners.listen(Topics(), loop)
+    assert HELD / len(stalled) < QUEUED, "none reaches its own bound"
+    for topic in "abcdefgh" * (HELD // len(value) // len(stalled) + 1):
+        listeners.deliver([Message("b", topic, value)])
+        assert (await anext(prompt)).key == topic
+    assert (listeners.counts.watching, listeners.counts.dropped) == (1, len(stalled))
+
+
+async def test_at_a_stop_listeners_get_what_waits_and_new_ones_are_refused() -> None:
+    listeners, loop = Listeners(), asyncio.get_running_loop()
+    listener = listeners.listen(Topics(), loop)
+    listeners.deliver([Message("b", "a", b"1")])
+    listeners.close()
+    assert [item.key async for item in listener] == ["a"]
+    with pytest.raises(WatchRefused):
+        listeners.listen(Topics(), loop)

@@ -1,0 +1,93 @@
+"""`gossipnode tag`, `send`, `listen` and `ask`, as scripts use them."""
+
+import json
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from gossipnode.client import Client
+from tests.support.asked_node import url
+from tests.support.command import Ended, Script
+from tests.support.process import NodeProcess
+
+
+@contextmanager
+def listening(script: Script, *arguments: str) -> Iterator["subprocess.Popen[str]"]:
+    """Start `listen`, wait until it says that it listens, and kill it in the end."""
+    with script.start("listen", *arguments) as process:
+        try:
+            assert process.stderr is not None
+            assert process.stderr.readline() == "gossipnode: listening\n"
+            yield process
+        finally:
+            process.kill()
+
+
+def test_tags_are_set_printed_and_found(script: Script, node: NodeProcess) -> None:
+    assert script("tag", "url=http://a/?b=c") == script("tag", "empty", "") == Ended(0, "")
+    assert script("tag", "url").output == "http://a/?b=c\n"
+    tags = {"empty": "", "url": "http://a/?b=c"}
+    assert json.loads(script("members", "--tag", "url", "--json").output)["tags"] == tags
+    assert script("members").output.endswith(f"\t{node.client.node_id()}\n")
+    watched = script("watch", "--members", "--current", "--once").output
+    assert watched.endswith("\tempty=,url=http://a/?b=c\n")
+    assert script("members", "--tag", "url", "--tag", "empty=no").code == 3
+    assert script("tag", "absent").code == 3
+
+
+def test_options_that_cannot_be_followed_are_refused(script: Script) -> None:
+    for arguments in (
+        ("tag", "--delete"),
+        ("tag", "name", "--ttl", "5"),
+        ("listen", "--parse"),
+        ("ask", "t", "v", "--to", "id", "--count", "2"),
+        ("send", "t", "v", "--to", ""),
+    ):
+        assert script(*arguments).code == 2, arguments
+    assert script("send", "t", "v", "--to", "nobody").code == 3
+
+
+def test_listen_prints_each_message_in_one_line(script: Script, node: NodeProcess) -> None:
+    with listening(script, "print/", "--once") as process:
+        assert script("send", "print/a", given="two\nlines\x1b") == Ended(0, "")
+        line = f"{node.client.node_id()}\tprint/a\ttwo\\u000alines\\u001b\n"
+        assert (process.communicate(timeout=30)[0], process.returncode) == (line, 0)
+
+
+def test_the_output_is_the_reply_and_no_shell_reads_a_message(
+    script: Script, node: NodeProcess
+) -> None:
+    text = "$(touch made); `touch made` '\""
+    program = """sh -c 'printf "%s|" "$GOSSIP_MESSAGE_TOPIC"; cat; echo'"""
+    with listening(script, "echo", "--exec", program), Client(url(node)) as client:
+        asked = script("ask", f"echo{text}", text, "--to", node.client.node_id(), "--json")
+        assert json.loads(asked.output)["value"] == f"echo{text}|{text}"
+        # More than a pipe holds, in both directions.
+        with client.ask("echo", "x" * 131_000) as replies:
+            assert next(replies).value == "echo|" + "x" * 131_000
+    assert not (script.directory / "made").exists()
+
+
+def test_a_program_that_fails_gives_no_reply_and_the_listener_goes_on(
+    script: Script, node: NodeProcess
+) -> None:
+    # Here the operator wants the messages to be code.
+    with listening(script, "run", "--exec", "sh", "--parse"), Client(url(node)) as client:
+        failures = (
+            "echo 1; exit 9",
+            "echo no JSON",
+            r"printf '\377'",
+            "exec yes",
+            "seq -s '' 50000",
+        )
+        failed = [client.ask("run", code, wait=1) for code in failures]
+        with client.ask("run", "echo '[1]'", wait=30) as replies:
+            assert next(replies).value == [1]
+        assert [list(replies) for replies in failed] == [[]] * len(failures)
+
+
+def test_count_wants_different_members(script: Script, node: NodeProcess) -> None:
+    with listening(script, "twice", "--exec", "cat"), listening(script, "twice", "--exec", "cat"):
+        asked = script("ask", "twice", "v", "--count", "2", "--wait", "1")
+    refusal = "gossipnode: only 1 of 2 members replied in time\n"
+    assert asked == Ended(124, f"{node.client.node_id()}\tv\n", refusal)

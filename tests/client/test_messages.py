@@ -1,0 +1,143 @@
+"""Tags, messages and queries of both clients, at two real nodes."""
+
+from collections.abc import Iterator
+from itertools import islice
+
+import pytest
+
+from gossipnode.client import (
+    AnswerLost,
+    BadRequest,
+    Client,
+    Gap,
+    MemberMissing,
+    Message,
+    Unreachable,
+    hearing,
+)
+from tests.client.conftest import Connect, Waited
+from tests.support.asked_node import url
+from tests.support.cluster import Cluster
+from tests.support.nowhere import CLOSED
+from tests.support.waiting import eventually
+
+DEAD = f"http://127.0.0.1:{CLOSED}"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with Cluster(tmp_path_factory.mktemp("messages"), 2) as nodes:
+        yield nodes
+
+
+def heard(item: Message | Gap) -> Message:
+    assert isinstance(item, Message)
+    return item
+
+
+def test_a_tag_belongs_to_the_first_url_and_a_watch_reports_it(
+    cluster: Cluster, connect: Connect
+) -> None:
+    first, second = map(url, cluster)
+    one, other = connect([first, second]), connect(second)
+    eventually(lambda: other.members(tag="role") == [])
+    changes = other.watch_members(current=True)
+    assert [member.tags for member in islice(changes, 2)] == [{}, {}]
+
+    one.tag("role", "a=b, ü&c", ttl=60)
+    assert (one.tags(), other.tags()) == ({"role": "a=b, ü&c"}, {})
+    changed = next(changes)
+    assert (changed.node_id, changed.tags) == (one.members()[0].node_id, one.tags())
+    assert [each.node_id for each in other.members(tag="role=a=b, ü&c")] == [changed.node_id]
+    assert other.members(tag=["role", "zone"]) == []
+    one.untag("role")
+    one.untag("role")
+    assert next(changes).tags == {}
+
+    with pytest.raises(Unreachable):
+        connect([DEAD, second], retries=0).tag("role", "elsewhere")
+    assert other.tags() == {}
+
+
+def test_a_listener_gets_what_is_sent_before_its_first_step(
+    cluster: Cluster, connect: Connect
+) -> None:
+    first, second = (node.client.node_id() for node in cluster)
+    sender = connect([DEAD, url(cluster.nodes[0])])
+    messages = connect([DEAD, url(cluster.nodes[1])]).listen("news/")
+    sender.send("other", 0)
+    sender.send("news/a", None)
+    sender.send_many(("news/b", number) for number in range(1_000))
+    assert next(messages) == Message(first, "news/a", None)
+    assert [heard(each).value for each in islice(messages, 1_000)] == list(range(1_000))
+    sender.send("news/c", "mine", to=first)
+    sender.send("news/c", {"for": "you"}, to=second)
+    assert next(messages) == Message(first, "news/c", {"for": "you"}, to=second)
+
+
+def test_a_reply_comes_from_the_member_that_was_asked(cluster: Cluster, connect: Connect) -> None:
+    first, second = map(url, cluster)
+    service = connect([second, first])
+    queries = service.listen("double")
+    # As after a failure, the client would now send other requests to the next node.
+    getattr(service, "_client", service)._nodes.prefer(1)
+    replies = connect(first).ask("double", 21, wait=1)
+    query = heard(next(queries))
+    service.reply(query, query.value * 2)
+    expected = [(cluster.nodes[1].client.node_id(), 42)]
+    assert [(reply.sender, reply.value) for reply in replies] == expected
+
+
+def test_what_cannot_be_sent_is_refused_by_the_call(cluster: Cluster, connect: Connect) -> None:
+    client = connect(url(cluster.nodes[0]))
+    for call in (client.send, client.ask):
+        with pytest.raises(MemberMissing):
+            call("topic", 1, to="nobody")
+        for topic, value, to in (("", 1, None), ("t", "x" * 131_072, None), ("t", 1, "")):
+            with pytest.raises(BadRequest):
+                call(topic, value, to=to)
+    for wait in (-1, 301, float("inf")):
+        with pytest.raises(BadRequest):
+            client.ask("topic", 1, wait=wait)
+    with pytest.raises(BadRequest, match="no query"):
+        client.reply(Message("somebody", "topic", 1), 2)
+    for name, value in (("", "v"), ("a b", "v"), ("..", "v"), ("long", "x" * 1_024)):
+        with pytest.raises(BadRequest):
+            client.tag(name, value)
+    with pytest.raises(Unreachable):
+        connect(DEAD, retries=0).listen()
+
+
+def test_at_a_frozen_node_no_message_is_repeated_and_a_listener_moves_on(
+    cluster: Cluster, connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(hearing, "SHORT_SILENCE", 0.5)
+    frozen, well = cluster
+    urls = list(map(url, cluster))
+    moving, witness = connect(urls).listen("frozen"), connect(urls[1]).listen("frozen")
+    frozen.pause()
+    try:
+        with pytest.raises(AnswerLost, match="the message may have been sent"):
+            connect(urls, timeout=0.3).send("frozen", "once")
+        assert next(moving) == Gap()
+        connect(urls[1]).send("frozen", "next")
+        assert next(moving) == next(witness) == Message(well.client.node_id(), "frozen", "next")
+    finally:
+        frozen.resume()
+
+
+def test_after_a_crash_listeners_report_a_gap_and_queries_fail(cluster: Cluster) -> None:
+    node = cluster.nodes[0]
+    blocking, waited = Client(url(node)), Waited(url(node))
+    listeners = [client.listen("crash") for client in (blocking, waited)]
+    queries = [client.ask("unheard", 1, wait=60) for client in (blocking, waited)]
+    node.kill()
+    for replies in queries:
+        with pytest.raises(AnswerLost, match="replies may be missing"):
+            next(replies)
+    node.bring_up()
+    assert [next(each) for each in listeners] == [Gap(), Gap()]
+    blocking.send("crash", "over")
+    assert [heard(next(each)).value for each in listeners] == ["over", "over"]
+    blocking.close()
+    waited.close()

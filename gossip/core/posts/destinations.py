@@ -71,7 +71,8 @@ class Destinations:
         for to in due[:_AT_ONCE]:
             if (marks := self._marked.pop(to) + 1) < len(MARKS):
                 self._marked[to] = marks
-        return due[:_AT_ONCE]
+        # A mark for a silent member would flood the cluster in vain.
+        return [to for to in due[:_AT_ONCE] if to not in self._silent]
 
     def _look_for_returns(self) -> None:
         now, before = self._context.now.monotonic, self._silent

@@ -16,7 +16,7 @@ MEMORY = 64 * 1_048_576
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     # A busy machine may need seconds to fill the buffers in front of a paused node.
-    settings = {"GOSSIP_PROBE_INTERVAL": "4"}
+    settings = {"GOSSIP_PROBE_INTERVAL": "4000"}
     with Cluster(tmp_path_factory.mktemp("flood"), 2, settings=settings) as cluster:
         yield cluster
 

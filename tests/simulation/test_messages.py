@@ -10,6 +10,7 @@ from gossip.core.config import Config
 from gossip.core.effects import Effect, Send
 from gossip.core.events import Event, FrameReceived, Instant, LinkId
 from gossip.core.limits import Limits
+from gossip.core.members.record import NATIVE
 from gossip.core.node import Node
 from gossip.core.posts import Gap, Message
 from gossip.core.posts.posts import signed_text
@@ -18,7 +19,7 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
-from tests.simulation.clusters import CALM, crowd, formed
+from tests.simulation.clusters import CALM, crowd, formed, meshed
 from tests.simulation.talking import Talk
 from tests.support.frames import key_of
 from tests.support.meeting import rules
@@ -163,6 +164,30 @@ def test_a_sender_with_a_wrong_clock_is_forwarded() -> None:
     cluster.hosts["n001"].skew = -3_600_000
     chatter(talk, ["n001"], rounds=2, apart=0.5)
     assert talk.judge() == 0
+
+
+class Earlier(Node):
+    """A node of a release without messages."""
+
+    def __init__(self, config: Config, rng: Random) -> None:
+        super().__init__(config, rng)
+        self._context.me = msgspec.structs.replace(self._context.me, capabilities=(NATIVE,))
+
+
+def test_an_earlier_release_between_two_nodes_gets_nothing_and_a_gap_follows() -> None:
+    def make_node(config: Config, rng: Random) -> Node:
+        return (Earlier if config.node_id == "n000" else Node)(config, rng)
+
+    talk = Talk(cluster := Cluster(1, 3, make_node=make_node))
+    cluster.partition(["n001"], ["n002"])
+    cluster.start(apart=0.1)
+    cluster.run(30)
+    talk.send("n001")
+    cluster.run(30)
+    cluster.heal()
+    cluster.wait_for(lambda: meshed(cluster), within=60, every=0.5)
+    cluster.run(4)
+    assert (talk.heard("n000"), talk.heard("n002")) == ([], [Gap("n001")])
 
 
 class Liar(Node):

@@ -12,7 +12,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.effects import Deliver
-from gossip.core.members.member import Member, Status
+from gossip.core.members.member import Member
 from gossip.core.members.record import PeerRecord, bound_id
 from gossip.core.members.rules import Admission
 from gossip.core.members.table import Table
@@ -25,20 +25,18 @@ FRESH = 60.0
 delivers nothing twice."""
 
 
-class _Sender(msgspec.Struct):
+class _Sender(msgspec.Struct, gc=False):
     """One member that can send messages."""
 
     listed: int
     """The run that its record named last."""
     run: int
-    """The present run: a frame may be ahead of the record."""
+    """The present run: a frame may be ahead of the record. 0: an earlier release."""
     previous: int = 0
     streams: dict[str, Stream] = {}
     """By destination: empty for all, or our id."""
-    present: bool = False
-    """The run was alive while we were."""
     parted: bool = False
-    """The run ended in order, and sent us its last marks."""
+    """The run ended in order, and sent us its last marks or ended before we knew it."""
     heard_at: float = -inf
     bound_key: str = ""
     """The node key that its id comes from, if it has had one."""
@@ -98,7 +96,7 @@ class Senders:
         if post.run != sender.run:
             self._context.refuse("post-stale")
             return
-        sender.present, sender.heard_at = True, self._context.now.monotonic
+        sender.heard_at = self._context.now.monotonic
         if (stream := sender.streams.get(post.to)) is None:
             stream = sender.streams[post.to] = Stream(node_id)
         if before_us:
@@ -125,25 +123,23 @@ class Senders:
         record = member.record
         if (sender := self._senders.get(record.node_id)) is None:
             sender = self._senders[record.node_id] = _Sender(record.started, record.started)
-            sender.bound_key = _bound_key(record)
+            sender.bound_key, sender.parted = _bound_key(record), record.left is not None
         if sender.listed != record.started:
             sender.listed = record.started
             sender.bound_key = sender.bound_key or _bound_key(record)
             if sender.run != record.started:
                 self._begin(record.node_id, sender, record.started)
-        if member.status is Status.ACTIVE and CAPABILITY in record.capabilities:
-            sender.present = True
         return sender
 
     def _begin(self, node_id: str, sender: _Sender, run: int) -> None:
         self._end(node_id, sender)
         sender.previous, sender.run, sender.streams = sender.run, run, {}
-        sender.present = sender.parted = False
+        sender.parted = False
 
     def _end(self, node_id: str, sender: _Sender) -> None:
         for stream in sender.streams.values():
             self._advance(stream, stream.give_up)
-        if sender.present and not sender.parted:
+        if sender.run and not sender.parted:
             self.deliver([Gap(node_id)])
 
     def parted(self, member: Member) -> None:

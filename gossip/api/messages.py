@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.api import conditions, events, parsers
+from gossip.api import conditions, events, parsers, turns
 from gossip.api.batches import MAX_BATCH
 from gossip.api.responses import iso
 from gossip.runtime.watch import Subscription
@@ -49,8 +49,8 @@ class Sending(NamedTuple):
     """Seconds for the replies to the only message; None if it is no query."""
 
 
-def read(request: HttpRequest) -> Sending:
-    """Return the body. Raises DRF's exceptions."""
+async def read(request: HttpRequest) -> Sending:
+    """Return the body. Raises DRF's exceptions, and `SendRefused`."""
     parsers.refuse_options(request)
     conditions.refuse(request, "A message takes no condition")
     for name in _Single.__struct_fields__:
@@ -58,6 +58,7 @@ def read(request: HttpRequest) -> Sending:
         if name in request.GET:
             raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
     text = parsers.body(request, MAX_BATCH)
+    await turns.take(len(text))
     if parsers.decoded(text, _decode_form).messages:
         return Sending(list(map(_outgoing, parsers.decoded(text, _decode_several).messages)))
     single = parsers.decoded(text, _decode_single)

@@ -29,7 +29,7 @@ class MessagesView(NodeView):
     async def post(self, request: Request) -> HttpResponseBase:
         """Send messages, or send a query and stream its replies."""
         heartbeat = self.query.read(request)["heartbeat"]
-        sending = messages.read(request)
+        sending = await messages.read(request)
         if sending.wait is None:
             await services.asend_many(sending.messages)
             return success(status=202, sent=len(sending.messages))

@@ -1,0 +1,37 @@
+"""Lets large requests to send messages take turns, so that they leave time for the node.
+
+To check a megabyte of values takes up to some tenths of a second, in the event loop of the node.
+Many such requests in one turn of the loop would keep it from answering its peers.
+"""
+
+import asyncio
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from gossip.services import SendRefused
+
+SMALL: Final = 16_384
+"""Bytes of a body that needs no turn: milliseconds of work at worst."""
+PATIENCE: Final = 3.0
+"""Seconds that a request waits for its turn: well below the time-outs of clients."""
+
+_locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
+
+
+async def take(size: int) -> None:
+    """Wait until the caller may work on a body of this size, up to its next `await`.
+
+    The next caller waits as long again as that work took. Raises `SendRefused`.
+    """
+    if size <= SMALL:
+        return
+    loop = asyncio.get_running_loop()
+    lock = _locks.setdefault(loop, asyncio.Lock())
+    try:
+        async with asyncio.timeout(PATIENCE):
+            await lock.acquire()
+    except TimeoutError:
+        detail = "too many large requests wait: nothing was sent, try again later"
+        raise SendRefused("overloaded", detail) from None
+    began = loop.time()
+    loop.call_soon(lambda: loop.call_later(loop.time() - began, lock.release))

@@ -14,7 +14,15 @@ from typing import Final
 
 from gossip.core.effects import Notice
 from gossip.core.replica.entries import Entry
-from gossip.runtime.watch import Change, ChangeKind, Interest, Watch, WatchEnded, WatchRefused
+from gossip.runtime.watch import (
+    Change,
+    ChangeKind,
+    Interest,
+    Subscription,
+    Watch,
+    WatchEnded,
+    WatchRefused,
+)
 from gossip.runtime.watchers import HELD, WatchCounts, Watchers
 
 RING: Final = 2 * 1_048_576
@@ -32,7 +40,7 @@ class Feed:
         """Whether changes are recorded. If not, `entry` and `member` need not be called."""
         self._most_kept = ring
         self._linger = linger
-        self._watchers = Watchers(self._leave, held)
+        self._watchers: Watchers[Change] = Watchers(self._leave, held)
         self._ring: deque[Change] = deque()
         self._kept = 0
         self._epoch = ""
@@ -123,7 +131,7 @@ class Feed:
             self._epoch = secrets.token_hex(4)
             self.watched = True
 
-    def _leave(self, watch: Watch) -> None:
+    def _leave(self, watch: Subscription[Change]) -> None:
         if self._watchers.remove(watch) and not self._watchers:
             self._forget_soon()
 

@@ -12,8 +12,8 @@ from statistics import median
 import msgspec
 
 from tests.benchmarks import nodes
-from tests.benchmarks.http import Connection, post
 from tests.benchmarks.bursts import flood
+from tests.benchmarks.http import Connection, post
 from tests.benchmarks.streams import Stream, following, opened, posting
 
 ROUNDS = 100

@@ -110,9 +110,7 @@ _BATCHED: Final = OpenApiResponse(
 )
 _EVENTS: Final = "Events `hello`, `data_set`, `data_deleted`, `peer_…`, `gap` and `end`"
 _TAG: Final = "[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}"
-_NAME: Final = OpenApiParameter(
-    "name", str, "path", pattern=f"^{_TAG}$", description="Of the tag"
-)
+_NAME: Final = OpenApiParameter("name", str, "path", pattern=f"^{_TAG}$", description="Of the tag")
 _TAGS: Final = OpenApiParameter(
     "tag",
     {"type": "array", "items": {"type": "string", "pattern": rf"^{_TAG}(=[\s\S]*)?$"}},

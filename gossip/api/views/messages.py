@@ -28,11 +28,11 @@ class MessagesView(NodeView):
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Send messages, or send a query and stream its replies."""
-        heartbeat = self.query.read(request)["heartbeat"]
         sending = await messages.read(request)
         if sending.wait is None:
             await services.asend_many(sending.messages)
             return success(status=202, sent=len(sending.messages))
+        heartbeat = self.query.read(request)["heartbeat"]
         replies = messages.replies(sending.messages[0], sending.wait, heartbeat)
         return await event_stream(request, replies)
 

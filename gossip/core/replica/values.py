@@ -29,9 +29,7 @@ _STORED = Limits()
 _decode = msgspec.json.Decoder().decode
 _encode = msgspec.json.Encoder().encode
 
-# Without a match, a text has no number that JavaScript would change. A match inside a string only
-# costs a walk over the value.
-_maybe_not_normal = re.compile(rb"\d{16}|\d[.eE]|-0").search
+_SHAPES = bytes.maketrans(b"123456789eE", b"000000000..")
 _maybe_beyond_safe = re.compile(rb"\d{16}").search
 # Earlier versions wrote the shortest form, and stored `9007199254740992.0` and `1e18`.
 _maybe_shortened = re.compile(rb"\d(?:\.0|e1[6-9]|e20)(?!\d)").search
@@ -55,6 +53,16 @@ def normalise(text: bytes, limits: Limits) -> bytes:
     if len(compact) > limits.value:
         raise EntryFault("value-size", f"the value is larger than {limits.value} bytes")
     return compact
+
+
+def _maybe_not_normal(text: bytes) -> bool:
+    """Whether a text may have a number that JavaScript would change.
+
+    A find inside a string only costs a walk over the value. A regular expression would be far
+    slower on long texts.
+    """
+    shape = text.translate(_SHAPES)
+    return b"0." in shape or b"0000000000000000" in shape or b"-0" in text
 
 
 def respelled(stored: bytes) -> bytes:

@@ -40,6 +40,8 @@ def options(
     if secret := _token(token or os.environ.get(TOKEN) or ""):
         headers["Authorization"] = f"Bearer {secret}"
     shared = {"headers": headers, "timeout": timeout, "verify": tls or _authorities(bases)}
+    # Each open stream keeps a connection. With a cap, open queries would block their own replies.
+    shared["limits"] = httpx.Limits(max_connections=None, max_keepalive_connections=20)
     # Requests to this machine use no proxy, whatever NO_PROXY says.
     return [shared | {"base_url": base, "trust_env": not is_loopback(base.host)} for base in bases]
 

@@ -170,7 +170,8 @@ class AsyncClient:
     ) -> AsyncStream[Message]:
         """Send a query; return the replies of the next `wait` seconds. See `Client.ask`."""
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
-        return await AsyncStream.open(self._hear(Asking(topic, value, to, wait, attempts)))
+        async with self._turns.get():
+            return await AsyncStream.open(self._hear(Asking(topic, value, to, wait, attempts)))
 
     async def health(self) -> Health:
         """Return the health of the node."""

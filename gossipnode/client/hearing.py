@@ -29,12 +29,12 @@ SHORT_SILENCE: Final = 3.0 * HEARTBEAT
 """Seconds without a byte after which a listener of several nodes leaves one. It is longer than that
 of a watch, because a needless change loses messages."""
 
-T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
 
 _log = logging.getLogger("gossipnode.client")
 
 
-class Hearing(ABC, Generic[T]):
+class Hearing(ABC, Generic[T_co]):
     """Finds the items of a stream in the bytes of its connections."""
 
     def __init__(self, attempts: Attempts) -> None:
@@ -54,7 +54,7 @@ class Hearing(ABC, Generic[T]):
         """Return the arguments of `build_request` of an `httpx` client."""
 
     @abstractmethod
-    def receive(self, received: bytes) -> Iterator[T | None]:
+    def receive(self, received: bytes) -> Iterator[T_co | None]:
         """Yield the items in these bytes. The stream begins with one None, once it is open."""
 
     @abstractmethod

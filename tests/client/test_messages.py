@@ -88,6 +88,15 @@ def test_a_reply_comes_from_the_member_that_was_asked(cluster: Cluster, connect:
     assert [(reply.sender, reply.value) for reply in replies] == expected
 
 
+def test_open_queries_do_not_block_their_own_replies(cluster: Cluster, connect: Connect) -> None:
+    client = connect(url(cluster.nodes[0]), retries=0)
+    queries = client.listen("open")
+    # With the listener, one connection more than httpx allows by default.
+    asked = [client.ask("open", number, wait=60) for number in range(100)]
+    client.reply(heard(next(queries)), "first")
+    assert next(asked[0]).value == "first"
+
+
 def test_what_cannot_be_sent_is_refused_by_the_call(cluster: Cluster, connect: Connect) -> None:
     client = connect(url(cluster.nodes[0]))
     for call in (client.send, client.ask):

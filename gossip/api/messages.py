@@ -12,8 +12,7 @@ from gossip import services
 from gossip.api import conditions, events, parsers, turns
 from gossip.api.batches import MAX_BATCH
 from gossip.api.responses import iso
-from gossip.runtime.watch import Subscription
-from gossip.services import Gap, Listener, Message, Outgoing
+from gossip.services import Gap, Listener, Message, Outgoing, Subscription
 
 
 class _Message(msgspec.Struct, forbid_unknown_fields=True):

@@ -271,6 +271,16 @@ class StatsSerializer(ObjectSerializer[Counters]):
         source="overview.state_bytes", help_text="Estimated memory, with tombstones"
     )
     maxStateBytes = CountField(source="overview.max_state_bytes", help_text="The quota in force")
+    postsSent = CountField(
+        source="overview.stats.posts_sent", help_text="Messages that programs sent at this node"
+    )
+    postsDelivered = CountField(
+        source="overview.stats.posts_delivered", help_text="Such messages that arrived here"
+    )
+    postsForwarded = CountField(
+        source="overview.stats.posts_forwarded", help_text="Frames with them that were passed on"
+    )
+    gaps = CountField(source="overview.stats.gaps", help_text="Possible losses of such messages")
 
     def answer_timeout(self, counters: Counters) -> int:
         return round(counters.overview.answer_timeout * 1000)

@@ -114,6 +114,21 @@ def test_the_answer_for_an_unknown_key_matches_the_document(node: NodeProcess) -
     schema["/gossip/data/{key}"]["GET"].validate_response(answer)
 
 
+@pytest.mark.parametrize(("more", "status"), [({}, 202), ({"to": "x"}, 404), ({"wait": 0.01}, 200)])
+def test_the_answers_to_a_message_match_the_document(
+    node: NodeProcess, more: dict[str, object], status: int
+) -> None:
+    answer = httpx.post(
+        f"http://localhost:{node.port}/gossip/messages",
+        json={"topic": "news", "value": 1} | more,
+        headers={"Authorization": f"Bearer {node.settings.get('GOSSIP_API_TOKENS')}"},
+        trust_env=False,
+    )
+    assert answer.status_code == status
+    if status != 200:
+        schema["/gossip/messages"]["POST"].validate_response(answer)
+
+
 def test_the_event_stream_begins_as_documented(node: NodeProcess) -> None:
     answer = node.client.request("HEAD", WITHOUT_END)
     assert answer.status == 200

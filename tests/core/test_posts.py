@@ -122,6 +122,13 @@ def test_an_invalid_message_is_neither_delivered_nor_forwarded(item: bytes) -> N
     assert subject.refused.total() == 1
 
 
+def test_a_plain_frame_that_is_too_long_or_for_another_node_is_invalid() -> None:
+    subject = linked()
+    for each in post(1, items=post(1, LONG).items * 3), post(1, to="b"):
+        assert subject.receive(1, framed(each)) == []
+    assert subject.refused == {"post": 2}
+
+
 def test_a_signed_frame_is_forwarded_once_and_while_it_has_hops() -> None:
     subject = linked()
     frame = signed(subject, post(1, to="a"))

@@ -154,7 +154,7 @@ class Posts:
         if post.origin:
             self._receive_signed(link, post)
             return
-        if post.to not in ("", self._me):
+        if post.to not in ("", self._me) or sum(map(len, post.items)) > self._limits.frame_sent:
             raise FrameFault("post")
         member = self._table.get(link.peer or "")
         key = link.proven.node_key if link.proven else ""

@@ -70,8 +70,10 @@ async def _medians(ports: Sequence[int]) -> list[float]:
 async def _spread(connection: Connection, request: bytes, streams: Sequence[Stream]) -> float:
     await asyncio.sleep(PAUSE)
     began = time.perf_counter()
-    answer, *_ = await asyncio.gather(connection.ask(request), *map(Stream.events, streams))
+    answer = await connection.ask(request)
     assert answer.status in {201, 202}, answer
+    for stream in streams:
+        await stream.events()
     return time.perf_counter() - began
 
 

@@ -33,9 +33,8 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve the connection until it closes.
 
-        Channels' own loop creates a task and visits a thread for every frame, which costs 300 µs
-        instead of 3. This consumer uses neither the database nor the channel layer, so it needs
-        neither.
+        Channels' own loop creates a task and visits a thread for every frame, which costs far more
+        than the frame. This consumer uses no database and no channel layer, so it needs neither.
         """
         self.scope, self.base_send = scope, send
         await self.websocket_connect(await receive())

@@ -58,7 +58,7 @@ async def status(request: HttpRequest) -> HttpResponseBase:
     except (services.NoEngine, services.Unavailable) as error:
         cause = str(error) if isinstance(error, services.Unavailable) else ""
         return _page(request, "gossip/no_node.html", {"cause": cause}, 503, {"Retry-After": "1"})
-    # In a thread: it takes some 10 ms, too long for the event loop.
+    # In a thread: rendering takes too long for the event loop.
     return await asyncio.to_thread(lambda: _page(request, "gossip/status.html", _context(*reading)))
 
 

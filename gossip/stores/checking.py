@@ -76,8 +76,8 @@ def key_of(row: Row) -> str | None:
 def _plainly_has_hash(value: bytes | None, expected: bytes) -> bool:
     """Return whether the value has this hash as it is, or once the names in it are sorted.
 
-    That is true of all sound values but those with rare numbers or names, and takes a tenth of the
-    time of the canonical form.
+    That is true of all sound values but those with rare numbers or names, and is much faster to
+    check than the canonical form.
     """
     if value is None:
         return not expected

@@ -29,7 +29,7 @@ from gossip.utils.log import get_logger
 log = get_logger()
 
 BATCH = 1_000
-"""Entries loaded at a time: about 10 ms of work, so that the caller can pause in between."""
+"""Entries loaded at a time, so that the caller can pause in between."""
 
 
 class Life(NamedTuple):

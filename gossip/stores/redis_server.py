@@ -26,7 +26,7 @@ from gossip.utils.log import get_logger
 SOCKET: Final = "redis.sock"
 """In the data directory."""
 START_WITHIN: Final = 5.0
-"""Seconds for the start, which usually takes a tenth of one."""
+"""Seconds for the start, with room for a busy machine."""
 STOP_WITHIN: Final = 0.5
 """Seconds until the server is killed: it has nothing to lose."""
 POLL: Final = 0.02

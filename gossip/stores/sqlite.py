@@ -18,9 +18,9 @@ from gossip.stores.files import keep_private
 
 CHECKPOINT: Final = 1_000
 """Pages in the log at which a commit of the journal ends with a checkpoint: SQLite's own default.
-The writer then waits for it, on a slow disk for 200 ms."""
+The writer then waits for it."""
 EARLIER: Final = 50
-"""Changed rows after which the journal makes a checkpoint while nobody waits: it takes 10 ms."""
+"""Changed rows after which the journal makes a checkpoint while nobody waits."""
 
 _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 """After these errors the log lacks the page that marks the commit, which SQLite writes last."""

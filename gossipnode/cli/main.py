@@ -21,7 +21,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     # Characters that the output cannot encode are printed as escapes.
     sys.stdout.reconfigure(errors="backslashreplace")  # type: ignore[union-attr]  # a TextIOWrapper
     status = _run(arguments)
-    # No last garbage collection: it takes 25 ms, for which a script would wait.
+    # No last garbage collection: a script would wait for it.
     gc.freeze()
     if status == Code.INTERRUPTED:
         # A shell only ends its loop if the signal killed the command.

@@ -84,5 +84,5 @@ def _authorities(urls: Sequence[httpx.URL]) -> ssl.SSLContext:
     """Return a context that trusts the system and SSL_CERT_FILE, not the authorities of httpx."""
     if any(url.scheme == "https" for url in urls):
         return ssl.create_default_context()
-    # Plain HTTP needs no authorities, and loading them takes 20 ms: this one trusts nobody.
+    # Plain HTTP needs no authorities, and loading them is slow: this one trusts nobody.
     return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

@@ -31,11 +31,11 @@ HASTE: Final = 2.0
 RETRIES: Final = 2
 """Rounds after the first: 0.3 s in all, so that a script soon learns that a node is down."""
 AT_ONCE: Final = 32
-"""Requests of an `AsyncClient` at the same time. The pool of httpx takes minutes for a thousand."""
+"""Requests of an `AsyncClient` at the same time. The pool of httpx is very slow with many more."""
 PAUSE: Final = 0.1
 """Seconds before the second attempt; each further one waits twice as long."""
 LONGEST_PAUSE: Final = 5.0
-"""Seconds; a node restarts in two to three."""
+"""Seconds: about as long as a node needs to restart."""
 
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
 """What a request may raise. The last two mean that no URL can hold the key."""

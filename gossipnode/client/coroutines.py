@@ -34,7 +34,7 @@ class AsyncClient:
         retries: int = RETRIES,
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        # Not at the top: a script that only uses `Client` would wait 30 ms for it.
+        # Not at the top: a script that only uses `Client` would wait for the import.
         import asyncio
 
         nodes = options(url, token, timeout, tls)

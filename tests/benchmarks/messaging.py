@@ -16,9 +16,10 @@ from tests.benchmarks.bursts import flood
 from tests.benchmarks.http import Connection, post
 from tests.benchmarks.streams import Stream, following, opened, posting
 
-ROUNDS = 100
-PAUSE = 0.02
-"""Seconds before each request, so that it travels alone."""
+ROUNDS = 50
+PAUSE = 0.1
+"""Seconds before each request. Nodes store the write of another one later, which must not fall into
+the next measurement."""
 BURST = 10_000
 MESSAGES = "/gossip/messages"
 

@@ -77,6 +77,8 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             status = 409
         case SendRefused() if error.reason == "unreachable":
             status = 404
+        case SendRefused() if error.reason == "unproven":
+            status = 403
         case SendRefused():
             status, headers = 429 if error.reason == "overloaded" else 503, RETRY_AFTER
         case WriteRefused():

@@ -32,13 +32,18 @@ _UNREACHABLE: Final = {
     "gone": "has left or is lost",
     "unsupported": "runs software that takes no messages",
 }
+_UNPROVEN: Final = (
+    "This node's id does not come from its key, so members refuse its messages:"
+    " list all members in GOSSIP_MEMBERS_FILE"
+)
 
 
 class SendRefused(GossipError):
     """Nothing was sent.
 
     `reason` is `unreachable` (the addressee cannot get messages), `overloaded` (the peers take
-    messages more slowly than they come), `offline` (the server only shows a backup) or `stopping`.
+    messages more slowly than they come), `unproven` (the members cannot check this node's id),
+    `offline` (the server only shows a backup) or `stopping`.
     """
 
     def __init__(self, reason: str, detail: str = "") -> None:
@@ -117,7 +122,10 @@ class Senders:
 
     def _check_addressees(self, messages: Sequence[Outgoing]) -> None:
         for message in messages:
-            if message.to and (why := self._node.unreachable(message.to)):
+            why = self._node.unreachable(message.to)
+            if why == "unproven":
+                raise SendRefused(why, _UNPROVEN)
+            if why:
                 detail = f"Member '{message.to}' {_UNREACHABLE.get(why, why)}"
                 raise SendRefused("unreachable", detail)
 

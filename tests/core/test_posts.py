@@ -11,6 +11,7 @@ from gossip.core.effects import Deliver, Effect
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
 from gossip.core.members.record import NATIVE, NodeKey, bound_id
+from gossip.core.members.rules import Admission
 from gossip.core.posts import CAPABILITY, Gap, Outgoing
 from gossip.core.posts.posts import signed_text
 from gossip.core.posts.senders import FRESH
@@ -163,6 +164,22 @@ def test_under_require_another_key_cannot_take_over_an_id_that_comes_from_a_key(
     subject.receive(1, rows(row(false, key=key_of("liar"))))
     assert subject.record(victim).node_key == false.node_key
     assert heard(subject.receive(1, signed(subject, post(2), key_of("liar"), origin=victim))) == []
+
+
+def test_under_require_a_node_that_never_saw_the_true_key_refuses_another() -> None:
+    subject = meeting.Meeting(meeting.rules(), meeting.rules()).acceptor
+    victim, liar = bound_id(bytes.fromhex(key_of("b").public)), key_of("liar")
+    false = record(victim, node_key=liar.public, gossip_endpoint=None, **ABLE)
+    subject.receive(1, rows(row(false, key=liar)))
+    subject.wait(1)
+    assert heard(subject.receive(1, signed(subject, post(1), liar, origin=victim))) == []
+
+
+def test_a_node_that_nobody_would_hear_says_so() -> None:
+    bound = bound_id(bytes.fromhex(key_of("b").public))
+    assert meeting.node(bound, meeting.rules()).node.unreachable("") == "unproven"
+    assert meeting.node(bound, meeting.rules(Admission.ACCEPT)).node.unreachable("") is None
+    assert meeting.node("plain", meeting.rules()).node.unreachable("") is None
 
 
 def test_a_blocked_link_makes_senders_wait_until_it_drains() -> None:

@@ -15,7 +15,7 @@ KEY, OTHER_KEY = ClusterKey(b"k" * 32), ClusterKey(b"o" * 32)
 
 def key_of(node_id: str) -> NodeKey:
     """The node key of the dialer or the acceptor."""
-    return NodeKey(node_id.encode().ljust(32, b"-"))
+    return NodeKey(node_id.encode().ljust(32, b"-")[:32])
 
 
 def rules(mode: Admission = Admission.REQUIRE, *keys: ClusterKey, **others: object) -> Rules:

@@ -17,11 +17,12 @@ from gossip.core.errors import EntryFault, FrameFault
 from gossip.core.links import Link
 from gossip.core.members.member import Member, Status
 from gossip.core.members.record import NodeKey, is_signed
+from gossip.core.members.rules import Admission
 from gossip.core.members.table import Table
 from gossip.core.posts.destinations import Destination, Destinations
 from gossip.core.posts.items import CAPABILITY, Message, Outgoing
 from gossip.core.posts.routes import Routes
-from gossip.core.posts.senders import FRESH, Senders
+from gossip.core.posts.senders import FRESH, Senders, is_borrowed
 from gossip.core.replica import values
 from gossip.core.wire import fields
 from gossip.core.wire.encoding import framed, pages
@@ -50,6 +51,7 @@ class Posts:
         self._me = context.config.node_id
         self._table = table
         self._key = key
+        self._id_is_borrowed = is_borrowed(self._me, key.public)
         self._routes = Routes(context, table)
         self._destinations = Destinations(context, table)
         self._senders = Senders(context, table)
@@ -62,7 +64,11 @@ class Posts:
         self._started_at = self._context.now.monotonic
 
     def unreachable(self, to: str) -> str | None:
-        """Why a message cannot go to this member; None if it can."""
+        """Why a message cannot go to this member, or to all; None if it can."""
+        rules = self._context.rules
+        if self._id_is_borrowed and rules.mode is Admission.REQUIRE and rules.members is None:
+            # All members would drop it: see `Senders.may_speak`.
+            return "unproven"
         if to in ("", self._me):
             return None
         if (member := self._table.get(to)) is None:

@@ -5,6 +5,7 @@ process that crashes cannot say what it sent last, so the end of a run is a gap,
 said goodbye on a link of ours.
 """
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from math import inf
 
@@ -13,7 +14,7 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.effects import Deliver
 from gossip.core.members.member import Member
-from gossip.core.members.record import PeerRecord, bound_id
+from gossip.core.members.record import bound_id
 from gossip.core.members.rules import Admission
 from gossip.core.members.table import Table
 from gossip.core.posts.items import CAPABILITY, Gap, Message
@@ -23,6 +24,8 @@ from gossip.core.wire.messages import Post
 FRESH = 60.0
 """Seconds for which a signed frame is valid. We remember its stream for longer, so that a replay
 delivers nothing twice."""
+_BOUND_ID = re.compile("0x[0-9a-f]{64}")
+"""The form of an id that comes from a key. A node may never have seen that key."""
 
 
 class _Sender(msgspec.Struct, gc=False):
@@ -38,8 +41,6 @@ class _Sender(msgspec.Struct, gc=False):
     parted: bool = False
     """The run ended in order, and sent us its last marks or ended before we knew it."""
     heard_at: float = -inf
-    bound_key: str = ""
-    """The node key that its id comes from, if it has had one."""
 
 
 class Senders:
@@ -77,7 +78,7 @@ class Senders:
             return True
         if rules.members is not None:
             return rules.lists(member.record.node_id, node_key)
-        return self._of(member).bound_key in ("", node_key)
+        return not is_borrowed(member.record.node_id, node_key)
 
     def has(self, post: Post) -> bool:
         """Whether these messages of `post.origin` have come, or were given up."""
@@ -123,10 +124,9 @@ class Senders:
         record = member.record
         if (sender := self._senders.get(record.node_id)) is None:
             sender = self._senders[record.node_id] = _Sender(record.started, record.started)
-            sender.bound_key, sender.parted = _bound_key(record), record.left is not None
+            sender.parted = record.left is not None
         if sender.listed != record.started:
             sender.listed = record.started
-            sender.bound_key = sender.bound_key or _bound_key(record)
             if sender.run != record.started:
                 self._begin(record.node_id, sender, record.started)
         return sender
@@ -171,5 +171,6 @@ class Senders:
                 self._end(node_id, self._senders.pop(node_id))
 
 
-def _bound_key(record: PeerRecord) -> str:
-    return record.node_key if record.node_id == bound_id(bytes.fromhex(record.node_key)) else ""
+def is_borrowed(node_id: str, node_key: str) -> bool:
+    """Whether an id looks as if it came from a key, but does not come from this one."""
+    return bool(_BOUND_ID.fullmatch(node_id)) and node_id != bound_id(bytes.fromhex(node_key))

@@ -2,9 +2,13 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
+PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-cache-dir
 # The requirements admit many versions; this file names those that the targets install.
 CONSTRAINTS := constraints.txt
+# Installing and `make test` write nothing outside the checkout, not even for a moment.
+TEMPORARY := .tmp
+# What the tests with the mark `full` need of the system.
+PROGRAMS := chromium postgresql nginx faketime prometheus curl openssl git ip cc
 
 # Several nodes may start from one checkout at once. Without flock(1) they must take turns.
 LOCK := $(if $(shell command -v flock),flock Makefile)
@@ -15,7 +19,7 @@ NODE_VARIABLES := $(filter GOSSIP_% P2P_% DJANGO_%,$(.VARIABLES)) \
 CLEAN := env $(addprefix -u ,$(NODE_VARIABLES))
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test test-quick test-lowest test-newest constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-replacement prove-sizes prove-split prove-state clean
+.PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-replacement prove-sizes prove-split prove-state clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
@@ -26,26 +30,37 @@ run: venv-runtime ## Run a node here; PORT, GOSSIP_BOOTSTRAP_PEERS and others fr
 cluster: venv-cluster ## Run three nodes here, one of them in several processes; PORT is their first
 	@exec $(BIN)/python -m gossipnode.cluster
 
-# One more than a small machine has cores, for tests wait as well; a file stays together, for its
+# More than a small machine has cores, for tests wait as well; a file stays together, for its
 # cluster's sake.
-WORKERS ?= 3
-test: venv-dev chromium postgresql nginx faketime prometheus ## Run the whole suite; ARGS are passed to pytest
-	@$(CLEAN) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(ARGS)
+WORKERS ?= 4
+PYTEST = $(CLEAN) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
+
+# The path of a Unix socket has about 100 bytes at most. Through /proc, that of the temporary
+# directory is short however deep the checkout lies.
+test: venv-dev ## Run the tests that need Python alone, in three minutes; ARGS are passed to pytest
+	@mkdir -p $(TEMPORARY)
+	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" $(ARGS)
+
+test-full: venv-dev $(PROGRAMS) ## Run all tests; as root, install the Debian packages that they need
+	@$(PYTEST) $(ARGS)
+
+test-rest: venv-dev $(PROGRAMS) ## As test-full, but only the tests that make test leaves out
+	@$(PYTEST) -m full $(ARGS)
 
 QUICK := tests/core tests/api tests/dashboard tests/admin tests/transport
-test-quick: venv-dev ## Run the tests that need no cluster, no browser and no server, in a minute
-	@$(CLEAN) $(BIN)/python -m pytest -q -n $(WORKERS) --dist loadfile $(QUICK) $(ARGS)
+test-quick: ## Run the part of make test that needs no cluster, in a minute
+	@$(MAKE) --no-print-directory test ARGS='-q $(QUICK) $(ARGS)'
 
 # With another Python: make test PYTHON=python3.13 VENV=.venv-3.13
 OLD := .venv-lowest
-test-lowest: venv-uv ## Run it with the lowest versions that the requirements admit
+test-lowest: venv-uv ## Run make test with the lowest versions that the requirements admit
 	@$(OLD)/bin/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(OLD)
 	@$(COMPILE) --python $(OLD)/bin/python --resolution lowest-direct --upgrade \
 		--output-file $(OLD)/lowest.txt requirements.txt requirements-postgres.txt requirements-valkey.txt
 	@$(MAKE) test VENV=$(OLD) CONSTRAINTS=$(OLD)/lowest.txt
 
 NEWEST_PYTHON ?= python3.14
-test-newest: ## Run it with the newest Python and Django that we support
+test-newest: ## Run make test with the newest Python and Django that we support
 	@$(MAKE) test PYTHON=$(NEWEST_PYTHON) VENV=.venv-newest
 
 # One file serves every Python: where their versions differ, a line names its Python.
@@ -100,22 +115,23 @@ prove-hostile: venv-dev ## Send mutated frames to the core
 	@$(CLEAN) $(BIN)/python -m tests.property.prove_hostile $(ARGS)
 
 clean: ## Remove the virtual environment, caches and unfinished measurements, not the nodes' data
-	rm -rf .venv* .benchmarks.jsonl .proofs .mypy_cache .pytest_cache .ruff_cache .hypothesis build dist *.egg-info
+	rm -rf .venv* $(TEMPORARY) .benchmarks.jsonl .proofs .mypy_cache .pytest_cache .ruff_cache .hypothesis build dist *.egg-info
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-# The status page is tested in Debian's Chromium, the store on Debian's PostgreSQL and the manual's
-# proxy with Debian's nginx; of both the tests run servers of their own. A node with a wrong clock gets it
-# from Debian's faketime, and Debian's Prometheus tries the alert rules. Without them these tests say that they did not run.
-.PHONY: chromium postgresql nginx faketime prometheus
-chromium postgresql nginx faketime prometheus:
+# A test whose program is missing is skipped, and says so. No test uses a server of the system.
+.PHONY: $(PROGRAMS)
+ip: PACKAGE := iproute2
+cc: PACKAGE := gcc libc6-dev
+$(PROGRAMS):
 	@found() { command -v $@ || ls -d /usr/lib/$@/*/bin/initdb || ls /usr/sbin/$@; }; \
 	found > /dev/null 2>&1 && exit; \
+	packages="$(or $(PACKAGE),$@)"; \
 	if [ "$$(id -u)" = 0 ] && command -v apt-get > /dev/null; then \
-		echo "installing $@"; \
+		echo "$@ is missing: installing $$packages on this system with apt-get"; \
 		apt-get -qq update && DEBIAN_FRONTEND=noninteractive \
-			apt-get -qq install --no-install-recommends $@ > /dev/null; \
+			apt-get -qq install --no-install-recommends $$packages > /dev/null; \
 	fi; \
-	found > /dev/null 2>&1 || echo "NOT TESTED with $@: it is missing"
+	found > /dev/null 2>&1 || echo "NOT TESTED with $@, which is missing: apt-get install $$packages"
 
 # A copy of what was installed last, kept in the environment, tells whether to install again. The
 # environment keeps the Python that made it, whichever comes first in PATH by now.
@@ -126,6 +142,7 @@ venv-dev: WANTED := requirements.txt requirements-postgres.txt requirements-valk
 venv-runtime venv-cluster venv-dev:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Python 3.11 or newer is needed: make PYTHON=…")'
 	@$(LOCK) sh -ec ' \
+		mkdir -p $(TEMPORARY); export TMPDIR="$$PWD/$(TEMPORARY)"; \
 		$(BIN)/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(VENV); \
 		cat $(WANTED) $(CONSTRAINTS) | cmp -s - $(VENV)/$@ && exit; \
 		echo "installing $(lastword $(WANTED)) into $(VENV)"; \

@@ -12,6 +12,7 @@ from pytest_django import DjangoDbBlocker
 from redis.asyncio import Redis
 
 from gossip.stores.redis_client import open_redis
+from tests.support import system
 from tests.support.postgres import Postgres, postgres
 from tests.support.process import NodeProcess
 from tests.support.valkey import Valkey, valkey
@@ -40,13 +41,16 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Spare the garbage collector the five thousand tests, which stay in memory anyway.
-
-    Looking through them took a tenth of the processor time of core and property tests.
-    """
+    """Spare the garbage collector the thousands of tests, which stay in memory anyway."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(50_000)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Only a test with the mark `full` may need more than Python."""
+    system.allowed = item.get_closest_marker("full") is not None
 
 
 @pytest.fixture(scope="session")

@@ -13,6 +13,8 @@ from tests.support.nginx import Nginx, below_a_path, nginx
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 NAME, PASSWORD = "operator", "correct horse battery"
 LISTEN = """() => {
     window.heard = [];

@@ -9,6 +9,8 @@ from tests.support.browser import Visit
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 TOKEN = "a-token-of-the-test"
 
 

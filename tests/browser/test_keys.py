@@ -16,6 +16,8 @@ from tests.support.ports import free_port
 from tests.support.postgres import Postgres
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 LIST = "admin/gossip/entryrow/"
 KEYS = ("..", " x/../change/?#%2F_2F\\u0041\r\x00\u202e\n", "\x00" * 512)
 WIDTH = 360

@@ -10,6 +10,8 @@ from tests.support.browser import Visit
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 NAME, PASSWORD = "operator", "correct horse battery"
 
 

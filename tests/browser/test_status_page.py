@@ -16,6 +16,8 @@ from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 Open = Callable[..., Visit]
 
 TOKEN = "a-token-of-the-test"

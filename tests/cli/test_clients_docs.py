@@ -1,6 +1,7 @@
 """The commands and programs in docs/clients.md work as shown, and its tables are complete."""
 
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -24,7 +25,7 @@ PROGRAMS = re.findall(r"^```python\n(.*?)^```$", TEXT, re.MULTILINE | re.DOTALL)
 def installed(node: NodeProcess, tmp_path: Path) -> dict[str, str]:
     """The environment of a shell that finds `gossipnode` and has the URL of this node."""
     command = tmp_path / "gossipnode"
-    command.write_text(f'#!/bin/sh\nexec {" ".join(COMMAND)} "$@"\n')
+    command.write_text(f'#!/bin/sh\nexec {shlex.join(COMMAND)} "$@"\n')
     command.chmod(0o700)
     found = environment(GOSSIP_URL=url(node))
     return found | {"PATH": f"{tmp_path}:{found['PATH']}"}
@@ -45,10 +46,11 @@ def test_every_command_of_the_clients_page_prints_what_it_shows(
         if command.starts_a_node:
             continue
         # The page assigns a shell variable in one command and uses it in later ones.
-        text = command.text.replace("/tmp/", f"{tmp_path}/")
+        text = command.text.replace("/tmp/", "./")
         done = subprocess.run(
             ["bash", "-c", f"{variables}\n{text}"],
             check=False,
+            cwd=tmp_path,
             env=installed,
             capture_output=True,
             text=True,

@@ -1,6 +1,7 @@
 """The commands and the example in docs/messages.md work as shown, in a cluster with keys."""
 
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -35,15 +36,16 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def test_every_command_of_the_page_prints_what_it_shows(cluster: Cluster, tmp_path: Path) -> None:
     installed = tmp_path / "gossipnode"
-    installed.write_text(f'#!/bin/sh\nexec {" ".join(COMMAND)} "$@"\n')
+    installed.write_text(f'#!/bin/sh\nexec {shlex.join(COMMAND)} "$@"\n')
     installed.chmod(0o700)
     variables = environment(GOSSIP_URL=url(cluster.nodes[0]))
     variables["PATH"] = f"{tmp_path}:{variables['PATH']}"
     typed = commands(MANUAL)
-    lines = [f"{each.text.replace('/tmp/', f'{tmp_path}/')}\necho '<next>'" for each in typed]
+    lines = [f"{each.text.replace('/tmp/', './')}\necho '<next>'" for each in typed]
     done = subprocess.run(
         ["bash", "-ec", "\n".join(["trap 'kill $(jobs -p) 2>&- || true' EXIT", *lines])],
         check=False,
+        cwd=tmp_path,
         env=variables,
         capture_output=True,
         text=True,

@@ -9,6 +9,8 @@ from tests.client.conftest import Connect
 from tests.support.nginx import nginx
 from tests.support.scaled import ScaledNode
 
+pytestmark = pytest.mark.full
+
 TOKEN = "a-token-of-the-test"
 ROUNDS = 10
 

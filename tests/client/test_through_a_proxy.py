@@ -10,6 +10,8 @@ from tests.support.nginx import NAME, Nginx, below_a_path, nginx
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 TOKEN = "a-token-of-the-test"
 
 

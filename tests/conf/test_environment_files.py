@@ -29,7 +29,8 @@ def test_a_shell_and_systemd_read_the_same_settings(file: str, tmp_path: Path) -
     copy = tmp_path / "node.env"
     copy.write_text("".join(f"{name}={value}\n" for name, value in written.items()))
     sourced = subprocess.run(
-        ["env", "-i", "/bin/sh", "-c", f"set -a; . {copy}; set +a; /usr/bin/env"],
+        ["env", "-i", "/bin/sh", "-c", "set -a; . ./node.env; set +a; /usr/bin/env"],
+        cwd=tmp_path,
         check=True,
         capture_output=True,
         text=True,

@@ -117,7 +117,7 @@ def migrated(tmp_path_factory: pytest.TempPathFactory, django_db_blocker: Django
     return directory
 
 
-@pytest.fixture(params=["sqlite", "postgres"])
+@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.full)])
 def store(request: pytest.FixtureRequest, django_db_blocker: DjangoDbBlocker) -> Iterator[Store]:
     with django_db_blocker.unblock(), ExitStack() as opened:
         if request.param == "sqlite":

@@ -1,13 +1,15 @@
 """When the alerts about the state fire, by `promtool`, which runs the rules in simulated time."""
 
 import json
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
+from tests.support import system
 from tests.support.prometheus import RULES
+
+pytestmark = pytest.mark.full
 
 QUOTA = {"gossip_max_state_bytes": 1_000}
 FULL = QUOTA | {'gossip_health_reason{kind="quota"}': 1}
@@ -38,9 +40,7 @@ CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
 
 @pytest.mark.parametrize("case", CASES)
 def test_each_state_of_a_node_fires_its_alerts_and_no_others(case: str, tmp_path: Path) -> None:
-    program = shutil.which("promtool")
-    if program is None:
-        pytest.skip("promtool is not installed")
+    program = system.program("promtool")
     metrics, minutes, alerts = CASES[case]
     test = {
         "interval": "1m",

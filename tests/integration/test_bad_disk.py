@@ -11,6 +11,7 @@ import pytest
 
 from tests.integration.conftest import SETTINGS
 from tests.integration.test_archive import gossip
+from tests.support import system
 from tests.support.cluster import Cluster
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
@@ -36,8 +37,7 @@ int fdatasync(int descriptor) { return flush("fdatasync", descriptor); }
 @pytest.fixture
 def fault(node: NodeProcess, tmp_path: Path) -> Path:
     """While this file exists, every flush of the node fails."""
-    if (compiler := shutil.which("cc")) is None:
-        pytest.skip("no C compiler is installed")
+    compiler = system.program("cc")
     file, library = tmp_path / "fault", tmp_path / "flush.so"
     command = [compiler, "-shared", "-fPIC", f'-DFAULT="{file}"', "-xc", "-", "-o", str(library)]
     subprocess.run(command, input=FAILING_FLUSH.encode(), check=True)
@@ -47,6 +47,7 @@ def fault(node: NodeProcess, tmp_path: Path) -> Path:
     return file
 
 
+@pytest.mark.full
 def test_a_write_whose_flush_fails_is_called_unknown(node: NodeProcess, fault: Path) -> None:
     fault.touch()
     doubtful = node.client.post("k", "doubtful")
@@ -62,6 +63,7 @@ def test_a_write_whose_flush_fails_is_called_unknown(node: NodeProcess, fault: P
     assert node.client.data() == shown == {"k": "doubtful"}
 
 
+@pytest.mark.full
 def test_a_write_whose_flush_failed_is_acknowledged_only_when_it_has_left_the_log(
     node: NodeProcess, fault: Path, tmp_path: Path
 ) -> None:

@@ -1,6 +1,7 @@
 """Commands of `manage.py` name the database that they open, or say why they cannot."""
 
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -91,9 +92,9 @@ def test_an_export_refuses_a_database_url_that_the_shell_truncated(tmp_path: Pat
     for value, problem in ((url, "in single quotes"), (f"'{url}'", "cannot be used")):
         # The quoted URL arrives whole, and no server answers there.
         settings.write_text(f"DATABASE_URL={value}\n".replace("db.example", f"localhost:{CLOSED}"))
-        export = f"{sys.executable} manage.py gossip export -"
+        export = f"{shlex.quote(sys.executable)} manage.py gossip export -"
         done = subprocess.run(
-            ["sh", "-c", f"set -a; . {settings}; set +a; exec {export}"],
+            ["sh", "-c", f"set -a; . {shlex.quote(str(settings))}; set +a; exec {export}"],
             check=False,
             cwd=ROOT,
             env=clean_environment() | {"GOSSIP_DATA_DIR": str(tmp_path)},
@@ -106,6 +107,7 @@ def test_an_export_refuses_a_database_url_that_the_shell_truncated(tmp_path: Pat
         assert '"entries"' not in done.stdout
 
 
+@pytest.mark.full
 def test_a_node_that_moved_to_postgres_refuses_to_start_without_its_url(
     tmp_path: Path, settings: dict[str, str]
 ) -> None:
@@ -129,6 +131,7 @@ def test_a_node_that_moved_to_postgres_refuses_to_start_without_its_url(
     assert manage({"GOSSIP_DATA_DIR": str(node.data_dir)}, "migrate")[0] == 0
 
 
+@pytest.mark.full
 def test_a_node_and_its_commands_mention_an_unused_sqlite_state(
     tmp_path: Path, settings: dict[str, str]
 ) -> None:

@@ -3,10 +3,14 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster import Cluster
 from tests.support.process import ROOT
 from tests.support.prometheus import configured
 from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
 
 
 def as_in_the_manual(port: int) -> str:

@@ -92,6 +92,7 @@ def test_instances_of_a_site_share_flags_under_every_server(instances: list[Inst
 @pytest.mark.parametrize(
     "instances", [Server.RUNSERVER, Server.UVICORN], indirect=True, ids=lambda server: server.name
 )
+@pytest.mark.full
 def test_a_flag_set_at_one_instance_changes_an_open_page_at_another(
     instances: list[Instance],
 ) -> None:

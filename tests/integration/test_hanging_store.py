@@ -19,6 +19,8 @@ from tests.support.process import Launch, NodeProcess
 from tests.support.scaled import ScaledNode
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def settings(postgres_server: Postgres) -> dict[str, str]:

@@ -54,6 +54,7 @@ def test_only_a_batch_may_have_a_mebibyte(node: NodeProcess) -> None:
     takes_a_mebibyte_only_as_a_batch(node.client, "")
 
 
+@pytest.mark.full
 def test_the_shipped_proxy_passes_the_largest_batch_on(node: NodeProcess) -> None:
     with nginx([node.port], below_a_path) as proxy:
         takes_a_mebibyte_only_as_a_batch(TlsClient(proxy), "/node1")

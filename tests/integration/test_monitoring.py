@@ -13,6 +13,8 @@ from tests.support.prometheus import Prometheus, prometheus
 from tests.support.scaled import ScaledNode
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 
 def fires(server: Prometheus, alert: str, told: str = "") -> None:
     """Wait until this alert fires with this text."""

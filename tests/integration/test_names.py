@@ -8,19 +8,22 @@ from urllib.request import Request, urlopen
 
 import pytest
 
+from tests.support import system
 from tests.support.client import Client
 from tests.support.name_server import available, name_server, reading, silent_server
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
-needs_own_files = pytest.mark.skipif(not available(), reason="needs root and unshare")
+pytestmark = pytest.mark.full
+
 Start = Callable[..., NodeProcess]
 
 
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Start]:
     """A function that starts a node with these bootstrap peers and its own files in `/etc`."""
+    system.needs("root and unshare", available())
     nodes: list[NodeProcess] = []
 
     def begin(*peers: str, port: int = 0, settings: dict[str, str] | None = None, **files: str):
@@ -50,7 +53,6 @@ def active(node: NodeProcess) -> int:
         return -1
 
 
-@needs_own_files
 def test_nodes_find_each_other_by_one_name_that_stands_for_all(start: Start) -> None:
     """Like a headless service in Kubernetes. Each node gets its own address first."""
     port = free_port()
@@ -69,7 +71,6 @@ def test_nodes_find_each_other_by_one_name_that_stands_for_all(start: Start) -> 
         eventually(lambda node=node: active(node) == len(nodes) - 1, within=45)
 
 
-@needs_own_files
 def test_silent_name_servers_slow_down_neither_pages_nor_other_peers(start: Start) -> None:
     known = start()
     known.wait_ready()
@@ -86,7 +87,6 @@ def test_silent_name_servers_slow_down_neither_pages_nor_other_peers(start: Star
         assert node.stop(within=5) == 0
 
 
-@needs_own_files
 def test_a_node_joins_although_the_first_name_server_is_silent(start: Start) -> None:
     seed = start()
     with silent_server("127.0.12.1"), name_server("127.0.12.2", {"seed.example": "127.0.0.1"}):

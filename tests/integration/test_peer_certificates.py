@@ -18,6 +18,8 @@ from tests.support.ports import free_port
 from tests.support.process import ROOT, NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 MANUAL = (ROOT / "docs" / "deployment.md").read_text()
 RECIPE = MANUAL.split("\n### Admit peers by certificate\n")[1].split("\n## ")[0]
 

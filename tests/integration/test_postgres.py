@@ -14,6 +14,8 @@ from tests.support.process import ROOT, NodeProcess, clean_environment
 from tests.support.waiting import eventually
 from tests.support.warm import run
 
+pytestmark = pytest.mark.full
+
 
 def migrate(url: str) -> None:
     """Create the tables as an operator does."""

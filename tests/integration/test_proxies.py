@@ -19,6 +19,8 @@ from tests.support.process import NodeProcess
 from tests.support.serving import SERVERS
 from tests.support.tls_client import TlsClient, dialed_by_tls
 
+pytestmark = pytest.mark.full
+
 TOKEN = "a-token-of-the-test"
 SECOND = "second.example"
 FORM = re.compile(rb'name="csrfmiddlewaretoken" value="(\w+)"')

@@ -53,6 +53,7 @@ def test_a_full_node_refuses_for_good_until_a_delete_makes_room(tmp_path: Path) 
         assert script("set", "more", VALUE).code == 0
 
 
+@pytest.mark.full
 def test_alerts_fire_before_the_quota_and_for_a_damaged_key(tmp_path: Path) -> None:
     with NodeProcess(free_port(), tmp_path / "node", settings=SMALL) as node:
         damage(node, "broken")

@@ -4,6 +4,8 @@ import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
+
 from tests.support.own_network import (
     add_address,
     in_own_network,
@@ -12,6 +14,8 @@ from tests.support.own_network import (
 )
 from tests.support.scaled import ScaledNode
 from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
 
 HOST = "10.99.0.1"
 GIVEN_UP = 7.0

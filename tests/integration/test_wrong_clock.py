@@ -11,7 +11,10 @@ from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.skipif(LIBRARY is None, reason="needs the Debian package libfaketime")
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.skipif(LIBRARY is None, reason="needs the Debian package libfaketime"),
+]
 
 
 @pytest.fixture

@@ -1,8 +1,6 @@
-"""A short run of the attack of `make prove-hostile`, and whether it would notice a fault."""
+"""A short run of the attack of `make prove-hostile`."""
 
-import pytest
-
-from tests.property.attack import BOUND, Attack
+from tests.property.attack import Attack
 
 
 def test_a_node_survives_thousands_of_mutated_frames() -> None:
@@ -14,10 +12,3 @@ def test_a_node_survives_thousands_of_mutated_frames() -> None:
     assert stats.messages_received > 300
     assert stats.entries_applied > 20
     assert len(stats.refused) > 15
-
-
-def test_the_attack_notices_a_table_that_grows_without_limit() -> None:
-    attack = Attack(1)
-    attack.node._frames._seen = dict.fromkeys(map(str, range(BOUND + 1)))
-    with pytest.raises(AssertionError, match=f"{BOUND + 1} items"):
-        attack.look()

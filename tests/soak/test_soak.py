@@ -4,7 +4,11 @@ import math
 import os
 from pathlib import Path
 
+import pytest
+
 from tests.soak.soak import Soak, interruptible
+
+pytestmark = pytest.mark.full
 
 SECONDS = float(os.environ.get("SOAK_SECONDS", "60"))
 SEED = 11_411

@@ -26,7 +26,7 @@ def alias(file: Path, django_db_blocker: DjangoDbBlocker) -> Iterator[str]:
         yield alias
 
 
-@pytest.fixture(params=["sqlite", "postgres"])
+@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.full)])
 def either(request: pytest.FixtureRequest) -> str:
     """As `alias`, once on SQLite and once on PostgreSQL."""
     alias: str = request.getfixturevalue("alias" if request.param == "sqlite" else "on_postgres")

@@ -29,6 +29,8 @@ from tests.stores.test_journal import Answers, stored
 from tests.support.postgres import Postgres
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def alias(postgres_url: str, django_db_blocker: DjangoDbBlocker) -> Iterator[str]:

@@ -6,8 +6,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Page, Request, expect, sync_playwright
+
+from tests.support import system
 
 CHROMIUM = Path("/usr/bin/chromium")
 OPTIONS = (
@@ -32,8 +33,7 @@ def chromium() -> Iterator[Browser]:
 
     Close it before a test of coroutines begins, because Playwright keeps an event loop running.
     """
-    if not CHROMIUM.exists():
-        pytest.skip(f"NOT TESTED: the status page, because {CHROMIUM} is missing")
+    system.needs(str(CHROMIUM), CHROMIUM.exists())
     # The page asks the node every two seconds, and a busy machine is slow.
     expect.set_options(timeout=20_000)
     with sync_playwright() as playwright:

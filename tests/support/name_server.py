@@ -1,6 +1,7 @@
 """Name servers and files in `/etc` that only one process sees."""
 
 import os
+import shutil
 import socket
 import struct
 import subprocess
@@ -20,8 +21,10 @@ _A = 1
 @cache
 def available() -> bool:
     """Whether the test may mount files over `/etc` and listen on port 53."""
+    if os.geteuid() != 0 or shutil.which("unshare") is None:
+        return False
     asked = subprocess.run(["unshare", "--mount", "true"], check=False, capture_output=True)
-    return os.geteuid() == 0 and asked.returncode == 0
+    return asked.returncode == 0
 
 
 def reading(directory: Path, **files: str) -> tuple[str, ...]:

@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 import ssl
 import subprocess
 from collections.abc import Callable, Iterator, Sequence
@@ -10,8 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import pytest
-
+from tests.support import system
 from tests.support.certificate import certified
 from tests.support.ports import free_ports
 from tests.support.process import ROOT
@@ -116,9 +114,7 @@ class Nginx:
 @contextmanager
 def nginx(upstream: Sequence[int], edit: Callable[[str], str] = str) -> Iterator[Nginx]:
     """Run a server during the block. Skips the test if nginx is missing."""
-    program = shutil.which("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
-    if program is None:
-        pytest.skip("nginx is not installed")
+    program = system.program("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
     with TemporaryDirectory(prefix="nginx-") as directory:
         # If the test runs as root, nginx's workers run as another user.
         Path(directory).chmod(0o755)

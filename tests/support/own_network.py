@@ -2,13 +2,12 @@
 
 import ctypes
 import os
-import shutil
 import subprocess
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
 
-import pytest
+from tests.support import system
 
 _NEW_NETWORK: Final = 0x40000000
 """`CLONE_NEWNET` of unshare(2)."""
@@ -37,8 +36,8 @@ def remove_address(address: str) -> None:
 
 def skip_without_own_network() -> None:
     """Skip the test if this process may not create a network, or if `ip` is missing."""
-    if os.geteuid() != 0 or shutil.which("ip") is None:
-        pytest.skip("NOT TESTED: a host that vanishes, for want of root or of Debian's iproute2")
+    system.needs("root", os.geteuid() == 0)
+    system.program("ip")
 
 
 def _leave() -> None:

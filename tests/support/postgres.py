@@ -12,8 +12,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-import pytest
-
+from tests.support import system
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -120,8 +119,7 @@ class Postgres:
 def postgres() -> Iterator[Postgres]:
     """Run a server during the block. Skips the test if PostgreSQL is missing."""
     programs = _programs()
-    if programs is None:
-        pytest.skip("NOT TESTED: PostgreSQL, because Debian's package postgresql is missing")
+    system.needs("PostgreSQL", programs)
     # Not below pytest's directory, which the server's user may not read.
     with tempfile.TemporaryDirectory(prefix="gossip-postgres-") as directory:
         server = Postgres(Path(directory), programs)

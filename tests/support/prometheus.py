@@ -2,7 +2,6 @@
 
 import json
 import re
-import shutil
 import subprocess
 import urllib.error
 import urllib.parse
@@ -13,8 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-import pytest
-
+from tests.support import system
 from tests.support.ports import free_port
 from tests.support.process import ROOT
 from tests.support.waiting import eventually
@@ -68,9 +66,7 @@ def prometheus(ports: Sequence[int]) -> AbstractContextManager[Prometheus]:
 @contextmanager
 def configured(text: str) -> Iterator[Prometheus]:
     """Run a server with this configuration. Skips the test if Prometheus is missing."""
-    program = shutil.which("prometheus")
-    if program is None:
-        pytest.skip("prometheus is not installed")
+    program = system.program("prometheus")
     port = free_port()
     with TemporaryDirectory(prefix="prometheus-") as name:
         directory = Path(name)

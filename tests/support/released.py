@@ -3,6 +3,7 @@
 import subprocess
 from pathlib import Path
 
+from tests.support import system
 from tests.support.process import NodeProcess
 from tests.support.revision import ROOT
 
@@ -14,9 +15,12 @@ FORMAT_2 = "50b48b6"
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:
     """Extract the released code into a new directory."""
+    git = [system.program("git"), "-C", str(ROOT)]
+    known = subprocess.run([*git, "cat-file", "-e", revision], check=False, capture_output=True)
+    system.needs(f"the commit {revision} of the git history", known.returncode == 0)
     directory.mkdir()
     archive = subprocess.run(
-        ["git", "-C", str(ROOT), "archive", revision, "gossip", "gossipnode", "manage.py"],
+        [*git, "archive", revision, "gossip", "gossipnode", "manage.py"],
         check=True,
         capture_output=True,
     )

@@ -14,6 +14,8 @@ FILES = re.compile(r"^```python\n# (\S+\.py)\n(.*?)^```$", re.MULTILINE | re.DOT
 def test_the_examples_of_the_testing_page_pass(tmp_path: Path) -> None:
     for name, text in FILES.findall((ROOT / "docs/testing.md").read_text()):
         (tmp_path / name).write_text(text)
+    # Otherwise pytest may find our own settings in a directory above.
+    (tmp_path / "pytest.ini").touch()
     # Load this plugin and no others, whether the package is installed or not.
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     command = [sys.executable, "-m", "pytest", "-p", "gossip.testing_plugin"]

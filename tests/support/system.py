@@ -1,0 +1,25 @@
+"""What a test needs beyond Python: a program of the system, or root."""
+
+import shutil
+
+import pytest
+
+allowed = True
+"""False while a test without the mark `full` runs; see tests/conftest.py."""
+
+
+def needs(what: str, present: object) -> None:
+    """Skip the test unless this is present.
+
+    A test of `make test` fails instead, even on a machine that has everything.
+    """
+    assert allowed, f"this test needs {what}: mark it with `pytest.mark.full`"
+    if not present:
+        pytest.skip(f"NOT TESTED: needs {what}")
+
+
+def program(name: str, path: str | None = None) -> str:
+    """The path of a program that the test needs."""
+    found = shutil.which(name, path=path)
+    needs(name, found)
+    return str(found)

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from gossip.utils.asgi import Application
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 
 def embed(application: "Application") -> "Application":

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from gossip.deprecated import MOVED
+
 ROOT = Path(__file__).parent.parent
 MODULES = sorted((ROOT / "gossip").rglob("*.py"))
 
@@ -26,7 +28,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "consumers": {"core", "runtime", "utils"},
     "routing": {"consumers", "runtime", "utils"},
     "rpc": {"conf", "consumers", "core", "runtime", "stores", "transport", "utils"},
-    "services": {"core", "runtime", "utils"},
+    "services": {"core", "deprecated", "runtime", "utils"},
     "cache": {"core", "services"},
     "layer": {"core", "rpc", "services", "utils"},
     "background": {"core", "runtime", "utils"},
@@ -49,6 +51,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         "utils",
     },
     # Former places of names that programs import.
+    "deprecated": {"core", "runtime"},
     "scaled": {"host"},
     "variables": {"conf", "core"},
 }
@@ -83,6 +86,8 @@ PURE_PART = {
 
 
 def layer(path: Path) -> str:
+    if ".".join(path.relative_to(ROOT).with_suffix("").parts) in MOVED:
+        return "deprecated"
     return path.relative_to(ROOT / "gossip").parts[0].removesuffix(".py")
 
 

@@ -29,7 +29,7 @@ from gossip.rpc.outage import Outage
 from gossip.rpc.server import Address, RpcServer
 from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import cancel, in_thread
-from gossip.runtime.vitals import Vitals
+from gossip.runtime.vitals import LayerCounts, Vitals
 from gossip.stores.directory import prepare_directory
 from gossip.stores.identity import resolve
 from gossip.stores.lease import Lease
@@ -150,7 +150,11 @@ class LeaseElection:
         def complete(vitals: Vitals) -> Vitals:
             clients = remote.processes + local.processes
             return msgspec.structs.replace(
-                vitals, worker=self._process, standby_since=standby.since, web_processes=clients
+                vitals,
+                worker=self._process,
+                standby_since=standby.since,
+                web_processes=clients,
+                layer=dict.fromkeys(("web", "worker"), LayerCounts()),
             )
 
         listened, announced = await in_thread(lambda: worker_hosts(settings))

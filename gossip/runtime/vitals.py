@@ -5,6 +5,19 @@ import msgspec
 from gossip.runtime.histogram import Distribution
 
 
+class LayerCounts(msgspec.Struct, frozen=True):
+    """Deprecated, and always 0: the processes of a node do not talk through the channel layer."""
+
+    resent: int = 0
+    dropped: int = 0
+    failures: int = 0
+
+    def __add__(self, other: "LayerCounts") -> "LayerCounts":
+        return LayerCounts(
+            self.resent + other.resent, self.dropped + other.dropped, self.failures + other.failures
+        )
+
+
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """The present metrics of the runtime. Those of the protocol are in `Overview`."""
 
@@ -33,3 +46,5 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """Wall time in milliseconds at which the present standby was found."""
     web_processes: int = 0
     """Other processes of this node that are connected to the one that runs it."""
+    layer: dict[str, LayerCounts] = {}
+    """Deprecated: zeros for `web` and `worker`, if the node has a `worker`."""

@@ -19,6 +19,7 @@ stop the node that they wait for.
     └── WriteUnanswered the node did not answer, or stops: the write may still happen
 """
 
+import gossip.deprecated  # noqa: F401  (adds attributes to the classes below)
 from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnanswered
 from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present, Simple
 from gossip.core.replica.entries import Entry

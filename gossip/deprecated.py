@@ -1,0 +1,96 @@
+"""Names of version 0.1 that only older programs use. Each use gives a `DeprecationWarning`.
+
+Importing this module, as `gossip.services` does, adds the attributes to their classes. So the
+classes stay free of them, and a type checker reports a program that still uses one.
+"""
+
+import warnings
+from collections.abc import Callable
+from functools import partial
+from hashlib import sha256
+from importlib import import_module
+from typing import Any, Final
+
+from gossip.core.limits import Limits
+from gossip.core.members.record import PeerRecord
+from gossip.runtime.histogram import Distribution
+
+MOVED: Final = {
+    "gossip.runtime.server_flow": ("gossip.host.uvicorn_server", ["STALLED"]),
+    "gossip.runtime.server_websocket": ("gossip.host.daphne_server", ["READ_SIZE"]),
+    "gossipnode.static_files": ("gossip.host.static_files", ["AT_ONCE", "MAX_AGE", "StaticFiles"]),
+    "gossipnode.urls": ("gossip.urls", ["handler400", "handler404", "handler500", "urlpatterns"]),
+}
+"""For each former module: the module that has its names now, and those names."""
+
+_FORMER_LIMITS: Final = {
+    "bytes_per_second": 33_554_432,
+    "frames_per_second": 50_000,
+    "graveyard": 10_000,
+    "history_control": 1_000,
+    "lost": 1_000,
+    "newcomers": 100,
+    "news": 8,
+    "over_rate_for": 10.0,
+    "prunes": 20_000,
+    "pulled": 64,
+    "rumors": 1_000,
+    "ties": 1_000,
+    "trees": 1_000,
+    "vouched": 100,
+}
+
+
+def moved(former: str) -> Callable[[str], Any]:
+    """Return the `__getattr__` of a module in `MOVED` (PEP 562)."""
+    present, names = MOVED[former]
+
+    def find(name: str) -> Any:
+        if name == "__all__":
+            return names
+        if name not in names:
+            raise AttributeError(f"module {former!r} has no attribute {name!r}")
+        _warn(f"{former}.{name}", f"use {present}.{name}")
+        return getattr(import_module(present), name)
+
+    return find
+
+
+def _add(owner: type, name: str, advice: str, read: Callable[[Any], object]) -> None:
+    def get(self: object) -> object:
+        _warn(f"{owner.__name__}.{name}", advice)
+        return read(self)
+
+    setattr(owner, name, property(get, doc=f"Deprecated: {advice}."))
+
+
+def _add_limit(name: str, value: float) -> None:
+    _add(Limits, name, "it limits nothing", lambda _: value)
+
+
+def _warn(name: str, advice: str) -> None:
+    # Level 3 is the line of the program that read the name.
+    warnings.warn(f"{name} is deprecated: {advice}", DeprecationWarning, stacklevel=3)
+
+
+def _extended(record: PeerRecord) -> bool:
+    return record.native or "gx1" in record.capabilities
+
+
+def _hash(record: PeerRecord) -> int:
+    identity = f"{record.node_id} {record.incarnation} {record.started}".encode()
+    return int.from_bytes(sha256(identity).digest()[:8], "big")
+
+
+def _is_another(record: PeerRecord, other: PeerRecord) -> bool:
+    endpoints = {record.gossip_endpoint, other.gossip_endpoint}
+    return record.started == other.started and len(endpoints) == 2 and None not in endpoints
+
+
+_add(Distribution, "total", "use counts[-1]", lambda observed: observed.counts[-1])
+_add(PeerRecord, "extended", "use native", _extended)
+_add(PeerRecord, "life", "use started", lambda record: record.started)
+_add(PeerRecord, "hash", "compare node_id and incarnation", _hash)
+_add(PeerRecord, "is_another", "compare node_key", lambda record: partial(_is_another, record))
+for _name, _value in _FORMER_LIMITS.items():
+    _add_limit(_name, _value)

@@ -17,7 +17,10 @@ MEMORY = 64 * 1_048_576
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     # A busy machine may need seconds to fill the buffers in front of a paused node.
     settings = {"GOSSIP_PROBE_INTERVAL": "4000"}
-    with Cluster(tmp_path_factory.mktemp("flood"), 2, settings=settings) as cluster:
+    cluster = Cluster(tmp_path_factory.mktemp("flood"), 2, settings=settings)
+    # If both dialed, a duplicate link might close during a test.
+    del cluster.nodes[1].settings["GOSSIP_BOOTSTRAP_PEERS"]
+    with cluster:
         yield cluster
 
 

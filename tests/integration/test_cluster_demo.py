@@ -2,17 +2,19 @@
 
 import os
 import re
+import shlex
 import signal
 import socket
 import subprocess
 import sys
+from argparse import ArgumentParser
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-import msgspec
+import httpx
 import pytest
 
 from gossipnode.cluster import PORTS
@@ -126,7 +128,13 @@ def test_the_demo_names_a_port_that_is_in_use(temporary: Path) -> None:
 
 
 def curl(command: str) -> Any:
-    done = subprocess.run(
-        ["sh", "-c", command.replace("curl", "curl -s", 1)], check=True, capture_output=True
-    )
-    return msgspec.json.decode(done.stdout)
+    """Send the request of a curl command, on a machine that may lack curl."""
+    parser = ArgumentParser()
+    parser.add_argument("url")
+    parser.add_argument("-X", default="GET")
+    parser.add_argument("-H", action="append", default=[])
+    parser.add_argument("-d")
+    given = parser.parse_args(shlex.split(command)[1:])
+    headers = [line.split(": ") for line in given.H]
+    answer = httpx.request(given.X, given.url, headers=headers, content=given.d, trust_env=False)
+    return answer.json()

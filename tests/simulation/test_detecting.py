@@ -1,6 +1,10 @@
 """The scenario of `make prove-detector` for eighty seconds instead of an hour, with fewer nodes."""
 
+import pytest
+
 from tests.simulation.detecting import KEPT, prove
+
+pytestmark = pytest.mark.full
 
 
 def test_no_living_node_is_removed_on_a_bad_network() -> None:

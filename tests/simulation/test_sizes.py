@@ -7,6 +7,8 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.study import Plan
 from tests.simulation.sizes import CASES, KEPT, measure, plan
 
+pytestmark = pytest.mark.full
+
 
 @pytest.mark.parametrize("seed", [1, 3])
 def test_ten_nodes_lose_no_write_and_notice_every_failure(seed: int) -> None:

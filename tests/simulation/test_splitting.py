@@ -1,6 +1,10 @@
 """The scenario of `make prove-split` for a few minutes, with fewer nodes."""
 
+import pytest
+
 from tests.simulation.splitting import WITHIN, Trial
+
+pytestmark = pytest.mark.full
 
 
 def test_halves_that_removed_each_other_reunite_without_bootstrap_peers() -> None:

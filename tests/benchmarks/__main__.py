@@ -1,55 +1,51 @@
-"""Run benchmarks: `python -m tests.benchmarks [case …] [--runs 3] [--write docs/benchmarks.md]`.
+"""Run benchmarks: `python -m tests.benchmarks [case …] [--write docs/benchmarks.md]`.
 
-With `--write` a file keeps every run until the manual is written, so that an interrupted benchmark
-can resume. The tables go to standard output, progress to standard error.
+The tables go to standard output, progress to standard error.
 """
 
 import argparse
+import signal
 import sys
 import time
-from collections import defaultdict
-from collections.abc import Callable
+import traceback
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from tests.benchmarks import (
-    absence,
-    admin,
+    bulk,
     caches,
     cost,
-    crowd,
     failures,
+    flooding,
     halves,
     large,
     machine,
+    messaging,
     mixed,
-    page,
-    repairing,
     report,
-    scaled,
     spreading,
     throughput,
+    twenty,
 )
+from tests.benchmarks.case import Values
 from tests.benchmarks.record import Record, measured_revision
 from tests.support.revision import ROOT
 
-RUNS = 3
 KEPT = ROOT / ".benchmarks.jsonl"
-CASES: dict[str, Callable[[], dict[str, float]]] = (
-    spreading.CASES
-    | failures.CASES
-    | absence.CASES
-    | halves.CASES
-    | crowd.CASES
-    | mixed.CASES
-    | throughput.CASES
-    | caches.CASES
-    | scaled.CASES
-    | cost.CASES
-    | admin.CASES
-    | large.CASES
-    | page.CASES
-    | repairing.CASES
-)
+CASES = {
+    "spreading": spreading.CASE,
+    "failures": failures.CASE,
+    "halves": halves.CASE,
+    "twenty": twenty.CASE,
+    "messaging": messaging.CASE,
+    "throughput": throughput.CASE,
+    "flooding": flooding.CASE,
+    "bulk": bulk.CASE,
+    "cost": cost.CASE,
+    "large": large.CASE,
+    "caches": caches.CASE,
+    "mixed": mixed.CASE,
+}
 
 
 def main() -> None:
@@ -58,44 +54,77 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := set(options.cases) - CASES.keys():
         parser.error(f"no such case: {', '.join(sorted(unknown))}")
-    if options.write and (options.cases or options.runs < RUNS):
-        parser.error(f"--write needs all cases and at least {RUNS} runs")
-    names = options.cases or list(CASES)
-    described = f"{machine.describe()}; revision {measured_revision()}"
-    record = Record(KEPT) if options.write else None
-    figures = measure(names, options.runs, record)
-    print(described)
-    print("\n".join(report.tables(figures)))
+    revision = measured_revision()
     if options.write:
-        report.refresh(options.write, figures, described)
-    if record is not None:
+        if revision.endswith("+changes"):
+            parser.error("commit the changes of the product first: the page names its revision")
+        try:
+            report.surroundings(options.write)
+        except (OSError, ValueError) as error:
+            parser.error(str(error))
+    # Unwind as at Ctrl-C, so that no node is left behind.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    origin = f"Revision {revision}; {machine.describe()}.\n"
+    print(origin)
+    if options.write:
+        missing = write(options.write, options.cases, origin)
+    else:
+        names = options.cases or list(CASES)
+        finished = dict(measure(names))
+        missing = [name for name in names if name not in finished]
+    if missing:
+        sys.exit(f"No result of: {', '.join(missing)}")
+
+
+def write(manual: Path, names: list[str], origin: str) -> list[str]:
+    """Measure these cases, or else those without a result; return those that still lack one.
+
+    The manual is written only when all cases have a result.
+    """
+    record = Record(KEPT)
+    if not names and not _missing(record):
         record.clear()
+    for name, values in measure(names or _missing(record)):
+        record.add(name, values)
+    if missing := _missing(record):
+        print(
+            f"{manual} is unchanged. `make bench` measures only what is missing.", file=sys.stderr
+        )
+        return missing
+    results = record.results()
+    sections = [report.section(case, results[name]) for name, case in CASES.items()]
+    report.refresh(manual, [origin, *sections])
+    return []
 
 
-def measure(names: list[str], runs: int, record: Record | None = None) -> dict[str, list[float]]:
-    """The figures of these cases, with one value for each run. Recorded runs are not repeated."""
-    figures: dict[str, list[float]] = defaultdict(list)
+def measure(names: Iterable[str]) -> Iterator[tuple[str, Values]]:
+    """Print and yield the result of each case that succeeds."""
     for name in names:
-        done = [] if record is None else record.runs(name)[:runs]
-        for run in range(len(done), runs):
-            began = time.monotonic()
-            done.append(CASES[name]())
-            if record is not None:
-                record.add(name, done[-1])
-            seconds = time.monotonic() - began
-            print(f"{name}, run {run + 1} of {runs}: {seconds:.0f} s", file=sys.stderr, flush=True)
-        for measured in done:
-            for figure, value in measured.items():
-                figures[figure].append(value)
-    return figures
+        began = time.monotonic()
+        try:
+            values = CASES[name].measure()
+            print(report.section(CASES[name], values), flush=True)
+        except Exception:  # noqa: BLE001 (one failure must not cost the other results)
+            traceback.print_exc()
+            print(f"{name}: failed", file=sys.stderr)
+        else:
+            print(f"{name}: {time.monotonic() - began:.0f} s", file=sys.stderr)
+            yield name, values
+
+
+def _missing(record: Record) -> list[str]:
+    results = record.results()
+    return [name for name, case in CASES.items() if case.figures.keys() - results.get(name, {})]
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks")
     parser.add_argument("cases", nargs="*", metavar="case", help=", ".join(CASES))
-    parser.add_argument("--runs", type=int, default=RUNS, help=f"default: {RUNS}")
     parser.add_argument(
-        "--write", type=Path, metavar="FILE", help="put the tables into this manual"
+        "--write",
+        type=Path,
+        metavar="FILE",
+        help="keep each result, and put the tables into this manual once all cases have one",
     )
     return parser
 

@@ -13,22 +13,17 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
+from tests.benchmarks.flooding import longest_answer
 from tests.benchmarks.http import get
 from tests.benchmarks.load import flood, masked, requests, updates
-from tests.benchmarks.nodes import settle
-from tests.benchmarks.throughput import CONNECTIONS, longest_answer, write
+from tests.benchmarks.nodes import cpu, settle
+from tests.benchmarks.throughput import CONNECTIONS, write
 from tests.support.ports import free_port
 from tests.support.process import ROOT, Launch, NodeProcess
 
 FRAMES = 16_000
 LOAD_SECONDS = 0.5
 REST_SECONDS = 15.0
-
-
-def cpu(node: NodeProcess) -> float:
-    """Processor time of the node's threads, more exact than `cpu_seconds`."""
-    threads = Path(f"/proc/{node.pid}/task").glob("*/schedstat")
-    return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
 
 
 def under_load(node: NodeProcess) -> dict[str, float]:

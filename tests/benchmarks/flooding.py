@@ -3,17 +3,23 @@
 import asyncio
 import statistics
 import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ProcessPoolExecutor
+from functools import partial
+from multiprocessing import get_context
 
-from tests.benchmarks.load import masked, updates
-from tests.benchmarks.nodes import settle, single
-from tests.benchmarks.throughput import longest_answer
+from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.http import Connection, get
+from tests.benchmarks.load import flood, masked, updates
+from tests.benchmarks.nodes import TICK, settle, single
+from tests.support.process import NodeProcess
 
 FRAMES = 20_000
 """Frames of all links together, so that both floods last equally long."""
 ROUNDS = 5
 
 
-def flooding() -> dict[str, float]:
+def flooding() -> Values:
     """Seconds of the longest response during a flood: the median of some floods of each kind."""
     longest: dict[int, list[float]] = {1: [], 8: []}
     with single() as node:
@@ -23,10 +29,46 @@ def flooding() -> dict[str, float]:
                 streams = [masked(updates(f"{n}-of-{links}", each, version)) for n in range(links)]
                 seen.append(asyncio.run(longest_answer(node, streams)))
                 settle(node, 0.2)
-    return {
-        "longest_answer_one_link_floods": statistics.median(longest[1]),
-        "longest_answer_eight_links_flood": statistics.median(longest[8]),
-    }
+    return {"one": statistics.median(longest[1]), "eight": statistics.median(longest[8])}
 
 
-CASES = {"flooding": flooding}
+async def longest_answer(node: NodeProcess, streams: list[bytes]) -> float:
+    """Send the streams from another process; return the longest response time meanwhile."""
+    connection = await Connection.open(node.port)
+    request = get("/gossip/health")
+    longest = 0.0
+    for _ in _while_running(partial(flood, node.port, streams)):
+        asked = time.perf_counter()
+        await connection.ask(request)
+        longest = max(longest, time.perf_counter() - asked)
+        await asyncio.sleep(TICK)
+    connection.close()
+    return longest
+
+
+def _while_running(work: Callable[[], None]) -> Iterator[None]:
+    """Run this work in another process, and yield until it ends."""
+    # Not a fork, which would inherit the threads and the event loop of this process.
+    with ProcessPoolExecutor(1, get_context("spawn")) as other:
+        future: Future[None] = other.submit(work)
+        while not future.done():
+            yield
+        future.result()
+
+
+CASE = Case(
+    "A node that peers flood",
+    "Peers send prepared frames of one update each, as fast as the node reads them. Meanwhile a"
+    f" client asks for `/gossip/health` every few milliseconds. Medians of {ROUNDS} floods.",
+    flooding,
+    {
+        "one": Figure(
+            "slowest HTTP response while one peer floods", Unit.MILLISECONDS, f"{FRAMES:,} frames"
+        ),
+        "eight": Figure(
+            "slowest HTTP response while eight peers flood",
+            Unit.MILLISECONDS,
+            f"{FRAMES // 8:,} frames from each, all at once",
+        ),
+    },
+)

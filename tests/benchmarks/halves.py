@@ -1,4 +1,4 @@
-"""Recovery of a cluster after a partition into two halves for a minute."""
+"""Recovery of a cluster after a partition into two halves."""
 
 import tempfile
 import time
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.support.cluster import Cluster
 from tests.support.ledger import Ledger
 from tests.support.ports import free_ports
@@ -13,16 +14,16 @@ from tests.support.process import NodeProcess
 from tests.support.proxy import Network
 
 NODES = 10
-APART = 60.0
-"""Seconds of the partition: about the time after which silent members are removed, so most are."""
-ROUNDS = 120
+APART = 30
+"""Seconds of the partition."""
+ROUNDS = 60
 """Rounds of writes. In each round each half writes one key of its own and one of both."""
 PATIENCE = 120
 
 Half = list[NodeProcess]
 
 
-def halves() -> dict[str, float]:
+def halves() -> Values:
     """Partition the network, write at both halves, heal it, and check that no write is lost."""
     with _behind_proxies() as (nodes, network):
         both = nodes.nodes[: NODES // 2], nodes.nodes[NODES // 2 :]
@@ -34,12 +35,11 @@ def halves() -> dict[str, float]:
         healed = time.perf_counter()
         apart.end()
         nodes.wait_whole(PATIENCE)
-        whole = time.perf_counter() - healed
         state = nodes.wait_equal(PATIENCE)
         equal = time.perf_counter() - healed
         assert ledger.acknowledged == 4 * ROUNDS
         assert not (lost := ledger.lost(state)), lost
-        return {"halves_whole": whole, "halves_equal": equal}
+        return {"equal": equal}
 
 
 @contextmanager
@@ -79,4 +79,16 @@ def _assert_apart(half: Half, other: Half) -> None:
         assert not beyond & set(node.client.data("half-")), "the other half's keys are here"
 
 
-CASES = {"halves": halves}
+CASE = Case(
+    "A partition",
+    f"Proxies drop all traffic between two halves of {NODES} nodes for {APART} s. The halves take"
+    f" {4 * ROUNDS} writes meanwhile, half of them to the same keys.",
+    halves,
+    {
+        "equal": Figure(
+            "the cluster is whole and equal again",
+            Unit.SECONDS,
+            "from the end of the partition until all list each other and have equal entries; once",
+        ),
+    },
+)

@@ -1,102 +1,146 @@
-"""A large state: the start of a node, a newcomer that fetches all of it, and full reads."""
+"""A million keys: listings beside those of a small state, a start, and a node that joins."""
 
-import asyncio
+import resource
+import tempfile
 import time
+from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import contextmanager
-from multiprocessing import get_context
-from multiprocessing.queues import SimpleQueue
-from multiprocessing.synchronize import Event
+from contextlib import closing
+from pathlib import Path
+from statistics import median
 
-from tests.benchmarks.http import Connection, get
-from tests.benchmarks.load import arrays, flood, masked
-from tests.benchmarks.nodes import TICK, cluster, settle, start
+from gossip.stores.location import SQLITE_FILE
+from gossipnode.client import Client, Write, in_batches
+from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.nodes import PATIENCE, key_count, settle, start
+from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
-KEYS = 100_000
+KEYS = 1_000_000
+FEW = 10_000
 VALUE = "x" * 198
 """200 bytes as JSON."""
-PATIENCE = 120
-FIRST_SECONDS = 6.0
+ROUNDS = 25
+BLOCK = 512
+"""Bytes of the blocks that getrusage(2) counts."""
 
 
-def large() -> dict[str, float]:
-    """Fill one node with 100,000 keys of 200 bytes, and let an empty one join it."""
-    with cluster(2) as nodes:
-        full, newcomer = nodes.nodes
-        newcomer.kill()
-        newcomer.forget()
-        version = time.time_ns() // 1_000_000
-        flood(full.port, [masked(arrays("key", KEYS, version, turn=1, value=VALUE))])
-        settle(full)
-        figures: dict[str, float] = {"large_memory": full.resident()}
-        full.kill()
-        figures["large_start"] = start(full)
-        with probed(full) as longest:
-            # In this time the node begins its first round and checks its tombstones.
-            time.sleep(FIRST_SECONDS)
-        figures["large_start_stall"] = longest.get()
-        with probed(full) as longest:
+def large(keys: int = KEYS) -> Values:
+    """Fill one node once, and use it for all figures."""
+    with tempfile.TemporaryDirectory() as directory:
+        full, small, newcomer = (
+            NodeProcess(port, Path(directory, str(port))) for port in free_ports(3)
+        )
+        with full:
+            _fill(full, keys)
+            full.stop(PATIENCE)
+            values = {"start": start(full)}
+            settle(full)
+            values["memory"] = full.resident()
+            with small:
+                _fill(small, FEW)
+                values |= _listings({"few": (small, FEW), "many": (full, keys)})
+            return values | _join(newcomer, full)
+
+
+def _fill(node: NodeProcess, keys: int) -> None:
+    with _client(node) as client:
+        for batch in in_batches(Write(_key(number), VALUE) for number in range(keys)):
+            client.batch(batch)
+
+
+def _listings(nodes: dict[str, tuple[NodeProcess, int]]) -> Values:
+    """List at the nodes in turn, so that all meet the same state of the machine."""
+    times: dict[str, list[float]] = defaultdict(list)
+    for _ in range(ROUNDS):
+        for size, (node, keys) in nodes.items():
+            for name, seconds in _list_last(node, keys):
+                times[f"{name}_{size}"].append(seconds)
+    return {name: median(each) for name, each in times.items()}
+
+
+def _list_last(node: NodeProcess, keys: int) -> Iterator[tuple[str, float]]:
+    """Time each kind of listing at the end of the keys, just after a new key was written."""
+    ten = _key(keys - 10)[:-1]
+
+    def prefix() -> None:
+        assert len(node.client.data(ten)) == 10
+
+    def page() -> None:
+        answer = node.client.get(f"/gossip/data?after={_key(keys - 200)}&limit=100")
+        assert len(answer.json["data"]) == 100
+
+    def watch() -> None:
+        with closing(client.watch(ten, current=True)) as changes:
+            next(changes)
+
+    with _client(node) as client:
+        for listing in prefix, page, watch:
+            client.set(f"added/{time.time_ns()}", 1)
             began = time.perf_counter()
-            start(newcomer)
-            eventually(lambda: _keys(newcomer) == KEYS, within=PATIENCE, pause=TICK)
-            figures["large_snapshot"] = time.perf_counter() - began
-        figures["large_snapshot_stall"] = longest.get()
-        for node in nodes.nodes:
-            settle(node)
-        for name in ("data", "state"):
-            with probed(full) as longest:
-                began = time.perf_counter()
-                answer = full.client.get(f"/gossip/{name}")
-                figures[f"large_{name}"] = time.perf_counter() - began
-            assert answer.body.count(b"key/") == KEYS
-            figures[f"large_{name}_stall"] = longest.get()
-        return figures
+            listing()
+            yield listing.__name__, time.perf_counter() - began
 
 
-def _keys(node: NodeProcess) -> int:
-    keys: int = node.client.stats()["keys"]
-    return keys
-
-
-@contextmanager
-def probed(node: NodeProcess) -> Iterator["SimpleQueue[float]"]:
-    """Request the health every few milliseconds during the block.
-
-    After the block the queue contains the longest response time.
-    """
-    spawn = get_context("spawn")
-    over = spawn.Event()
-    longest: SimpleQueue[float] = spawn.SimpleQueue()
-    probe = spawn.Process(target=_probe, args=(node.port, over, longest))
-    probe.start()
-    # The process puts a first value once it sends requests.
-    longest.get()
+def _join(newcomer: NodeProcess, full: NodeProcess) -> Values:
+    newcomer.settings["GOSSIP_BOOTSTRAP_PEERS"] = full.url
+    keys = key_count(full)
     try:
-        yield longest
+        began = time.perf_counter()
+        newcomer.start()
+        newcomer.wait_ready(PATIENCE)
+        eventually(lambda: key_count(newcomer) == keys, within=PATIENCE)
+        seconds = time.perf_counter() - began
+        settle(newcomer)
+        # The system adds all that a child wrote to this count when the child has ended.
+        before = resource.getrusage(resource.RUSAGE_CHILDREN).ru_oublock
+        newcomer.stop(PATIENCE)
+        blocks = resource.getrusage(resource.RUSAGE_CHILDREN).ru_oublock - before
     finally:
-        over.set()
-        probe.join()
+        newcomer.kill()
+    assert blocks, "no write reached a disk: set TMPDIR to a directory that is not in memory"
+    database = (newcomer.data_dir / SQLITE_FILE).stat().st_size
+    return {"join": seconds, "written": blocks * BLOCK, "database": database}
 
 
-def _probe(port: int, over: Event, longest: "SimpleQueue[float]") -> None:
-    asyncio.run(_ask_until(port, over, longest))
+def _client(node: NodeProcess) -> Client:
+    return Client(f"http://127.0.0.1:{node.port}")
 
 
-async def _ask_until(port: int, over: Event, longest: "SimpleQueue[float]") -> None:
-    connection = await Connection.open(port)
-    request = get("/gossip/health")
-    await connection.ask(request)
-    longest.put(0.0)
-    most = 0.0
-    while not over.is_set():
-        asked = time.perf_counter()
-        await connection.ask(request)
-        most = max(most, time.perf_counter() - asked)
-        await asyncio.sleep(TICK)
-    connection.close()
-    longest.put(most)
+def _key(number: int) -> str:
+    return f"key/{number:07}"
 
 
-CASES = {"large": large}
+def _at_both_sizes(name: str, what: str, method: str) -> dict[str, Figure]:
+    return {
+        f"{name}_few": Figure(f"{what}, among {FEW:,}", Unit.MILLISECONDS, method),
+        f"{name}_many": Figure(f"{what}, among {KEYS:,}", Unit.MILLISECONDS, method),
+    }
+
+
+CASE = Case(
+    "A million keys",
+    f"One node has {KEYS:,} keys of 11 bytes with values of 200 bytes; a second has {FEW:,}, for"
+    f" comparison. Each listing follows the write of a new key, and is a median of {ROUNDS}. The"
+    " other figures are measured once.",
+    large,
+    {
+        "memory": Figure("memory", Unit.MEGABYTES, "resident, after a restart"),
+        "database": Figure("database", Unit.MEGABYTES, "the SQLite file of the node that joined"),
+        "start": Figure("restart", Unit.SECONDS, "from the launch until `/readyz` says 200"),
+        "join": Figure(
+            "an empty node joins",
+            Unit.SECONDS,
+            "from its launch until it is ready and has all keys",
+        ),
+        "written": Figure(
+            "what it writes to its disk", Unit.MEGABYTES, "as Linux counts it, from launch to stop"
+        ),
+        **_at_both_sizes("prefix", "list ten keys by prefix", "`GET /gossip/data?prefix=`"),
+        **_at_both_sizes("page", "list a late page of 100 keys", "`GET /gossip/data?after=`"),
+        **_at_both_sizes(
+            "watch", "start to watch ten keys", "`Client.watch`, until the first current value"
+        ),
+    },
+)

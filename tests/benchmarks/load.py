@@ -23,8 +23,6 @@ class Requests(NamedTuple):
     """The results of a load of requests."""
 
     per_second: float
-    p99: float
-    """Seconds."""
     answered: int
 
 
@@ -47,23 +45,22 @@ async def requests(
     The connections are distributed evenly over the ports.
     """
     numbers = count()
-    times: list[float] = []
     began = time.perf_counter()
 
     async def ask_again_and_again(port: int) -> None:
         connection = await Connection.open(port)
-        while (sent := time.perf_counter()) - began < seconds:
+        while time.perf_counter() - began < seconds:
             response = await connection.ask(make(next(numbers)))
             if response.status != status:
                 raise RuntimeError(f"{response.status} instead of {status}: {response.body!r}")
-            times.append(time.perf_counter() - sent)
         connection.close()
 
     async with asyncio.TaskGroup() as group:
         for number in range(connections):
             group.create_task(ask_again_and_again(ports[number % len(ports)]))
     elapsed = time.perf_counter() - began
-    return Requests(len(times) / elapsed, percentile(times, 0.99), len(times))
+    answered = next(numbers)
+    return Requests(answered / elapsed, answered)
 
 
 def updates(sender: str, keys: int, version: int) -> Iterator[bytes]:
@@ -71,25 +68,6 @@ def updates(sender: str, keys: int, version: int) -> Iterator[bytes]:
     for number in range(keys):
         data = {"key": f"{sender}/{number}", "value": number, "version": version}
         yield _message("gossip", data, sender, f"{sender}-{version}-{number}", version)
-
-
-def arrays(
-    sender: str, keys: int, version: int, turn: int, size: int = 500, value: object = None
-) -> Iterator[bytes]:
-    """`sync` arrays of up to `size` entries; another `turn` sends the same entries again.
-
-    Without a `value`, the value of each entry is its number.
-    """
-    for first in range(0, keys, size):
-        entries = [
-            {
-                "key": f"{sender}/{number}",
-                "value": number if value is None else value,
-                "version": version,
-            }
-            for number in range(first, min(first + size, keys))
-        ]
-        yield _message("sync", entries, sender, f"{sender}-{turn}-{first}", version)
 
 
 def flood(port: int, streams: Sequence[bytes]) -> None:

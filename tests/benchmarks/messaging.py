@@ -13,6 +13,7 @@ import msgspec
 
 from tests.benchmarks import nodes
 from tests.benchmarks.bursts import flood
+from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import Connection, post
 from tests.benchmarks.streams import Stream, following, opened, posting
 
@@ -21,25 +22,24 @@ PAUSE = 0.1
 """Seconds before each request. Nodes store the write of another one later, which must not fall into
 the next measurement."""
 BURST = 10_000
+BURSTS = 3
 MESSAGES = "/gossip/messages"
 
 
-def messaging() -> dict[str, float]:
+def messaging() -> Values:
     """Take turns with the three kinds, so that all meet the same load of the machine."""
     with nodes.cluster(5) as cluster:
         ports = [node.port for node in cluster]
         write, message, query = asyncio.run(_medians(ports))
-        burst = asyncio.run(flood(ports[0], ports, BURST, size=100))
-    return {
-        "write_at_all_watchers": write,
-        "message_at_all_listeners": message,
-        "query_answered_by_all": query,
-        "message_to_write_ratio": message / write,
-        "query_to_message_ratio": query / message,
-        "query_to_write_ratio": query / write,
-        "burst_at_all_listeners": burst.seconds,
-        "burst_messages_lost": sum(BURST - len(heard.numbers) for heard in burst.heard),
-    }
+        burst = median(_burst(ports) for _ in range(BURSTS))
+    return {"write": write, "message": message, "query": query, "burst": burst}
+
+
+def _burst(ports: Sequence[int]) -> float:
+    outcome = asyncio.run(flood(ports[0], ports, BURST, size=100))
+    for heard in outcome.heard:
+        assert heard.numbers == list(range(BURST)), (len(heard.numbers), heard.others)
+    return outcome.seconds
 
 
 async def _medians(ports: Sequence[int]) -> list[float]:
@@ -101,4 +101,29 @@ async def _reply(listener: Stream, connection: Connection) -> None:
     assert (await connection.ask(posting(MESSAGES, reply))).status == 202
 
 
-CASES = {"messaging": messaging}
+CASE = Case(
+    "Messages and queries",
+    "Five nodes, each with one client on an event stream. Each time runs from sending the request.",
+    messaging,
+    {
+        "message": Figure(
+            "a message is at all five listeners", Unit.MILLISECONDS, f"median of {ROUNDS}"
+        ),
+        "write": Figure(
+            "a write is at all five watchers",
+            Unit.MILLISECONDS,
+            f"median of {ROUNDS}, in turn with the messages",
+        ),
+        "query": Figure(
+            "a query has the replies of all five",
+            Unit.MILLISECONDS,
+            f"each listener replies at once by HTTP; median of {ROUNDS}",
+        ),
+        "burst": Figure(
+            f"{BURST:,} messages are at all five listeners",
+            Unit.SECONDS,
+            "100 bytes each, 1,000 in a request; all must arrive, and in order;"
+            f" median of {BURSTS}",
+        ),
+    },
+)

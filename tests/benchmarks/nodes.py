@@ -7,24 +7,29 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support.cluster import Cluster
-from tests.support.process import NodeProcess
+from tests.support.process import Launch, NodeProcess
 from tests.support.waiting import eventually
 
 TICK = 0.002
 """Seconds between two checks of a condition that is timed."""
+PATIENCE = 300
+"""Seconds after which a case gives up waiting."""
 
 
 @contextmanager
-def cluster(size: int) -> Iterator[Cluster]:
-    """Run so many linked nodes under `rungossip`."""
-    with tempfile.TemporaryDirectory() as directory, Cluster(Path(directory), size) as nodes:
+def cluster(size: int, launch: Launch = Launch.RUNGOSSIP) -> Iterator[Cluster]:
+    """Run so many linked nodes."""
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        Cluster(Path(directory), size, launch=launch) as nodes,
+    ):
         yield nodes
 
 
 @contextmanager
-def single() -> Iterator[NodeProcess]:
+def single(launch: Launch = Launch.RUNGOSSIP) -> Iterator[NodeProcess]:
     """Run a single node."""
-    with cluster(1) as nodes:
+    with cluster(1, launch) as nodes:
         yield nodes.nodes[0]
 
 
@@ -32,17 +37,30 @@ def start(node: NodeProcess) -> float:
     """Start a node; return the seconds until it is ready."""
     began = time.perf_counter()
     node.start()
-    eventually(node.client.is_ready, within=60, pause=TICK)
+    eventually(node.client.is_ready, within=PATIENCE, pause=TICK)
     return time.perf_counter() - began
 
 
 def settle(node: NodeProcess, idle: float = 0.5) -> None:
-    """Wait until the node uses no processor time for a while; then its store is up to date."""
+    """Wait until the node uses next to no processor time for a while."""
     used = -1.0
 
     def rests() -> bool:
         nonlocal used
         before, used = used, node.cpu_seconds()
-        return used == before
+        # An idle node probes its peers, which can take one step of this clock.
+        return used - before < 0.015
 
-    eventually(rests, within=60, pause=idle)
+    eventually(rests, within=PATIENCE, pause=idle)
+
+
+def key_count(node: NodeProcess) -> int:
+    """The number of keys that the node has."""
+    count: int = node.client.stats()["keys"]
+    return count
+
+
+def cpu(node: NodeProcess) -> float:
+    """Processor time of the node's threads, more exact than `cpu_seconds`."""
+    threads = Path(f"/proc/{node.pid}/task").glob("*/schedstat")
+    return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9

@@ -15,9 +15,9 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.benchmarks.compare import FRAMES, LOAD_SECONDS, cpu
+from tests.benchmarks.compare import FRAMES, LOAD_SECONDS
 from tests.benchmarks.load import flood, masked, requests, updates
-from tests.benchmarks.nodes import settle
+from tests.benchmarks.nodes import cpu, settle
 from tests.benchmarks.throughput import CONNECTIONS, write
 from tests.support.ports import free_port
 from tests.support.process import ROOT, NodeProcess

@@ -1,57 +1,47 @@
-"""A record of finished runs, with which an interrupted benchmark resumes."""
+"""A record of finished cases, with which a failed or interrupted run goes on."""
 
 from pathlib import Path
-from typing import Final
 
 import msgspec
 
+from tests.benchmarks.case import Values
 from tests.benchmarks.machine import identify
 from tests.support.record import keep, read
 from tests.support.revision import revision
 
-_MEASURED: Final = (
-    *("gossip", "gossipnode", "tests/benchmarks", "tests/support"),
-    *("docs/deployment", "requirements*.txt"),
-)
-
 
 class Run(msgspec.Struct, frozen=True):
-    """One run of one case."""
+    """The result of one case."""
 
     revision: str
     machine: str
     case: str
-    figures: dict[str, float]
+    figures: Values
 
 
 def measured_revision() -> str:
-    """The revision of the measured code and of the benchmarks themselves."""
-    return revision(*_MEASURED)
+    """The revision of the product. Mending one case leaves the results of the others valid."""
+    return revision("gossip", "gossipnode", "requirements.txt")
 
 
 class Record:
-    """A file of runs. Only runs of this revision on this machine count; with changes, none does."""
+    """A file of results. Only those of this revision on this machine count."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._revision = measured_revision()
-        self._machine = identify()
+        self._origin = measured_revision(), identify()
 
-    def runs(self, case: str) -> list[dict[str, float]]:
-        """The figures of each recorded run of this case."""
-        if self._revision.endswith("+changes"):
-            return []
-        wanted = self._revision, self._machine, case
-        return [
-            run.figures
-            for run in read(self._file, Run)
-            if (run.revision, run.machine, run.case) == wanted
-        ]
+    def results(self) -> dict[str, Values]:
+        """The latest result of each finished case."""
+        runs = read(self._file, Run)
+        return {
+            run.case: run.figures for run in runs if (run.revision, run.machine) == self._origin
+        }
 
-    def add(self, case: str, figures: dict[str, float]) -> None:
-        """Record one run."""
-        keep(Run(self._revision, self._machine, case, figures), self._file)
+    def add(self, case: str, figures: Values) -> None:
+        """Record the result of a case."""
+        keep(Run(*self._origin, case, figures), self._file)
 
     def clear(self) -> None:
-        """Delete the record, once the report is written."""
+        """Forget all results."""
         self._file.unlink(missing_ok=True)

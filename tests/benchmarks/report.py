@@ -1,46 +1,32 @@
 """Writes the figures as tables, for the terminal and for the manual."""
 
-import statistics
-from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from tests.benchmarks import repairing
-from tests.benchmarks.targets import TARGETS, Target
+from tests.benchmarks.case import Case, Values
 
-Figures = Mapping[str, Sequence[float]]
-"""The values of each figure by its name, one for each run."""
-
-HEADING = "## Real nodes\n"
-"""The section of the manual that `--write` replaces."""
+BEGIN = "<!-- `make bench` writes from here -->\n"
+END = "<!-- to here -->\n"
 
 
-def tables(figures: Figures) -> Iterator[str]:
-    """Tables in Markdown for all topics with measured figures."""
-    for topic, targets in TARGETS.items():
-        measured = [target for target in targets if target.figure in figures]
-        if measured:
-            yield f"\n### {topic}\n"
-            yield "| what | median (range) | legacy nodes |"
-            yield "|---|---|---|"
-            yield from (_row(target, figures[target.figure]) for target in measured)
-    yield from repairing.table(figures)
+def section(case: Case, values: Values) -> str:
+    """The section of a case in Markdown."""
+    rows = "".join(
+        f"| {figure.what} | {figure.unit.write(values[name])} | {figure.method} |\n"
+        for name, figure in case.figures.items()
+    )
+    return f"## {case.title}\n\n{case.setup}\n\n| what | result | method |\n|---|---|---|\n{rows}"
 
 
-def refresh(manual: Path, figures: Figures, machine: str) -> None:
-    """Write these figures into the manual, in place of the old ones."""
-    before, heading, rest = manual.read_text().partition(HEADING)
-    _, following, after = rest.partition("\n## ")
-    runs = min(map(len, figures.values()))
-    introduction = f"{machine}. Medians of {runs} runs; a figure in bold misses its aim."
-    section = "\n".join([heading, introduction, *tables(figures), ""])
-    manual.write_text(f"{before}{section}{following}{after}")
+def surroundings(manual: Path) -> tuple[str, str]:
+    """The text before and after the figures. Raises `ValueError` if a mark is missing."""
+    before, _, rest = manual.read_text().partition(BEGIN)
+    _, end, after = rest.partition(END)
+    if not end:
+        raise ValueError(f"{manual} lacks the lines {BEGIN.strip()} and {END.strip()}")
+    return before + BEGIN, END + after
 
 
-def _row(target: Target, values: Sequence[float]) -> str:
-    median = statistics.median(values)
-    least, most = (target.unit.number(value) for value in (min(values), max(values)))
-    measured = f"{target.unit.write(median)} ({least}–{most})"
-    if target.met(median) is False:
-        aim = target.unit.write(target.aim or 0)
-        measured = f"**{measured}**, aim {'at least ' * target.at_least}{aim}"
-    return f"| {target.what} | {measured} | {target.deployed} |"
+def refresh(manual: Path, parts: list[str]) -> None:
+    """Write these parts into the manual, in place of the old figures."""
+    before, after = surroundings(manual)
+    manual.write_text("\n".join([before, *parts, after]))

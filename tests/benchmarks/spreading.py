@@ -2,44 +2,27 @@
 
 import asyncio
 import time
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
-from itertools import count
 
 import msgspec
 
+from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import Connection, get, post
 from tests.benchmarks.load import percentile
-from tests.benchmarks.nodes import TICK, cluster
-from tests.support.client import Client, dialed
+from tests.benchmarks.nodes import cluster
 from tests.support.cluster import Cluster
-from tests.support.waiting import eventually
 
-SINGLE_WRITES = 100
+WRITES = 300
 PAUSE = 0.02
 """Seconds between single writes, so that each is sent alone."""
-WRITERS = 32
-TIES = 20
-PAIRS = 200
 
 _encode = msgspec.json.Encoder().encode
 
 
-def spreading() -> dict[str, float]:
-    """Measure conflicts first, while the states to compare are small."""
+def spreading() -> Values:
+    """Write at each of five nodes in turn."""
     with cluster(5) as nodes:
-        return {
-            "ties_equal": _ties(nodes),
-            "pairs_equal": _pairs(nodes),
-            **_single_writes(nodes),
-            "keys_100": _many_keys(nodes, 100),
-            "keys_1000": _many_keys(nodes, 1_000),
-        }
-
-
-def _single_writes(nodes: Cluster) -> dict[str, float]:
-    times = asyncio.run(single_writes(nodes, SINGLE_WRITES))
-    return {"write_p50": percentile(times, 0.5), "write_p99": percentile(times, 0.99)}
+        times = asyncio.run(single_writes(nodes, WRITES))
+    return {"median": percentile(times, 0.5), "p99": percentile(times, 0.99)}
 
 
 async def single_writes(nodes: Cluster, writes: int) -> list[float]:
@@ -65,7 +48,8 @@ async def single_writes(nodes: Cluster, writes: int) -> list[float]:
 
 async def write_once(connection: Connection, key: str, value: object) -> bytes:
     """Write a key; return the request that reads it."""
-    await connection.ask(post(_encode({"key": key, "value": value})))
+    answer = await connection.ask(post(_encode({"key": key, "value": value})))
+    assert answer.status == 201, answer
     return get(f"/gossip/data/{key}")
 
 
@@ -75,72 +59,15 @@ async def seen(connection: Connection, request: bytes) -> None:
         pass
 
 
-def _many_keys(nodes: Cluster, keys: int) -> float:
-    """Seconds from the answer to the last write until every node has all keys."""
-    applied = [client.stats()["entriesApplied"] for client in nodes.clients]
-    asyncio.run(write_keys(nodes.nodes[0].port, keys))
-    began = time.perf_counter()
-    for client, before in zip(nodes.clients[1:], applied[1:], strict=True):
-        eventually(partial(_applied, client, before + keys), within=60, pause=TICK)
-    elapsed = time.perf_counter() - began
-    state = nodes.wait_equal()
-    if sum(key.startswith(f"many-{keys}-") for key in state) != keys:
-        raise RuntimeError("keys were lost")
-    return elapsed
-
-
-async def write_keys(port: int, keys: int) -> None:
-    """Write keys on 32 connections, as fast as the node acknowledges them."""
-    numbers = count()
-
-    async def write_some() -> None:
-        connection = await Connection.open(port)
-        while (number := next(numbers)) < keys:
-            body = _encode({"key": f"many-{keys}-{number}", "value": number})
-            response = await connection.ask(post(body))
-            if response.status != 201:
-                raise RuntimeError(f"a write was refused: {response.body!r}")
-        connection.close()
-
-    async with asyncio.TaskGroup() as group:
-        for _ in range(WRITERS):
-            group.create_task(write_some())
-
-
-def _applied(client: Client, wanted: int) -> bool:
-    return bool(client.stats()["entriesApplied"] >= wanted)
-
-
-def _ties(nodes: Cluster) -> float:
-    """Seconds until all nodes agree on equal versions with different values from two nodes."""
-    version = time.time_ns() // 1_000_000
-    with dialed(nodes.nodes[0].port) as left, dialed(nodes.nodes[1].port) as right:
-        for peer, value in ((left, "left"), (right, "right")):
-            peer.send(
-                "sync",
-                [{"key": f"tie-{n}", "value": value, "version": version} for n in range(TIES)],
-            )
-    return _until_equal(nodes, "tie-", TIES)
-
-
-def _pairs(nodes: Cluster) -> float:
-    """Seconds until all nodes agree on keys that two nodes wrote concurrently."""
-    writers = nodes.clients[:2]
-    with ThreadPoolExecutor(len(writers)) as both:
-        for number in range(PAIRS):
-            list(both.map(Client.set, writers, [f"pair-{number}"] * 2, ["left", "right"]))
-    return _until_equal(nodes, "pair-", PAIRS)
-
-
-def _until_equal(nodes: Cluster, prefix: str, keys: int) -> float:
-    began = time.perf_counter()
-    eventually(partial(_all_hold, nodes, prefix, keys), within=60, pause=TICK)
-    return time.perf_counter() - began
-
-
-def _all_hold(nodes: Cluster, prefix: str, keys: int) -> bool:
-    state = nodes.wait_equal(within=60)
-    return sum(key.startswith(prefix) for key in state) == keys
-
-
-CASES = {"spreading": spreading}
+CASE = Case(
+    "A write in a cluster of five",
+    f"{WRITES} writes, at each node in turn. Each time runs from sending the `POST` until a `GET`"
+    " at every other node has returned the value.",
+    spreading,
+    {
+        "median": Figure("a write is on all five nodes", Unit.MILLISECONDS, "median"),
+        "p99": Figure(
+            "99 of 100 writes are on all five nodes", Unit.MILLISECONDS, "99th percentile"
+        ),
+    },
+)

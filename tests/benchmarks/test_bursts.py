@@ -10,6 +10,8 @@ from tests.benchmarks.bursts import Heard, flood
 from tests.support.cluster import Cluster
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 MEMORY = 64 * 1_048_576
 
 

@@ -1,0 +1,41 @@
+"""A case of the benchmarks: one measurement, and the words of its section in the manual."""
+
+from collections.abc import Callable, Mapping
+from enum import Enum
+from typing import NamedTuple
+
+Values = dict[str, float]
+"""The value of each figure by its name, in seconds, bytes or counts."""
+
+
+class Unit(Enum):
+    """The symbol of a unit, and the factor that converts a value to it."""
+
+    SECONDS = ("s", 1.0)
+    MILLISECONDS = ("ms", 1e3)
+    MICROSECONDS = ("µs", 1e6)
+    PER_SECOND = ("a second", 1.0)
+    MEGABYTES = ("MB", 1e-6)
+
+    def write(self, value: float) -> str:
+        """The value in this unit, with at most two significant digits: runs differ by more."""
+        symbol, factor = self.value
+        return f"{float(f'{value * factor:.2g}'):,g} {symbol}"
+
+
+class Figure(NamedTuple):
+    """One row of a table."""
+
+    what: str
+    unit: Unit
+    method: str
+
+
+class Case(NamedTuple):
+    """Figures that are measured together, on the same nodes."""
+
+    title: str
+    setup: str
+    """What holds for all its figures."""
+    measure: Callable[[], Values]
+    figures: Mapping[str, Figure]

@@ -2,7 +2,7 @@
 
 The stock handler starts a thread for each request. There it sends the signals `request_started` and
 `request_finished`, which manage database connections. Our views are coroutines that never touch the
-database. Measured, the two signals cost 1.4 ms of CPU a request, and all the rest 0.2 ms. And 1,000
+database. The two signals would cost more than all the rest of a request, and 1,000
 waiting writes would hold 1,000 threads.
 
 This handler has its own two middlewares, both coroutines. The setting `MIDDLEWARE` is for the stock

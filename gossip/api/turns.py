@@ -1,6 +1,6 @@
 """Lets large requests to send messages take turns, so that they leave time for the node.
 
-To check a megabyte of values takes up to some tenths of a second, in the event loop of the node.
+Checking a megabyte of values is slow, and happens in the event loop of the node.
 Many such requests in one turn of the loop would keep it from answering its peers.
 """
 

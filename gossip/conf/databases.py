@@ -23,8 +23,8 @@ SESSION: Final = " ".join(
     }.items()
 )
 CONNECTION: Final = {
-    # A prepared statement is sent once, then only its values: a group of writes takes a third of
-    # the time. Poolers that switch connections between transactions do not support this.
+    # A prepared statement is sent once, then only its values, which speeds up a group of
+    # writes. Poolers that switch connections between transactions do not support this.
     "server_side_binding": True,
     "prepare_threshold": 2,
     # Detects in about 10 s that the server is unreachable or has silently disappeared.
@@ -71,7 +71,7 @@ def sqlite_in(data_dir: Path) -> dict[str, Any]:
         "ENGINE": "django.db.backends.sqlite3",
         "NAME": data_dir / SQLITE_FILE,
         "OPTIONS": {
-            # FULL: a commit survives a power failure; it costs 0.3 ms. On macOS that also takes
+            # FULL: a commit survives a power failure. On macOS that also takes
             # `fullfsync`, which empties the drive's cache; other systems ignore it.
             "init_command": "PRAGMA fullfsync=ON; PRAGMA checkpoint_fullfsync=ON;"
             " PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;",

@@ -39,7 +39,7 @@ _log = get_logger()
 def run(main: Coroutine[Any, Any, int]) -> NoReturn:
     """Run this coroutine, and exit with its result.
 
-    The loop is asyncio's own. uvloop saves a tenth at most, and lets floods delay requests longer.
+    The loop is asyncio's own. uvloop saves little, and lets floods delay requests longer.
     """
     with asyncio.Runner() as runner:
         # Before the runner closes: it joins its threads, and one may wait for a database.

@@ -32,7 +32,7 @@ REFRESH: Final = 10.0
 """Seconds after which the view is written without a change: the cache may have lost it."""
 REST: Final = 100
 """The pause after a view is this many times the processor time that it took, within `LOOK` and
-`REFRESH`: a large cluster costs a hundredth of the event loop. A thousand members take 5 ms."""
+`REFRESH`: a large cluster costs a hundredth of the event loop."""
 
 
 @asynccontextmanager

@@ -31,8 +31,8 @@ NO_WORKER: Final = "no worker of this node answers at present"
 CONNECT_WITHIN: Final = 1.0
 """Seconds to connect; within one network it takes a millisecond."""
 TAKEOVER: Final = 1.0
-"""Seconds that calls wait for another process to take the node over: on one machine it takes half a
-second."""
+"""Seconds that calls wait for another process to take the node over: longer than an election on one
+machine."""
 LOOK: Final = 0.1
 """Seconds between two looks for the node, while none is found."""
 BEAT: Final = 1.0

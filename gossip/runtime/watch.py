@@ -27,7 +27,7 @@ BATCH: Final = 65_536
 FEW: Final = 8
 """Changes that a reader may take without waiting for its turn."""
 RECORD: Final = 350
-"""Bytes that a change and its entry take without key and value: 126 and 226, measured."""
+"""Bytes that a change and its entry take without key and value."""
 TAG: Final = 120
 """Bytes that a tag takes without name and value: two string objects and a slot."""
 

@@ -15,7 +15,7 @@ from gossip.api.views.base import NodeView
 from gossip.core.stats import MemberView
 
 AT_ONCE: Final = 250
-"""Objects of a list that are serialised before other tasks get their turn: some 2 ms."""
+"""Objects of a list that are serialised before other tasks get their turn."""
 
 # RFC 9745: the old requests are deprecated since 2026-11-22.
 _DEPRECATED = "@1795305600"

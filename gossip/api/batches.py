@@ -8,7 +8,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.api import conditions, parsers
+from gossip.api import conditions, parsers, turns
 from gossip.services import LIMITS, EntryFault
 
 MAX_BATCH: Final = LIMITS.batch_bytes
@@ -39,11 +39,13 @@ _decode_batch = msgspec.json.Decoder(Batch).decode
 _decode_write = msgspec.json.Decoder(_Write).decode
 
 
-def read(request: HttpRequest) -> Batch:
-    """Return the body. Raises DRF's exceptions."""
+async def read(request: HttpRequest) -> Batch:
+    """Return the body, once it has its turn. Raises DRF's exceptions, and `WriteRefused`."""
     parsers.refuse_options(request)
     conditions.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
-    batch = parsers.decoded(parsers.body(request, MAX_BATCH), _decode_batch)
+    text = parsers.body(request, MAX_BATCH)
+    await turns.take(len(text), services.WriteRefused)
+    batch = parsers.decoded(text, _decode_batch)
     if (batch.writes is None) == (batch.entries is None):
         raise ParseError("Invalid request body: expected either `writes` or `entries`")
     return batch

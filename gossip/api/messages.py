@@ -57,7 +57,7 @@ async def read(request: HttpRequest) -> Sending:
         if name in request.GET:
             raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
     text = parsers.body(request, MAX_BATCH)
-    await turns.take(len(text))
+    await turns.take(len(text), services.SendRefused)
     if parsers.decoded(text, _decode_form).messages:
         return Sending(list(map(_outgoing, parsers.decoded(text, _decode_several).messages)))
     single = parsers.decoded(text, _decode_single)

@@ -246,6 +246,13 @@ def _around(vitals: Vitals) -> Iterator[Metric]:
     if vitals.worker:
         about = {"process": vitals.worker}
         yield InfoMetricFamily("gossip_worker", "The process that runs the node.", about)
+    for name in ("resent", "dropped", "failures") if vitals.layer else ():
+        zeros = CounterMetricFamily(
+            f"gossip_layer_{name}", "Deprecated, and always 0.", labels=["side"]
+        )
+        for side in vitals.layer:
+            zeros.add_metric([side], 0)
+        yield zeros
 
 
 def _histogram(name: str, text: str, observed: Distribution) -> Metric:

@@ -5,8 +5,8 @@ a value must stay the text that was sent. They raise DRF's exceptions or `EntryF
 """
 
 import re
-from collections.abc import Callable
-from typing import TypeVar
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
@@ -21,6 +21,7 @@ from gossip.utils.texts import Undecodable, utf8
 ENVELOPE = 4_096
 """Bytes of a body besides the value: a key of 512 bytes takes 3,072 if each byte is escaped."""
 MAX_BODY = LIMITS.value + ENVELOPE
+NOT_JSON = "The body must have Content-Type: application/json"
 
 OPTIONS = {
     "ttl": "`PUT`, and a field in the body of `POST`",
@@ -84,17 +85,27 @@ def key_in_path(request: HttpRequest, decoded: str) -> str:
         raise ParseError("The key in the path is not valid UTF-8") from None
 
 
-def body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
-    """Return the JSON text of the body in UTF-8, limited in size and not parsed."""
+def media_type(request: HttpRequest) -> str:
+    """Return the type of the body in lower case, without parameters."""
+    return request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
+
+
+def raw_body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
+    """Return the body as it was sent, limited in size."""
     coding = request.headers.get("Content-Encoding", "")
     if coding.strip().lower() not in {"", "identity"}:
         raise CompressedBody(coding, f"The body has Content-Encoding: {coding}: send it without")
-    media_type = request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
-    if media_type != "application/json":
-        raise UnsupportedMediaType(media_type, "The body must have Content-Type: application/json")
-    text = request.read(most + 1)
-    if len(text) > most:
+    sent = request.read(most + 1)
+    if len(sent) > most:
         raise BodyTooLarge(f"The body is larger than {most} bytes")
+    return sent
+
+
+def body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
+    """Return the JSON text of the body in UTF-8, limited in size and not parsed."""
+    text = raw_body(request, most)
+    if media_type(request) != "application/json":
+        raise UnsupportedMediaType(media_type(request), NOT_JSON)
     try:
         text = utf8(text, (request.content_params or {}).get("charset", ""))
     except Undecodable as error:
@@ -133,7 +144,7 @@ def decoded(text: bytes, decode: Callable[[bytes], T]) -> T:
 def terms(request: HttpRequest, *allowed: str) -> Terms:
     """Return the options of a write in the query; others than `allowed` are refused."""
     refuse_options(request, *allowed)
-    return Terms(ttl=_number(request, "ttl"), if_version=_number(request, "ifVersion"))
+    return Terms(ttl=number(request.GET, "ttl"), if_version=number(request.GET, "ifVersion"))
 
 
 def refuse_options(request: HttpRequest, *allowed: str) -> None:
@@ -147,8 +158,9 @@ def refuse_options(request: HttpRequest, *allowed: str) -> None:
             raise ParseError(f"`{name}` is no option of this request: it is one of {use}")
 
 
-def _number(request: HttpRequest, name: str) -> float | msgspec.UnsetType:
-    text = request.GET.get(name)
+def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
+    """Return the number in this field of a query or a form, if it has that field."""
+    text = fields.get(name)
     if text is None:
         return msgspec.UNSET
     try:

@@ -90,7 +90,7 @@ def admit(request: HttpRequest, node: NodeSettings) -> None:
     if node.read_tokens and _has_token(request, node.read_tokens):
         raise PermissionDenied("This token can only read: writing needs one of GOSSIP_API_TOKENS")
     if node.api_tokens:
-        if not _has_token(request, node.api_tokens):
+        if not has_write_token(request, node):
             raise NotAuthenticated(
                 f"Writing needs a bearer token of GOSSIP_API_TOKENS{_instead(request)}"
             )
@@ -111,6 +111,11 @@ def admit(request: HttpRequest, node: NodeSettings) -> None:
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
     elif is_forwarded(request.headers):
         raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
+
+
+def has_write_token(request: HttpRequest, node: NodeSettings) -> bool:
+    """Whether the request has a bearer token of `GOSSIP_API_TOKENS`."""
+    return _has_token(request, node.api_tokens)
 
 
 def _is_ours(origin: str, request: HttpRequest, node: NodeSettings) -> bool:

@@ -1,4 +1,4 @@
-"""Lets large requests to send messages take turns, so that they leave time for the node.
+"""Lets large batches of writes and of messages take turns, so that they leave time for the node.
 
 Checking a megabyte of values is slow, and happens in the event loop of the node.
 Many such requests in one turn of the loop would keep it from answering its peers.
@@ -8,7 +8,7 @@ import asyncio
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from gossip.services import SendRefused
+from gossip.services import SendRefused, WriteRefused
 
 SMALL: Final = 16_384
 """Bytes of a body that needs no turn: milliseconds of work at worst."""
@@ -18,10 +18,10 @@ PATIENCE: Final = 3.0
 _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
 
 
-async def take(size: int) -> None:
+async def take(size: int, refusal: type[SendRefused | WriteRefused]) -> None:
     """Wait until the caller may work on a body of this size, up to its next `await`.
 
-    The next caller waits as long again as that work took. Raises `SendRefused`.
+    The next caller waits as long again as that work took. Raises `refusal`.
     """
     if size <= SMALL:
         return
@@ -31,7 +31,7 @@ async def take(size: int) -> None:
         async with asyncio.timeout(PATIENCE):
             await lock.acquire()
     except TimeoutError:
-        detail = "too many large requests wait: nothing was sent, try again later"
-        raise SendRefused("overloaded", detail) from None
+        detail = "too many large requests wait: nothing was written or sent, try again later"
+        raise refusal("overloaded", detail) from None
     began = loop.time()
     loop.call_soon(lambda: loop.call_later(loop.time() - began, lock.release))

@@ -133,7 +133,12 @@ _EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if th
 OPERATIONS: Final = {
     "GET /gossip/data": Operation("data", _ok("Data", "The values by key", data=DictField())),
     "POST /gossip/data": Operation(
-        "data", {201: _WRITTEN}, WRITE, _CONDITIONS, {"application/json": bodies.WriteSerializer}
+        # The form is left out: clients that are generated from this should send JSON.
+        "data",
+        {201: _WRITTEN},
+        WRITE,
+        _CONDITIONS,
+        {"application/json": bodies.WriteSerializer},
     ),
     "GET /gossip/data/{key}": Operation(
         "data",

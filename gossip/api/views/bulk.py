@@ -20,7 +20,7 @@ class BatchView(NodeView):
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write or merge many keys in one commit: all or none at this node."""
-        batch = batches.read(request)
+        batch = await batches.read(request)
         if batch.writes is None:
             return success(newer=await services.amerge(batch.entries or ()))
         # One more than the limit is enough for the refusal.

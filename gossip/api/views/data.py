@@ -14,7 +14,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import conditions, parsers
+from gossip.api import conditions, forms, parsers
 from gossip.api.responses import begin, empty, failure, iso, stream, success
 from gossip.api.serializers import PageQuerySerializer
 from gossip.api.views.base import NodeView
@@ -39,7 +39,7 @@ class DataView(NodeView):
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write a key."""
-        wanted = parsers.write(request)
+        wanted = forms.write(request) if forms.is_form(request) else parsers.write(request)
         only_if = conditions.condition(request, wanted.if_version)
         return _written(
             await services.aset(wanted.key, wanted.value, ttl=wanted.lifetime, only_if=only_if)

@@ -345,6 +345,13 @@ class NodeSettings:
         "`true`: answer a missing key with 200, as legacy nodes do, instead of 404.",
         default="false",
     )
+    compat_no_public_key: bool = variable(
+        "GOSSIP_COMPAT_NO_PUBLIC_KEY",
+        parsers.flag(),
+        "`true`: announce an empty `publicKey`, so that clients of legacy nodes do not take this"
+        " node for a signer.",
+        default="false",
+    )
     log_level: str = variable(
         "GOSSIP_LOG_LEVEL",
         parsers.choice("debug", "info", "warning", "error"),
@@ -477,7 +484,7 @@ class NodeSettings:
         """
         return Config(
             node_id=node_id,
-            public_key=public_key,
+            public_key="" if self.compat_no_public_key else public_key,
             node_key=key,
             gossip_endpoint=self.gossip_public_url,
             api_endpoint=self.public_url,

@@ -14,6 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from gossip.api.metrics import COUNTERS
 from gossip.core.stats import Stats
 from gossip.runtime.histogram import Histogram
+from gossip.runtime.vitals import LayerCounts
 from tests.support.fake_port import FakePort
 from tests.support.process import ROOT
 
@@ -126,6 +127,16 @@ async def test_the_metrics_count_the_web_processes(
 ) -> None:
     port.feel(web_processes=3)
     assert (await samples(client))["gossip_web_processes", ""] == 3
+
+
+async def test_a_node_with_a_worker_keeps_the_deprecated_counters_of_the_layer(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    assert "gossip_layer_" not in (await client.get("/metrics")).text
+    port.feel(layer={"web": LayerCounts()})
+    found = await samples(client)
+    for name in ("resent", "dropped", "failures"):
+        assert found[f"gossip_layer_{name}_total", "web"] == 0
 
 
 async def test_the_metrics_include_memory_and_open_files_of_the_process(

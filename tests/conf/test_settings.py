@@ -43,6 +43,10 @@ def test_the_defaults_are_those_of_legacy_nodes() -> None:
     assert node.warnings == ()
 
 
+def test_a_node_can_announce_no_public_key() -> None:
+    assert settings(GOSSIP_COMPAT_NO_PUBLIC_KEY="true").core("0x1", "0x2").public_key == ""
+
+
 def test_the_core_has_the_same_defaults_in_seconds() -> None:
     core = settings().core("0x1", "0x2")
     same = Config(

@@ -9,10 +9,12 @@ COPY manage.py ./
 COPY gossipnode gossipnode
 COPY gossip gossip
 RUN python -m compileall -q gossip gossipnode \
-    && useradd --system --uid 10001 --no-create-home gossipnode \
-    && install --directory --owner=gossipnode --mode=0700 /data
+    && groupadd --gid 10001 gossipnode \
+    && useradd --uid 10001 --gid 10001 --no-create-home gossipnode \
+    && install --directory --owner=gossipnode --group=gossipnode --mode=0700 /data
 
-USER gossipnode
+# Kubernetes can tell only of a number that it is not root.
+USER 10001:10001
 ENV PYTHONDONTWRITEBYTECODE=1 HOST=0.0.0.0 PORT=3001 GOSSIP_DATA_DIR=/data
 # Identity and, without DATABASE_URL, the state.
 VOLUME /data

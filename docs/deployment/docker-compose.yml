@@ -8,7 +8,15 @@
 #   POSTGRES_PASSWORD=…
 #   GOSSIP_API_TOKENS=…
 #
-# To upgrade, run the same with `down` in place of `up --detach`, and start it again: data stays.
+# It also needs the keys of the cluster in keys/cluster.keys, for the image's user alone. For a new
+# cluster, from the top of the checkout:
+#
+#   docker build -f docs/deployment/Dockerfile -t gossipnode .
+#   docker run --rm gossipnode gossip key |
+#       sudo install -D -m 0400 -o 10001 /dev/stdin docs/deployment/keys/cluster.keys
+#
+# To upgrade, run the first command with `down` in place of `up --detach`, and start again.
+# The data stays.
 
 name: gossipnode
 
@@ -20,12 +28,17 @@ x-node: &node
   stop_grace_period: 10s
   volumes:
     - node:/data
+    # The directory, so that the node sees a file that an editor has replaced.
+    - ./keys:/etc/gossipnode:ro
   environment:
     # Letters and digits only, or with % codes.
     DATABASE_URL: postgres://gossip:${POSTGRES_PASSWORD:?set it in .env beside this file}@postgres/gossip
     GOSSIP_REDIS_URL: redis://redis:6379/0
     PUBLIC_URL: https://node.example
     GOSSIP_PUBLIC_URL: wss://node.example/ws
+    GOSSIP_CLUSTER_KEYS_FILE: /etc/gossipnode/cluster.keys
+    # `accept` while other nodes have no keys: docs/admission.md
+    GOSSIP_ADMISSION: ${GOSSIP_ADMISSION:-require}
     GOSSIP_API_TOKENS: ${GOSSIP_API_TOKENS:?set it in .env beside this file}
     GOSSIP_READ_ACCESS: ${GOSSIP_READ_ACCESS:-open}
     GOSSIP_READ_TOKENS: ${GOSSIP_READ_TOKENS:-}
@@ -55,7 +68,7 @@ services:
   redis:
     image: redis:7-bookworm
     restart: unless-stopped
-    # It keeps nothing: what it holds is filled again from the database.
+    # It needs no disk: the worker writes its lease and its view again.
     command:
       - redis-server
       - --save
@@ -85,7 +98,7 @@ services:
   worker-1: &worker
     <<: *node
     command: ["rungossip", "--no-web"]
-    # It has no port.
+    # It has no HTTP port. The one for the web processes is not encrypted: do not publish it.
     healthcheck:
       disable: true
 

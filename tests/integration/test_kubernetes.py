@@ -1,0 +1,169 @@
+"""Re-enacts docs/deployment/kubernetes.yaml with processes; no Kubernetes takes part."""
+
+import itertools
+import re
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from gossip.conf.cluster_key import new_key, write_key
+from gossip.conf.loading import load
+from gossip.core.members.rules import Admission
+from gossip.host.runner import STOP_WITHIN
+from tests.support.kubernetes import (
+    DNS_CACHE,
+    DOMAIN,
+    NAMESPACE,
+    POD,
+    PORT,
+    SERVICES,
+    STATEFUL_SET,
+    Kubernetes,
+    Pod,
+    environment,
+    instruction,
+)
+from tests.support.name_server import available
+from tests.support.own_network import in_own_network, skip_without_own_network
+from tests.support.waiting import eventually
+
+TOKEN = "a-token-of-the-test"
+SETTINGS = load(environment("gossip-1", {"tokens": TOKEN}), Path("/app"))
+
+
+def test_a_pod_has_settings_that_require_keys_and_cause_no_warning() -> None:
+    assert SETTINGS.admission is Admission.REQUIRE
+    assert SETTINGS.warnings == ()
+    assert SETTINGS.drain_time / 1000 + STOP_WITHIN < POD["terminationGracePeriodSeconds"]
+
+
+@pytest.mark.parametrize("name", ["gossip", "gossip-peers", "gossip-1.gossip-peers"])
+def test_a_pod_answers_to_every_name_that_leads_to_it(name: str) -> None:
+    for domain in "", f".{NAMESPACE}", f".{NAMESPACE}.svc", f".{DOMAIN}":
+        assert SETTINGS.answers_to(name + domain), name + domain
+    assert not SETTINGS.answers_to(f"{name}.example")
+
+
+def test_the_services_lead_to_the_pods_and_only_that_of_peers_to_unready_ones() -> None:
+    for name, service in SERVICES.items():
+        assert service["selector"] == STATEFUL_SET["template"]["metadata"]["labels"]
+        assert service["ports"][0]["port"] == PORT == SETTINGS.port
+        of_peers = name == STATEFUL_SET["serviceName"]
+        assert service.get("publishNotReadyAddresses", False) == of_peers
+
+
+def test_the_image_and_the_pod_name_the_same_user_by_number() -> None:
+    assert instruction("USER") == "{runAsUser}:{runAsGroup}".format_map(POD["securityContext"])
+
+
+class Story:
+    """The life of one cluster, and what its client was promised."""
+
+    def __init__(self, directory: Path) -> None:
+        self.secret = {"tokens": TOKEN, "cluster.keys": f"{write_key(new_key())}\n"}
+        self.cluster = Kubernetes(directory, self.secret)
+        self.pods = self.cluster.pods
+        self.written: dict[str, int] = {}
+        self._numbers = itertools.count()
+
+    def write(self) -> None:
+        """Write a key through the Service at each of its endpoints."""
+        headers = {"Host": f"gossip:{PORT}", "Authorization": f"Bearer {TOKEN}"}
+        for pod, number in zip(self.cluster.endpoints, self._numbers, strict=False):
+            answer = pod.request("PUT", f"/gossip/data/k{number}", b"%d" % number, **headers)
+            assert answer.status == 201, answer
+            self.written[f"k{number}"] = number
+
+    def has_everything(self, pod: Pod) -> bool:
+        return bool(pod.request("GET", "/gossip/data").json.get("data") == self.written)
+
+    def wait_whole(self) -> None:
+        def is_whole(pod: Pod) -> bool:
+            health = pod.request("GET", "/gossip/health").json["health"]
+            assert (health["status"], health["peers"]["active"]) == ("healthy", 2), health
+            return self.has_everything(pod)
+
+        eventually(lambda: all(map(is_whole, self.pods)), within=60)
+
+    def ids(self) -> list[Any]:
+        return [pod.request("GET", "/gossip/peers").json["peers"][0]["nodeId"] for pod in self.pods]
+
+    def delete(self, pod: Pod) -> None:
+        """Stop a pod under writes. The Service hears of it only after the signal."""
+        pod.terminate()
+        eventually(lambda: not pod.passes("readinessProbe"))
+        assert pod.passes("livenessProbe")
+        self.write()
+        self.cluster.endpoints.remove(pod)
+        assert pod.wait_ended() == 0
+        self.write()
+
+    def start(self) -> None:
+        """All pods start at once, and become ready before DNS knows them."""
+        for pod in self.pods:
+            self.cluster.create(pod)
+        for pod in self.pods:
+            self.cluster.wait_ready(pod)
+        self.write()
+        self.cluster.expire_dns_cache()
+        self.wait_whole()
+
+    def update(self) -> None:
+        """Each pod returns with its volume at a new address, while DNS still has the old one."""
+        before = self.ids()
+        for pod in reversed(self.pods):
+            self.delete(pod)
+            self.cluster.create(pod)
+            self.cluster.wait_ready(pod)
+            self.write()
+            eventually(lambda pod=pod: self.has_everything(pod))
+            if STATEFUL_SET.get("minReadySeconds", 0) >= DNS_CACHE:
+                self.cluster.expire_dns_cache()
+        self.wait_whole()
+        assert self.ids() == before
+
+    def replace_a_volume(self) -> None:
+        """The first pod returns with an empty volume, and has the state as soon as it is ready."""
+        pod = self.pods[0]
+        self.delete(pod)
+        shutil.rmtree(pod.directory / "data")
+        eventually(lambda: all(map(self.has_everything, self.cluster.endpoints)))
+        self.cluster.create(pod)
+        self.cluster.wait_ready(pod)
+        assert self.has_everything(pod)
+        self.cluster.expire_dns_cache()
+        self.wait_whole()
+
+    def add_a_key(self) -> None:
+        """A changed Secret reaches the nodes without a restart."""
+        key = new_key()
+        self.secret["cluster.keys"] += f"{write_key(key)}\n"
+        for pod in self.pods:
+            pod.mount_volumes()
+        eventually(lambda: self.pods[0].execute("gossip", "keys").count(key.name) == len(self.pods))
+
+    def check_files(self) -> None:
+        for pod in self.pods:
+            assert not re.findall("event=(?:settings|admission) .*", pod.log.read_text())
+            identity = (pod.directory / "data" / "node" / "identity.pem").stat()
+            assert (identity.st_uid, identity.st_mode & 0o077) == (10001, 0)
+
+
+@pytest.mark.full
+def test_the_cluster_starts_and_is_updated_without_a_failed_or_lost_write(tmp_path: Path) -> None:
+    skip_without_own_network()
+    if not available():
+        pytest.skip("NOT TESTED: the manifest of Kubernetes, for want of a mount namespace")
+    story = Story(tmp_path)
+
+    def tell() -> None:
+        with story.cluster.running():
+            story.start()
+            story.update()
+            story.replace_a_volume()
+            story.add_a_key()
+            story.check_files()
+
+    in_own_network(tell)

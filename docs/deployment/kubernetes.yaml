@@ -58,8 +58,8 @@ spec:
       labels:
         app.kubernetes.io/name: gossipnode
     spec:
-      # Each Service would add variables that look like settings: GOSSIP_PORT causes a warning, and
-      # the GOSSIP_WORKER_PORT of a Service `gossip-worker` would stop the start.
+      # Each Service would add variables that look like settings. Those of `gossip` cause warnings,
+      # and the GOSSIP_WORKER_PORT of a Service `gossip-worker` would stop the start.
       enableServiceLinks: false
       automountServiceAccountToken: false
       # GOSSIP_DRAIN_TIME, and ten seconds for the stop.

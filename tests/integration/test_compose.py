@@ -1,13 +1,17 @@
 """Checks of docker-compose.yml as text, because tests have no container engine."""
 
 import os
-import shutil
+import re
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
+from gossip.conf import load
+from gossip.core.members.rules import Admission
+from tests.support import system
 from tests.support.postgres import Postgres
 from tests.support.process import ROOT
 
@@ -30,13 +34,26 @@ def test_every_service_that_others_await_has_a_health_check() -> None:
         assert not check.get("disable")
 
 
+@pytest.mark.parametrize("name", ["worker-1", "worker-2", "web-1", "web-2"])
+def test_every_process_requires_the_keys_of_a_mounted_directory(name: str) -> None:
+    def interpolated(text: str) -> str:
+        required = re.sub(r"\$\{\w+:\?.*?\}", "a-secret-of-the-operator", text)
+        return re.sub(r"\$\{\w+:-(.*?)\}", r"\1", required)
+
+    service = SERVICES[name]
+    node = load({key: interpolated(it) for key, it in service["environment"].items()}, Path("/app"))
+    assert (node.admission, node.warnings) == (Admission.REQUIRE, ())
+    assert node.cluster_keys_file is not None
+    assert f"./keys:{node.cluster_keys_file.parent}:ro" in service["volumes"]
+    assert "ports" not in service
+
+
+@pytest.mark.full
 def test_the_health_check_of_the_database_connects_by_tcp(postgres_server: Postgres) -> None:
     # While the image initialises the database, its server listens on a socket file only. The
     # server of the tests has none, so a check that uses it would fail here.
     kind, program, *arguments = SERVICES["postgres"]["healthcheck"]["test"]
     assert (kind, program) == ("CMD", "pg_isready")
-    found = shutil.which(program)
-    if found is None:
-        pytest.skip("NOT TESTED: the health check of the database, for want of pg_isready")
+    found = system.program(program)
     environment = os.environ | {"PGPORT": str(postgres_server.port)}
     subprocess.run([found, *arguments], check=True, env=environment, capture_output=True)

@@ -55,6 +55,7 @@ def client(proxy: Nginx) -> TlsClient:
     return TlsClient(proxy, TOKEN)
 
 
+@pytest.mark.full
 def test_the_proxy_passes_on_reads_writes_and_refusals(client: TlsClient) -> None:
     assert client.get("/readyz").status == 200
     assert client.post("through", "the proxy").status == 201
@@ -72,12 +73,14 @@ def test_the_proxy_passes_on_reads_writes_and_refusals(client: TlsClient) -> Non
         *("/metrics%2F", "/%6Detrics", "/gossip/../metrics/", "/gossip/..%2Fmetrics", "/metrics?a"),
     ],
 )
+@pytest.mark.full
 def test_the_proxy_hides_the_metrics_under_every_spelling_of_their_path(
     client: TlsClient, path: str
 ) -> None:
     assert client.get(path).status == 404
 
 
+@pytest.mark.full
 def test_the_proxy_redirects_plain_http_to_https(proxy: Nginx) -> None:
     connection = HTTPConnection("127.0.0.1", proxy.plain_port, timeout=15)
     connection.request("GET", "/gossip/health", headers={"Host": NAME})
@@ -87,6 +90,7 @@ def test_the_proxy_redirects_plain_http_to_https(proxy: Nginx) -> None:
     connection.close()
 
 
+@pytest.mark.full
 def test_a_peer_behind_the_proxy_joins_but_cannot_announce_a_loopback_address(
     proxy: Nginx, client: TlsClient
 ) -> None:
@@ -101,6 +105,7 @@ def test_a_peer_behind_the_proxy_joins_but_cannot_announce_a_loopback_address(
         assert trap.requests == []
 
 
+@pytest.mark.full
 def test_requests_succeed_while_one_web_process_is_down(
     node: ScaledNode, client: TlsClient
 ) -> None:
@@ -113,6 +118,7 @@ def test_requests_succeed_while_one_web_process_is_down(
     process.wait_ready()
 
 
+@pytest.mark.full
 def test_a_login_at_one_web_process_is_valid_at_the_other(node: ScaledNode) -> None:
     one, other = (process.client for process in node.web)
     answer = log_in(one, NAME, f"https://{NAME}", below="")
@@ -121,6 +127,7 @@ def test_a_login_at_one_web_process_is_valid_at_the_other(node: ScaledNode) -> N
     assert other.request("GET", "/admin/", Host=NAME, Cookie=session).status == 200
 
 
+@pytest.mark.full
 def test_the_health_check_of_the_image_fails_where_no_node_answers(node: ScaledNode) -> None:
     text = (FILES / "Dockerfile").read_text()
     check = json.loads(re.findall(r"^    CMD (\[.*\])$", text, re.MULTILINE)[0])
@@ -146,7 +153,7 @@ def test_the_dockerfile_copies_existing_files_that_its_ignore_file_admits() -> N
     assert {line[1:] for line in admitted if line.startswith("!")} == set(names)
 
 
-@pytest.mark.parametrize("file", sorted(path.name for path in FILES.iterdir()))
+@pytest.mark.parametrize("file", sorted(path.name for path in FILES.iterdir() if path.is_file()))
 def test_the_deployment_files_name_only_existing_variables(file: str) -> None:
     named = set(
         re.findall(r"\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|\bPORT\b", (FILES / file).read_text())
@@ -158,6 +165,7 @@ def test_the_deployment_files_name_only_existing_variables(file: str) -> None:
 
 
 @pytest.mark.parametrize("file", sorted(FILES.glob("*.service")), ids=lambda path: Path(path).name)
+@pytest.mark.full
 def test_every_systemd_unit_starts_an_existing_command(file: Path) -> None:
     (command,) = re.findall(
         r"^ExecStart=/opt/gossipnode/\.venv/bin/python (.*)$", file.read_text(), re.MULTILINE

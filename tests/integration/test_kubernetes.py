@@ -4,7 +4,6 @@ import itertools
 import re
 import shutil
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -12,6 +11,7 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.loading import load
 from gossip.core.members.rules import Admission
 from gossip.host.runner import STOP_WITHIN
+from tests.support import system
 from tests.support.kubernetes import (
     DNS_CACHE,
     DOMAIN,
@@ -87,7 +87,7 @@ class Story:
 
         eventually(lambda: all(map(is_whole, self.pods)), within=60)
 
-    def ids(self) -> list[Any]:
+    def ids(self) -> list[str]:
         return [pod.request("GET", "/gossip/peers").json["peers"][0]["nodeId"] for pod in self.pods]
 
     def delete(self, pod: Pod) -> None:
@@ -154,8 +154,7 @@ class Story:
 @pytest.mark.full
 def test_the_cluster_starts_and_is_updated_without_a_failed_or_lost_write(tmp_path: Path) -> None:
     skip_without_own_network()
-    if not available():
-        pytest.skip("NOT TESTED: the manifest of Kubernetes, for want of a mount namespace")
+    system.needs("a mount namespace", available())
     story = Story(tmp_path)
 
     def tell() -> None:

@@ -72,7 +72,7 @@ def environment(pod: str, secret: Mapping[str, str]) -> dict[str, str]:
 
 
 class Pod:
-    """One ordinal of the StatefulSet. Its volumes outlive its processes, and its address does not."""
+    """One ordinal of the StatefulSet. A restart keeps its volumes, but not its address."""
 
     def __init__(self, name: str, directory: Path, secret: Mapping[str, str]) -> None:
         self.name = name
@@ -181,7 +181,7 @@ class Pod:
         (volume / "..new").replace(volume / "..data")
 
     def _in_container(self, *arguments: str) -> list[str]:
-        """The command that runs the image's entry point with the pod's files, user and variables."""
+        """The command that runs the entry point with the pod's files, user and variables."""
         root, resolv_conf = self.directory / "root", self.directory / "resolv.conf"
         root.mkdir(exist_ok=True)
         search = f"{DOMAIN} svc.cluster.local cluster.local"
@@ -263,8 +263,8 @@ class Kubernetes:
     def expire_dns_cache(self) -> None:
         """Let DNS answer with the present addresses."""
         all_pods = SERVICES[STATEFUL_SET["serviceName"]].get("publishNotReadyAddresses")
-        self.names.clear()
-        self.names |= {pod.dns_name: pod.address for pod in (self.pods if all_pods else self.endpoints)}
+        listed = self.pods if all_pods else self.endpoints
+        self.names |= {pod.dns_name: pod.address for pod in listed}
 
 
 def _copied() -> list[str]:

@@ -38,8 +38,6 @@ ELSEWHERE = re.compile(
     re.VERBOSE,
 )
 SERVES = re.compile(r"rungossip|daphne")
-PORT = re.compile(r"\b300[1-4]\b")
-PYTHON = shlex.quote(sys.executable)
 
 
 class Stage:
@@ -56,7 +54,7 @@ class Stage:
 
     def local(self, text: str, quote: Callable[[str], str] = shlex.quote) -> str:
         directory = quote(str(self.directory))
-        text = PORT.sub(lambda match: str(self._ports[match[0]]), text)
+        text = re.sub(r"\b300[1-4]\b", lambda match: str(self._ports[match[0]]), text)
         text = text.replace("/var/lib/gossip", f"{directory}/lib")
         text = text.replace("~/", f"{directory}/")
         text = text.replace("/var/backups", f"{directory}/backups")
@@ -64,7 +62,7 @@ class Stage:
         text = text.replace(".venv/bin/daphne", ".venv/bin/python -m daphne")
         # Nobody is here to answer its questions.
         text = text.replace("createsuperuser", "createsuperuser --noinput")
-        return text.replace(".venv/bin/python", PYTHON)
+        return text.replace(".venv/bin/python", shlex.quote(sys.executable))
 
     def perform_page(self, manual: str) -> None:
         for command in commands(manual):
@@ -109,10 +107,10 @@ class Stage:
 
     def _environment(self, command: Command) -> dict[str, str]:
         """The defaults of the reader, who has port 3001 and the data directory of a port."""
-        named = PORT.search(command.text)
+        named = re.search(r"(?:PORT=|-p )(\d+)", command.text)
         return environment(
             GOSSIP_URL=self.local("http://localhost:3001"),
-            GOSSIP_DATA_DIR=str(self.directory / self.local(named[0] if named else "3001")),
+            GOSSIP_DATA_DIR=str(self.directory / self.local(named[1] if named else "3001")),
             DJANGO_SUPERUSER_USERNAME=NAME,
             DJANGO_SUPERUSER_PASSWORD=PASSWORD,
             DJANGO_SUPERUSER_EMAIL="admin@example.com",

@@ -155,7 +155,7 @@ def test_the_commands_the_program_and_the_admin_of_the_readme_work(stage: Stage)
 
     with closing(Browser(stage.nodes[0])) as browser:
         browser.log_in()
-        assert "flags/dark" in browser.get("/admin/gossip/entry/")
+        assert "flags/dark" in browser.get("/admin/gossip/entryrow/")
 
 
 @pytest.mark.full

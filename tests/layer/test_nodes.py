@@ -169,12 +169,17 @@ def test_instances_of_a_site_on_one_layer_hear_their_own_node_once(
     other = stage.site(backend, GOSSIP_LAYER_PREFIXES="*", GOSSIP_BOOTSTRAP_PEERS=one.url)
     Cluster.of([one, other]).wait_whole()
     some, every = stage.consumer(one), stage.consumer(other)
+    # A node that has just caught up begins to publish a moment later, with a gap.
+    one.client.set("flags/first", 1)
+    for consumer in (some, every):
+        consumer.gap()
     keys = ["flags/a", "secret", "limits/b"]
     for key in keys:
         cache_set(one, key, 1)
     for consumer in (some, every):
         consumer.change(key="limits/b")
-    assert (some.keys, every.keys) == (["flags/a", "limits/b"], keys)
+    heard = [[key for key in each.keys if key != "flags/first"] for each in (some, every)]
+    assert heard == [["flags/a", "limits/b"], keys]
 
 
 @pytest.mark.parametrize("backend", [MEMORY, PUBSUB])

@@ -2,6 +2,7 @@
 
 import gc
 import os
+import resource
 import signal
 import sys
 from collections.abc import AsyncIterator, Generator, Iterator
@@ -23,12 +24,16 @@ settings.load_profile("suite")
 
 # The tests of migrations and of first starts let their nodes migrate.
 NodeProcess.migrates = False
-# Tests of launches start them as users do.
+# tests/integration/test_launches.py starts them as users do.
 NodeProcess.warm = True
 
 # Otherwise each of the processes of the suite would compile all modules again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
+
+# Many shells allow 1,024 open files, and a node then takes fewer watchers than tests open.
+_, _MOST_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (min(_MOST_FILES, 65_536), _MOST_FILES))
 
 # nohup and background jobs of scripts ignore these signals, and child processes inherit that.
 signal.signal(signal.SIGHUP, signal.SIG_DFL)

@@ -60,6 +60,7 @@ def test_views_of_both_kinds_count_each_request_once(nodes: tuple[NodeProcess, S
     eventually(lambda: data(node, "visits") == {"visits": 40})
 
 
+@pytest.mark.full
 def test_processes_of_one_node_lose_no_count(nodes: tuple[NodeProcess, Site]) -> None:
     node, _ = nodes
     counting = """

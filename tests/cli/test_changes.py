@@ -6,6 +6,9 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from shlex import quote
+
+import pytest
 
 from tests.support.command import Script
 from tests.support.process import NodeProcess
@@ -68,7 +71,7 @@ def test_a_terminated_watch_ends_its_program(
     script: Script, node: NodeProcess, tmp_path: Path
 ) -> None:
     begun = tmp_path / "pid"
-    program = f"sh -c 'echo $$ > {begun}.new; mv {begun}.new {begun}; exec sleep 60'"
+    program = f'sh -c \'echo $$ > "$0.new"; mv "$0.new" "$0"; exec sleep 60\' {quote(str(begun))}'
     with waiting(script, node, "watch", "ended/", "--exec", program) as process:
         node.client.set("ended/a", 1)
         eventually(begun.exists)
@@ -97,7 +100,8 @@ def test_watch_passes_key_and_value_to_its_program_as_data(
     )
     program.chmod(0o700)
     hostile = "$(touch seen); `touch seen` '\" \\"
-    with waiting(script, node, "watch", "exec/", "--exec", f"{program} '$HOME *'") as process:
+    command = f"{quote(str(program))} '$HOME *'"
+    with waiting(script, node, "watch", "exec/", "--exec", command) as process:
         assert process.stdout is not None
         assert process.stderr is not None
         node.client.set(f"exec/{hostile}", hostile)
@@ -124,7 +128,7 @@ def test_watch_names_a_program_that_cannot_run(
     program = tmp_path / "program"
     program.write_text("no program")
     program.chmod(0o700)
-    done = script("watch", "broken/", "--current", "--exec", str(program))
+    done = script("watch", "broken/", "--current", "--exec", quote(str(program)))
     assert (done.code, done.output) == (1, "")
     assert done.errors == f"gossipnode: --exec cannot run '{program}': Exec format error\n"
 
@@ -138,6 +142,7 @@ def test_watch_with_json_gives_its_program_json(script: Script, node: NodeProces
     assert script("watch", "whole/", *options[:2], "--exec", "sh -c 'kill -9 $$'").code == 137
 
 
+@pytest.mark.full
 def test_a_waiting_command_survives_a_restart_of_the_node(
     script: Script, node: NodeProcess
 ) -> None:

@@ -38,6 +38,7 @@ def first_column(heading: str) -> Iterator[str]:
         yield row.split("|")[1].strip()
 
 
+@pytest.mark.full
 def test_every_command_of_the_clients_page_prints_what_it_shows(
     installed: dict[str, str], tmp_path: Path
 ) -> None:

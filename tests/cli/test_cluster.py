@@ -3,6 +3,8 @@
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.support.asked_node import url
 from tests.support.cluster import Cluster
 from tests.support.command import Ended, Script, on_terminal
@@ -32,6 +34,7 @@ def test_members_and_health_show_the_other_node_until_it_stops(tmp_path: Path) -
         assert script("health").code == 4
 
 
+@pytest.mark.full
 def test_a_lost_member_degrades_health_until_one_node_forgets_it(tmp_path: Path) -> None:
     quick = {
         "GOSSIP_HEARTBEAT_INTERVAL": "500",

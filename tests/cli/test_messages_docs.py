@@ -19,6 +19,8 @@ from tests.support.manual import ROOT, commands
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 MANUAL = "docs/messages.md"
 TEXT = (ROOT / MANUAL).read_text()
 PROGRAMS = dict(re.findall(r"^```python\n# (\S+)\n(.*?)^```$", TEXT, re.MULTILINE | re.DOTALL))

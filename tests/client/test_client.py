@@ -73,6 +73,7 @@ def test_listed_entries_have_their_expiry(client: Client) -> None:
     assert client.get("expiring/1") == written
 
 
+@pytest.mark.full
 async def test_a_thousand_reads_at_once_take_turns(node: NodeProcess) -> None:
     async with AsyncClient(url(node)) as client:
         await client.set("popular", 1)

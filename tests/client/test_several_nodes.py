@@ -28,6 +28,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(following, "SHORT_SILENCE", 0.5)
 
 
+@pytest.mark.full
 def test_a_service_reads_and_watches_while_each_node_is_frozen_or_killed(
     cluster: Cluster,
 ) -> None:

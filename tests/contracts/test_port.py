@@ -1,11 +1,12 @@
 """The promises of `NodePort` to services, tested with each implementation."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from itertools import product
 from pathlib import Path
 from random import Random
+from tempfile import TemporaryDirectory
 
 import msgspec
 import pytest
@@ -148,14 +149,14 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
 
 
 @asynccontextmanager
-async def beside(path: Path) -> AsyncIterator[Subject]:
+async def beside(path: str) -> AsyncIterator[Subject]:
     """The port of another process on the same machine, which reaches the node without Redis."""
     async with in_process() as made:
         door = RpcServer(made.hub, made.port)
-        await door.open_socket(str(path / "door"))
+        await door.open_socket(path)
 
         async def find() -> Address:
-            return Address(path=str(path / "door"))
+            return Address(path=path)
 
         node = RemoteNode(find, "default")
         await node.client.begin()
@@ -179,6 +180,13 @@ async def fake() -> AsyncIterator[Subject]:
     yield Subject(port, port.gate.clear, lambda: port.waiting, port.gate.set, add_reason)
 
 
+@pytest.fixture
+def socket_path() -> Iterator[str]:
+    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    with TemporaryDirectory() as directory:
+        yield f"{directory}/door"
+
+
 @pytest_asyncio.fixture(params=["in_process", "shared", "beside", "in_a_test", "fake"])
 async def subject(request: pytest.FixtureRequest) -> AsyncIterator[Subject]:
     make: AbstractAsyncContextManager[Subject]
@@ -188,7 +196,7 @@ async def subject(request: pytest.FixtureRequest) -> AsyncIterator[Subject]:
         case "shared":
             make = shared(request.getfixturevalue("server"), request.getfixturevalue("tmp_path"))
         case "beside":
-            make = beside(request.getfixturevalue("tmp_path"))
+            make = beside(request.getfixturevalue("socket_path"))
         case "in_a_test":
             make = in_a_test()
         case _:

@@ -17,6 +17,7 @@ from websockets.sync.client import connect
 from gossip.host import guest
 from gossip.host.tested import is_tested
 from gossip.runtime import serving
+from tests.support.marks import mostly_full
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 from tests.support.serving import ROOT, get, opened, read_to_end, request, running
@@ -69,7 +70,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
     if peer is not None:
         env |= {"WITH_NODE": "1", "NODE_ID": server, "GOSSIP_BOOTSTRAP_PEERS": peer.url}
     command = [sys.executable, "-m", *SERVERS[server].format(port=port).split()]
-    with running(command, env, directory) as process, ThreadPoolExecutor() as pool:
+    with running(command, env, directory, warm=True) as process, ThreadPoolExecutor() as pool:
         seen: dict[str, object] = {"home": eventually(lambda: answer(port, "/"), within=60)}
         seen["upload"] = answer(port, "/upload", b"x" * 3_000_000)
         seen["process"] = json.loads(request(port, "GET", "/process")[1])
@@ -91,7 +92,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
     return seen
 
 
-@pytest.mark.parametrize("server", SERVERS)
+@pytest.mark.parametrize("server", mostly_full(SERVERS))
 def test_a_site_behaves_the_same_with_and_without_a_node(
     server: str, tmp_path: Path, peer: NodeProcess
 ) -> None:
@@ -105,6 +106,7 @@ def test_a_site_behaves_the_same_with_and_without_a_node(
 @pytest.mark.parametrize(
     ("server", "drain_time"), [("uvicorn", "0"), ("uvicorn", "100"), ("gunicorn", "0")]
 )
+@pytest.mark.full
 def test_a_stream_of_events_does_not_hold_up_the_stop_of_a_site(
     server: str, drain_time: str, tmp_path: Path
 ) -> None:
@@ -116,7 +118,7 @@ def test_a_stream_of_events_does_not_hold_up_the_stop_of_a_site(
         "GOSSIP_DRAIN_TIME": drain_time,
     }
     command = [sys.executable, "-m", *SERVERS[server].format(port=port).split()]
-    with running(command, env, tmp_path) as process:
+    with running(command, env, tmp_path, warm=True) as process:
         eventually(lambda: answer(port, "/"), within=60)
         with opened(port, get(b"/cluster/gossip/events", b"Connection: close")) as sock:
             assert sock.recv(12) == b"HTTP/1.1 200"

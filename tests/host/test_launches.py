@@ -54,7 +54,7 @@ def started(
     """Run the command in this directory, where it keeps its data."""
     command = [sys.executable, *(part.format(port=port) for part in launch.command)]
     environ = {"PORT": str(port)} if launch.sets_port else {}
-    with running(command, {**environ, **(env or {})}, directory) as process:
+    with running(command, {**environ, **(env or {})}, directory, warm=True) as process:
         yield process
 
 
@@ -137,6 +137,7 @@ def test_a_stop_ends_open_event_streams_in_order(launch: Launch, tmp_path: Path)
         assert "Traceback" not in process.text
 
 
+@pytest.mark.full
 def test_a_client_that_reads_no_events_is_dropped(tmp_path: Path) -> None:
     port = free_port()
     value = json.dumps({"key": "large", "value": "x" * 131_000})
@@ -206,6 +207,7 @@ def test_daphne_refuses_a_port_that_contradicts_the_settings(tmp_path: Path) -> 
 
 
 @LAUNCHES
+@pytest.mark.full
 def test_a_second_sigterm_does_not_cut_the_drain_short_and_sigint_does(
     launch: Launch, tmp_path: Path
 ) -> None:
@@ -221,6 +223,7 @@ def test_a_second_sigterm_does_not_cut_the_drain_short_and_sigint_does(
 
 
 @LAUNCHES
+@pytest.mark.full
 def test_a_node_that_is_taken_over_ends_its_server_with_one_line(
     launch: Launch, tmp_path: Path
 ) -> None:

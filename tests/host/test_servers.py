@@ -210,6 +210,7 @@ def test_a_client_that_only_sends_is_stopped(
     node.client.set("k", 1)
 
 
+@pytest.mark.full
 def test_unread_streams_and_lists_wait_for_their_clients(node: NodeProcess) -> None:
     before = node.resident()
     with ExitStack() as clients:

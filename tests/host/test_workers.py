@@ -127,6 +127,7 @@ def test_writes_go_on_while_redis_is_away_and_after_it_returns_with_an_old_snaps
         assert only.stop() == 0
 
 
+@pytest.mark.full
 def test_a_standby_takes_over_although_its_keys_file_is_gone(
     directory: Path, redis: Valkey
 ) -> None:
@@ -146,6 +147,7 @@ def test_a_standby_takes_over_although_its_keys_file_is_gone(
         assert standby.stop() == 0
 
 
+@pytest.mark.full
 def test_a_worker_waits_for_redis_and_a_standby_for_the_lease(
     directory: Path, redis: Valkey
 ) -> None:
@@ -191,6 +193,7 @@ def test_a_worker_that_waits_for_the_database_can_be_stopped(
             assert waiting.stop() == 0
 
 
+@pytest.mark.full
 def test_a_worker_on_a_restored_backup_begins_an_epoch_later_than_all_others(
     directory: Path, redis: Valkey
 ) -> None:
@@ -259,6 +262,7 @@ def test_an_active_worker_listens_on_the_port_of_its_settings(
         eventually(listens, within=20)
 
 
+@pytest.mark.full
 def test_a_web_process_that_starts_without_a_worker_serves_data_and_says_what_is_missing(
     directory: Path, redis: Valkey
 ) -> None:

@@ -76,6 +76,7 @@ def test_every_page_of_the_admin_opens(browser: Browser) -> None:
         assert "gossipnode" in browser.get(path)
 
 
+@pytest.mark.full
 def test_the_node_creates_the_user_that_its_environment_names(node: NodeProcess) -> None:
     node.settings |= {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
     node.bring_up()

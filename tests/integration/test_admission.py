@@ -79,6 +79,7 @@ def test_a_node_closes_the_link_of_a_stranger_and_ignores_its_messages(closed: C
     assert "stranger" not in client.statuses()
 
 
+@pytest.mark.full
 def test_members_notice_nothing_of_100_strangers(closed: Cluster) -> None:
     node, other = closed.nodes
     with ExitStack() as crowd:
@@ -133,6 +134,7 @@ def change(nodes: list[NodeProcess], old: str, new: str) -> None:
     wait_together(nodes)
 
 
+@pytest.mark.full
 def test_a_running_cluster_adds_keys_rotates_them_and_expels_a_member(tmp_path: Path) -> None:
     """Follows the steps of docs/admission.md while clients write."""
     first, second, third = (write_key(new_key()) for _ in range(3))

@@ -16,6 +16,7 @@ from gossip.conf.cluster_key import new_key, read_key, write_key
 from tests.integration.test_admission import NOT_ADMITTED, SETTINGS, give
 from tests.support.client import TIMEOUT
 from tests.support.frames import exchange
+from tests.support.marks import mostly_full
 from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
 from tests.support.serving import SERVERS
@@ -104,7 +105,7 @@ def rest(connection: Connection) -> tuple[list[str], int | None]:
         return kinds, closed.rcvd and closed.rcvd.code
 
 
-@pytest.mark.parametrize("launch", SERVERS)
+@pytest.mark.parametrize("launch", mostly_full(SERVERS))
 def test_a_replayed_session_gets_nothing_but_a_challenge(
     start: Callable[..., NodeProcess], launch: Launch
 ) -> None:

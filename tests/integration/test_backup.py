@@ -44,6 +44,7 @@ def test_only_the_owner_can_read_a_backup(backup: Path) -> None:
     assert not any(stat.S_IMODE(file.stat().st_mode) & 0o077 for file in files)
 
 
+@pytest.mark.full
 def test_only_the_owner_can_read_what_a_node_stores_in_an_open_directory(
     node: NodeProcess, tmp_path: Path
 ) -> None:
@@ -70,6 +71,7 @@ def test_only_the_owner_can_read_what_a_node_stores_in_an_open_directory(
 
 
 @pytest.mark.parametrize("mode", ["delete", "wal"])
+@pytest.mark.full
 def test_a_backup_opens_in_a_read_only_place_also_one_of_an_earlier_release(
     backup: Path, mode: str
 ) -> None:

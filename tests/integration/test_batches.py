@@ -25,6 +25,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield nodes
 
 
+@pytest.mark.full
 def test_full_batches_reach_a_peer_and_its_watcher_without_a_closed_link(cluster: Cluster) -> None:
     here, there = cluster
     watching = """

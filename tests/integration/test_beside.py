@@ -6,6 +6,8 @@ import signal
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.integration.conftest import SETTINGS
 from tests.support.client import dialed
 from tests.support.ports import free_port
@@ -20,7 +22,7 @@ from gossip import services
 try:
     entry = services.set("from a program", {"a": 1}, ttl=60)
     print(services.get("from a program").version == entry.version, len(services.members()))
-    print([entry.key for entry in services.entries()], services.health().status)
+    print([entry.key for entry in services.entries()], services.health().status, flush=True)
     if (child := os.fork()) == 0:
         print(services.get("before").value, flush=True)
         os._exit(0)
@@ -43,6 +45,7 @@ def test_a_program_uses_the_node_that_runs_on_its_data_directory(node: NodeProce
     assert node.run(PROGRAM) == ["no node"]
 
 
+@pytest.mark.full
 def test_one_of_several_server_processes_runs_the_node_for_all(tmp_path: Path) -> None:
     node = SeveralWorkers(free_port(), tmp_path / "node", settings=SETTINGS)
     node.start()

@@ -11,6 +11,7 @@ import pytest
 from tests.integration.conftest import SETTINGS
 from tests.integration.test_commands import WITHOUT_PRIVILEGE
 from tests.support.cluster import Cluster
+from tests.support.marks import mostly_full
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -60,7 +61,7 @@ def pair(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
-@pytest.mark.parametrize("broken", [full, read_only])
+@pytest.mark.parametrize("broken", mostly_full([full, read_only]))
 def test_a_node_with_a_broken_store_refuses_writes_and_recovers(
     pair: Cluster, broken: Callable[[NodeProcess], AbstractContextManager[None]]
 ) -> None:

@@ -82,6 +82,7 @@ def test_a_web_process_that_starts_without_a_worker_serves_the_view(node: Scaled
         assert client.stats()["writes"] == 0
 
 
+@pytest.mark.full
 def test_what_is_no_view_is_ignored_until_there_is_one(node: ScaledNode) -> None:
     with node:
         (client,) = node.clients
@@ -97,6 +98,7 @@ def test_what_is_no_view_is_ignored_until_there_is_one(node: ScaledNode) -> None
 
 
 @pytest.mark.parametrize("trouble", ["emptied", "full", "stopped", "paused"])
+@pytest.mark.full
 def test_trouble_with_redis_loses_no_write_and_stops_no_request(
     node: ScaledNode, trouble: str
 ) -> None:
@@ -156,6 +158,7 @@ def test_trouble_with_redis_loses_no_write_and_stops_no_request(
             assert "Traceback" not in process.output.read_text()
 
 
+@pytest.mark.full
 def test_processes_stop_in_order_while_redis_hangs(node: ScaledNode) -> None:
     with node:
         eventually(lambda: cached(node))
@@ -166,6 +169,7 @@ def test_processes_stop_in_order_while_redis_hangs(node: ScaledNode) -> None:
                 assert "Traceback" not in process.output.read_text()
 
 
+@pytest.mark.full
 def test_the_view_follows_a_fail_over_behind_one_address(node: ScaledNode) -> None:
     port = free_port()
     for process in (*node.web, *node.workers):

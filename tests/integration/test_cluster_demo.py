@@ -109,6 +109,7 @@ def test_the_demo_runs_one_cluster_replaces_its_worker_and_cleans_up(temporary: 
         assert list(temporary.iterdir()) == []
 
 
+@pytest.mark.full
 def test_a_killed_demo_leaves_no_process_behind(temporary: Path) -> None:
     with demo(temporary, free_row(PORTS).start) as shown:
         shown.read_until("starting")

@@ -12,6 +12,7 @@ from playwright.sync_api import expect
 
 from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.browser import Visit, chromium
+from tests.support.marks import mostly_full
 from tests.support.newcomer import catching_up
 from tests.support.ports import free_port, free_ports
 from tests.support.process import ROOT, NodeProcess, clean_environment
@@ -73,7 +74,9 @@ def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Insta
             each.stop()
 
 
-@pytest.mark.parametrize("instances", list(Server), indirect=True, ids=lambda server: server.name)
+@pytest.mark.parametrize(
+    "instances", mostly_full(list(Server)), indirect=True, ids=lambda server: server.name
+)
 def test_instances_of_a_site_share_flags_under_every_server(instances: list[Instance]) -> None:
     eventually(lambda: all("Lamp: 4900" in page(each) for each in instances))
     eventually(lambda: reported(instances) == {1})
@@ -128,6 +131,7 @@ def page(instance: Instance) -> str:
     return instance.client.get("/").body.decode()
 
 
+@pytest.mark.full
 def test_a_site_serves_while_its_node_catches_up_and_then_hears_of_the_flags(
     made: Path, tmp_path: Path
 ) -> None:
@@ -186,6 +190,7 @@ def test_the_commands_of_a_node_work_in_a_project(made: Path, tmp_path: Path) ->
     assert '"flags/x"' in manage(made, "gossip", "export", "-", **fresh)
 
 
+@pytest.mark.full
 def test_a_site_without_websockets_uses_a_node_that_runs_beside_it(made: Path) -> None:
     """Under WSGI, the processes of the site find the node by its data directory."""
     port = free_port()

@@ -12,6 +12,8 @@ from tests.support.process import NodeProcess
 from tests.support.proxy import Network, Trouble
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 BACK = 3.0
 """Seconds until all members are active again and have all writes."""
 

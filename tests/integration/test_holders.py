@@ -2,12 +2,16 @@
 
 from pathlib import Path
 
+import pytest
+
 from gossip.conf.cluster_key import new_key, write_key
 from tests.integration.test_admission import give
 from tests.integration.test_archive import gossip
 from tests.support.cluster import Cluster
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
 
 SETTINGS = {
     "GOSSIP_INTERVAL": "200",

@@ -96,6 +96,7 @@ def test_a_node_serves_others_beside_500_unfinished_requests(victim: NodeProcess
         assert victim.client.set("crowded", 1) > 0
 
 
+@pytest.mark.full
 def test_a_node_serves_100_peers_that_join_at_once(victim: NodeProcess) -> None:
     with ExitStack() as held:
         for number in range(100):

@@ -65,6 +65,7 @@ def test_the_others_list_a_moved_node_at_its_new_address(
 
 
 @pytest.mark.parametrize("disk_copied", [True, False], ids=["copied disk", "same NODE_ID"])
+@pytest.mark.full
 def test_two_nodes_with_one_id_report_it_and_lose_no_write(
     cluster: Cluster, spare: NodeProcess, disk_copied: bool
 ) -> None:

@@ -8,6 +8,7 @@ import pytest
 from gossip.api.batches import MAX_BATCH
 from gossip.runtime.watchers import WATCHERS
 from tests.support.client import Client
+from tests.support.marks import mostly_full
 from tests.support.nginx import NAME, below_a_path, nginx
 from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
@@ -22,7 +23,7 @@ HEADERS = {"Authorization": f"Bearer {TOKEN}"}
 USUAL_LIMIT = ("sh", "-c", 'ulimit -S -n 1024; exec "$@"', "sh")
 
 
-@pytest.fixture(scope="module", params=["rungossip", "daphne", "web process"])
+@pytest.fixture(scope="module", params=mostly_full(["rungossip", "daphne", "web process"]))
 def node(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[NodeProcess]:

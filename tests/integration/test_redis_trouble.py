@@ -12,6 +12,8 @@ from tests.support.scaled import ScaledNode
 from tests.support.valkey import valkey
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def node() -> Iterator[ScaledNode]:

@@ -65,6 +65,7 @@ def test_alerts_fire_before_the_quota_and_for_a_damaged_key(tmp_path: Path) -> N
             assert "% of its quota" in server.firing()["GossipStateNearQuota"]
 
 
+@pytest.mark.full
 def test_the_pages_name_a_damaged_key_as_text_and_the_command_repairs_it(tmp_path: Path) -> None:
     key = "<b>broken</b>"
     with NodeProcess(free_port(), tmp_path / "node") as node:

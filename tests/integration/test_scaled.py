@@ -2,6 +2,8 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.support.client import dialed
 from tests.support.scaled import Mixed
 from tests.support.waiting import eventually
@@ -41,6 +43,7 @@ def test_a_scaled_node_answers_500_reads_at_once(mixed: Mixed) -> None:
     assert {answer.status for answer in answers} == {200}
 
 
+@pytest.mark.full
 def test_a_scaled_node_applies_1_000_concurrent_writes_once_each(mixed: Mixed) -> None:
     clients = mixed.scaled.clients
 

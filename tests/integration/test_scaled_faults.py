@@ -4,6 +4,8 @@ import threading
 from collections.abc import Sequence
 from typing import Self
 
+import pytest
+
 from tests.support.client import Client
 from tests.support.faults import audited, standing_by, written_to
 from tests.support.ports import free_port
@@ -92,6 +94,7 @@ class Balancer:
             self._ready = [client for client in self._clients if client.is_ready()]
 
 
+@pytest.mark.full
 def test_a_rolling_restart_of_web_processes_fails_no_request(mixed: Mixed) -> None:
     with (
         Balancer(mixed.scaled.clients) as balancer,
@@ -133,6 +136,7 @@ def test_reads_without_a_worker_go_on_and_tell_their_age(mixed: Mixed) -> None:
     assert reason.startswith("worker: ")
 
 
+@pytest.mark.full
 def test_the_standby_replaces_a_worker_that_lost_only_redis(mixed: Mixed) -> None:
     scaled = mixed.scaled
     port = free_port()

@@ -11,6 +11,8 @@ from tests.support.halting import COMMITTED, WRITING
 from tests.support.scaled import Mixed, Worker
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 _numbers = count(1)
 
 

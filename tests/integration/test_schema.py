@@ -16,6 +16,8 @@ from gossip.api.schema import document
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 WITHOUT_END = "/gossip/events"
 SETTINGS = {
     "default": {},

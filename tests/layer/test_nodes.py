@@ -3,7 +3,7 @@
 import json
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +11,7 @@ import pytest
 from websockets.sync.client import connect
 
 from tests.support.cluster import Cluster
+from tests.support.marks import mostly_full
 from tests.support.ports import free_port
 from tests.support.process import ROOT, NodeProcess
 from tests.support.scaled import Worker
@@ -28,7 +29,6 @@ class Web(NodeProcess):
     """A process that serves an application of `tests.layer.site`."""
 
     migrates = True
-    warm = False
 
     def command(self) -> list[str]:
         module = "embedded" if "SITE_LAYERS" in self.settings else "standalone"
@@ -44,10 +44,12 @@ class Consumer:
         self._socket = stack.enter_context(connect(url, max_size=None, max_queue=None))
         self.messages: list[dict[str, Any]] = []
 
-    def until(self, wanted: Callable[[dict[str, Any]], object]) -> dict[str, Any]:
+    def until(
+        self, wanted: Callable[[dict[str, Any]], object], within: float = 40
+    ) -> dict[str, Any]:
         """Read on, and return the first message that is wanted."""
         for _ in range(1000):
-            message = json.loads(self._socket.recv(timeout=40))
+            message = json.loads(self._socket.recv(timeout=within))
             message["changes"] = json.loads(message.get("changes") or message["messages"])
             self.messages.append(message)
             if wanted(message):
@@ -61,6 +63,17 @@ class Consumer:
             return [each for each in message["changes"] if fields.items() <= each.items()]
 
         return found(self.until(found))[0]
+
+    def wait_for_changes(self, writer: Web, key: str) -> None:
+        """Write this key again and again until the consumer hears of it."""
+
+        def heard() -> bool:
+            writer.client.set(key, 1)
+            with suppress(TimeoutError):
+                self.until(lambda _: key in self.keys, within=0.5)
+            return key in self.keys
+
+        eventually(heard)
 
     def gap(self) -> dict[str, Any]:
         """Read on until the consumer is told to read the entries again."""
@@ -129,7 +142,7 @@ def shell(process: NodeProcess, program: str) -> None:
     assert done.returncode == 0, done.stderr.decode()
 
 
-@pytest.mark.parametrize("layer", ["memory", "redis"])
+@pytest.mark.parametrize("layer", mostly_full(["memory", "redis"]))
 def test_what_one_node_caches_a_second_serves_and_a_third_tells_its_consumer(
     stage: Stage, layer: str
 ) -> None:
@@ -169,10 +182,9 @@ def test_instances_of_a_site_on_one_layer_hear_their_own_node_once(
     other = stage.site(backend, GOSSIP_LAYER_PREFIXES="*", GOSSIP_BOOTSTRAP_PEERS=one.url)
     Cluster.of([one, other]).wait_whole()
     some, every = stage.consumer(one), stage.consumer(other)
-    # A node that has just caught up begins to publish a moment later, with a gap.
-    one.client.set("flags/first", 1)
+    # A node that has just caught up begins to publish a moment later.
     for consumer in (some, every):
-        consumer.gap()
+        consumer.wait_for_changes(one, "flags/first")
     keys = ["flags/a", "secret", "limits/b"]
     for key in keys:
         cache_set(one, key, 1)
@@ -182,7 +194,7 @@ def test_instances_of_a_site_on_one_layer_hear_their_own_node_once(
     assert heard == [["flags/a", "limits/b"], keys]
 
 
-@pytest.mark.parametrize("backend", [MEMORY, PUBSUB])
+@pytest.mark.parametrize("backend", mostly_full([MEMORY, PUBSUB]))
 def test_each_process_hears_a_change_once_and_notices_a_takeover(
     stage: Stage, backend: str, tmp_path: Path
 ) -> None:

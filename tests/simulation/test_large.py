@@ -26,6 +26,7 @@ def test_a_large_cluster_has_few_links_per_node_and_is_connected(settled: Cluste
     assert settled.notices(NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED) == []
 
 
+@pytest.mark.full
 def test_links_change_over_time_and_the_cluster_stays_connected(settled: Cluster) -> None:
     before = set(settled.links())
     settled.run(120)
@@ -40,6 +41,7 @@ def test_a_write_reaches_all_nodes_of_a_large_cluster_within_300_ms(settled: Clu
 
 
 @pytest.mark.parametrize(("size", "bootstraps", "within"), [(41, 2, 2), (91, 1, 3)])
+@pytest.mark.full
 def test_a_new_node_and_the_others_list_each_other_within_seconds(
     size: int, bootstraps: int, within: int
 ) -> None:
@@ -51,6 +53,7 @@ def test_a_new_node_and_the_others_list_each_other_within_seconds(
     cluster.wait_for(cluster.complete, within=within)
 
 
+@pytest.mark.full
 def test_many_nodes_form_a_cluster_although_bootstrap_peers_accept_few_links() -> None:
     few = Limits(links=40)
     cluster = Cluster(1, 100, conditions=CALM, bootstraps=2, settings={"limits": few})
@@ -59,6 +62,7 @@ def test_many_nodes_form_a_cluster_although_bootstrap_peers_accept_few_links() -
     assert cluster.notices(NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED) == []
 
 
+@pytest.mark.full
 def test_a_cluster_recovers_when_half_of_its_nodes_are_killed_at_once() -> None:
     cluster = crowd()
     for name in list(cluster.hosts)[::2]:
@@ -70,6 +74,7 @@ def test_a_cluster_recovers_when_half_of_its_nodes_are_killed_at_once() -> None:
     assert min(cluster.links_of_each().values()) >= FEW - 1
 
 
+@pytest.mark.full
 def test_a_cluster_that_shrinks_to_eight_nodes_becomes_fully_linked() -> None:
     cluster = crowd()
     for name in list(cluster.hosts)[8:]:
@@ -78,6 +83,7 @@ def test_a_cluster_that_shrinks_to_eight_nodes_becomes_fully_linked() -> None:
     cluster.wait_for(lambda: len(cluster.links()) == 8 * 7 // 2, within=10, every=0.5)
 
 
+@pytest.mark.full
 def test_the_last_three_nodes_of_a_cluster_link_to_each_other() -> None:
     """Two of them are the bootstrap peers, which had no link to each other."""
     cluster = crowd()
@@ -94,6 +100,7 @@ def test_all_nodes_suspect_a_dark_host_within_ten_seconds() -> None:
     cluster.wait_for(lambda: suspected_by_all(cluster, "n007"), within=10, every=0.1)
 
 
+@pytest.mark.full
 def test_all_nodes_suspect_a_killed_process_within_a_second_and_soon_list_its_successor() -> None:
     cluster = crowd()
     cluster.kill("n007")
@@ -103,6 +110,7 @@ def test_all_nodes_suspect_a_killed_process_within_a_second_and_soon_list_its_su
     cluster.wait_for(cluster.complete, within=3, every=0.1)
 
 
+@pytest.mark.full
 def test_a_stopped_node_is_inactive_at_once_and_soon_listed_again() -> None:
     cluster = crowd()
     cluster.stop("n007")
@@ -151,6 +159,7 @@ def test_a_large_cluster_restarted_without_its_bootstrap_peers_is_connected() ->
     cluster.wait_for(lambda: len(parts(cluster)) == 1, within=30, every=0.5)
 
 
+@pytest.mark.full
 def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage() -> None:
     cluster = crowd()
     for name in cluster.hosts:
@@ -167,6 +176,7 @@ def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage(
     assert len(parts(cluster)) == 1
 
 
+@pytest.mark.full
 def test_two_nodes_cut_off_from_each_other_cause_few_suspicions() -> None:
     cluster = crowd()
     cluster.partition(["n004"], ["n009"])

@@ -21,6 +21,8 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.network import End
 from tests.support.meeting import KEY, OTHER_KEY, rules
 
+pytestmark = pytest.mark.full
+
 SIZE = 100
 LIARS = {name_of(number) for number in range(5, SIZE, 10)}
 HONEST = {name_of(number) for number in range(SIZE)} - LIARS

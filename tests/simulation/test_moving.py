@@ -7,6 +7,8 @@ from gossip.core.effects import NoticeKind
 from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.clusters import CALM, crowd, tables
 
+pytestmark = pytest.mark.full
+
 SIZE = 40
 MOVED = tuple(f"n{number:03}" for number in range(5, 30))
 

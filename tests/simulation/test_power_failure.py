@@ -4,6 +4,7 @@ import pytest
 
 from gossip.core.events import ForgetRequested
 from gossip.sim.cluster import Cluster, url_of
+from tests.support.marks import mostly_full
 
 ONE, OTHER = ("n001", "n002"), ("n003", "n004")
 LOST_FOR = 1_800.0
@@ -51,7 +52,7 @@ def assert_they_meet(cluster: Cluster) -> None:
     assert [lost(cluster, host.name) for host in cluster.up] == [set()] * len(cluster.up)
 
 
-@pytest.mark.parametrize("late", [30.0, LOST_FOR - 60])
+@pytest.mark.parametrize("late", mostly_full([30.0, LOST_FOR - 60]))
 @pytest.mark.parametrize("seed", range(3))
 def test_two_racks_meet_although_their_line_returns_late(seed: int, late: float) -> None:
     cluster = dark(seed)
@@ -128,6 +129,7 @@ def test_a_missing_member_is_forgotten_for_all_nodes_at_once(after: float) -> No
 
 
 @pytest.mark.parametrize("away", [10.0, 100.0, LOST_FOR + 200])
+@pytest.mark.full
 def test_a_member_that_left_while_this_node_was_off_is_not_sought(away: float) -> None:
     cluster = dark()
     cluster.start(*ONE, *OTHER)

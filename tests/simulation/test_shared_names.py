@@ -24,6 +24,7 @@ def test_nodes_that_know_only_their_common_name_form_one_cluster(size: int) -> N
         cluster.wait_for(cluster.complete, within=30, every=0.1)
 
 
+@pytest.mark.full
 def test_nodes_dial_their_common_name_rarely_once_they_are_connected() -> None:
     cluster = behind_one_name(1, 4)
     cluster.start()

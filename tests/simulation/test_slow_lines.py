@@ -12,6 +12,7 @@ from gossip.core.events import Event, FrameReceived, Instant
 from gossip.core.node import Node
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
+from tests.support.marks import mostly_full
 
 THIN = Conditions(latency=0.15, jitter=0.02, bandwidth=16_000)
 """128 kbit/s, and a round trip of 0.3 s."""
@@ -74,7 +75,9 @@ def assert_calm_until_equal(cluster: Cluster, *, within: float) -> None:
     assert opened(cluster) == before
 
 
-@pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
+@pytest.mark.parametrize(
+    "earlier", mostly_full([False, True]), ids=["this release", "earlier release"]
+)
 @pytest.mark.parametrize(("count", "value"), [(600, 1_000), (5, LARGEST)])
 @pytest.mark.parametrize("size", [1, 2])
 @pytest.mark.parametrize("seed", range(3))
@@ -120,6 +123,7 @@ def test_writes_that_fill_the_line_raise_no_alarm(size: int, count: int, value: 
 
 @pytest.mark.parametrize("line", [Conditions(bandwidth=2e6), THIN], ids=["fast", "thin"])
 @pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
+@pytest.mark.full
 def test_a_source_that_fails_in_a_pull_is_suspected_and_another_takes_over(
     line: Conditions, earlier: bool
 ) -> None:
@@ -133,6 +137,7 @@ def test_a_source_that_fails_in_a_pull_is_suspected_and_another_takes_over(
 
 
 @pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
+@pytest.mark.full
 def test_a_source_that_only_we_cannot_hear_holds_up_a_fast_pull_for_seconds(earlier: bool) -> None:
     cluster = near(2, 1_000, 1_000, earlier=earlier)
     name = arrive(cluster, Conditions(bandwidth=2e6))

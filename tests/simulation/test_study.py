@@ -32,6 +32,7 @@ def small() -> Study:
     return study(SMALL, quiet)
 
 
+@pytest.mark.full
 def test_the_same_plan_gives_the_same_study(small: Study) -> None:
     assert study(SMALL, quiet) == small
 
@@ -103,6 +104,7 @@ def test_the_traffic_at_rest_includes_the_headers_of_frames(small: Study) -> Non
     assert small.bytes > 60 * small.frames
 
 
+@pytest.mark.full
 def test_a_write_takes_several_hops_in_a_larger_cluster() -> None:
     plan = Plan(nodes=50, conditions=STEADY, quiet=1.0, writes=2, kills=0)
     larger = study(plan, quiet)
@@ -145,6 +147,7 @@ def test_crashes_at_rest_do_not_count_as_false_suspicions() -> None:
     assert "crashed and came back meanwhile: 4" in "\n".join(lines(CHURNED, churned))
 
 
+@pytest.mark.full
 def test_only_traffic_during_the_time_at_rest_is_counted() -> None:
     still = msgspec.structs.replace(CHURNED, quiet=10.0, churn=0.0)
     # With this churn the first node would crash only after 30 s.

@@ -1,5 +1,7 @@
 """All nodes drop the same old tombstones, and no deleted key comes back."""
 
+import pytest
+
 from gossip.core.limits import Limits
 from gossip.sim.cluster import Cluster
 
@@ -72,6 +74,7 @@ def test_a_new_node_drops_the_same_tombstones_as_the_others() -> None:
     assert cluster.equal()
 
 
+@pytest.mark.full
 def test_all_nodes_drop_the_tombstones_of_expired_keys_at_the_same_time() -> None:
     # A tombstone of an expired key has a version long past and a late time stamp.
     cluster = deleted()

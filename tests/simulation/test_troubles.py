@@ -7,11 +7,12 @@ from gossip.sim import scenario
 from gossip.sim.cluster import Cluster
 from gossip.sim.ledger import InvariantBroken
 from tests.simulation.troubles import SIZES, STORIES, troubles
+from tests.support.marks import mostly_full
 
 SEEDS = range(1, 31)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", mostly_full(SEEDS, quick=4))
 def test_the_clients_of_a_troubled_cluster_see_no_broken_promise(seed: int) -> None:
     ledger = troubles(seed).run().world.ledger
     # A cluster that refuses everything would pass, too.

@@ -8,6 +8,8 @@ from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from tests.simulation.clusters import formed
 
+pytestmark = pytest.mark.full
+
 
 def suspected_by_the_others(cluster: Cluster, name: str) -> bool:
     others = (host for host in cluster.up if host.name != name)

@@ -1,5 +1,7 @@
 """A peer with a stale member list, or one that lies, cannot spoil the lists of other nodes."""
 
+import pytest
+
 from gossip.core.effects import NoticeKind
 from gossip.core.events import FrameReceived
 from gossip.core.members.member import Verdict
@@ -7,6 +9,8 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry, rows
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import crowd
+
+pytestmark = pytest.mark.full
 
 NAMED, TELLER = "n020", "n007"
 

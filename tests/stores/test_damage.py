@@ -158,6 +158,7 @@ def test_a_key_that_nobody_can_read_is_not_reported(alias: str) -> None:
 
 @pytest.mark.parametrize("copy", ["table", "index"])
 @pytest.mark.parametrize("flipped", [b"key-0301", b"Key-0300", b"{ey-0300", b"\xebey-0300"])
+@pytest.mark.full
 def test_a_bit_that_flips_in_one_copy_of_a_key_costs_no_other_key(
     alias: str, file: Path, copy: str, flipped: bytes
 ) -> None:
@@ -253,6 +254,7 @@ async def test_a_reader_without_a_worker_denies_no_key_while_the_store_is_not_co
                 await read
 
 
+@pytest.mark.full
 def test_no_flipped_bit_in_a_page_yields_a_wrong_entry_or_an_unexplained_error(
     alias: str, file: Path
 ) -> None:

@@ -47,7 +47,11 @@ class Instance(NodeProcess):
 
     def command(self) -> list[str]:
         typed = self._server.value.format(port=self.port)
-        return [sys.executable, *typed.replace("manage.py", str(self._site / "manage.py")).split()]
+        script = str(self._site / "manage.py")
+        return [
+            sys.executable,
+            *(script if word == "manage.py" else word for word in typed.split()),
+        ]
 
     def wait_ready(self, within: float = 60.0) -> None:
         """Wait until the site answers. Raises `RuntimeError` if the process ended."""

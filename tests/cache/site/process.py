@@ -9,7 +9,6 @@ class Site(NodeProcess):
     """Runs the site under uvicorn."""
 
     migrates = True
-    warm = False
 
     def command(self) -> list[str]:
         options = ["--port", str(self.port), "--log-level", "warning"]

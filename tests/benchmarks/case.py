@@ -20,7 +20,7 @@ class Unit(Enum):
     def write(self, value: float) -> str:
         """The value in this unit, with at most two significant digits: runs differ by more."""
         symbol, factor = self.value
-        return f"{float(f'{value * factor:.2g}'):,g} {symbol}"
+        return f"{float(f'{value * factor:.2g}'):,.12g} {symbol}"
 
 
 class Figure(NamedTuple):

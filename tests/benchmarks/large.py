@@ -5,12 +5,14 @@ import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from statistics import median
 
+from gossip.services import LIMITS
 from gossip.stores.location import SQLITE_FILE
-from gossipnode.client import Client, Write, in_batches
+from gossipnode.client import Client, Write
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.nodes import PATIENCE, key_count, settle, start
 from tests.support.ports import free_ports
@@ -45,9 +47,14 @@ def large(keys: int = KEYS) -> Values:
 
 
 def _fill(node: NodeProcess, keys: int) -> None:
-    with _client(node) as client:
-        for batch in in_batches(Write(_key(number), VALUE) for number in range(keys)):
-            client.batch(batch)
+    """Write in batches, two at a time, so that the node never waits for its client."""
+    step = LIMITS.batch_keys
+
+    def write(first: int) -> None:
+        client.batch(Write(_key(number), VALUE) for number in range(first, min(keys, first + step)))
+
+    with _client(node) as client, ThreadPoolExecutor(2) as threads:
+        list(threads.map(write, range(0, keys, step)))
 
 
 def _listings(nodes: dict[str, tuple[NodeProcess, int]]) -> Values:

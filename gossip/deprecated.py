@@ -6,7 +6,6 @@ classes stay free of them, and a type checker reports a program that still uses 
 
 import warnings
 from collections.abc import Callable
-from functools import partial
 from hashlib import sha256
 from importlib import import_module
 from typing import Any, Final
@@ -82,15 +81,16 @@ def _hash(record: PeerRecord) -> int:
     return int.from_bytes(sha256(identity).digest()[:8], "big")
 
 
-def _is_another(record: PeerRecord, other: PeerRecord) -> bool:
-    endpoints = {record.gossip_endpoint, other.gossip_endpoint}
-    return record.started == other.started and len(endpoints) == 2 and None not in endpoints
+def _is_another(self: PeerRecord, other: PeerRecord) -> bool:
+    _warn("PeerRecord.is_another", "compare node_key")
+    endpoints = {self.gossip_endpoint, other.gossip_endpoint}
+    return self.started == other.started and len(endpoints) == 2 and None not in endpoints
 
 
 _add(Distribution, "total", "use counts[-1]", lambda observed: observed.counts[-1])
 _add(PeerRecord, "extended", "use native", _extended)
 _add(PeerRecord, "life", "use started", lambda record: record.started)
 _add(PeerRecord, "hash", "compare node_id and incarnation", _hash)
-_add(PeerRecord, "is_another", "compare node_key", lambda record: partial(_is_another, record))
+PeerRecord.is_another = _is_another  # type: ignore[attr-defined]
 for _name, _value in _FORMER_LIMITS.items():
     _add_limit(_name, _value)

@@ -62,6 +62,10 @@ def test_the_former_urlconf_has_the_routes_and_the_handlers() -> None:
     assert former.resolve_error_handler(403) is present.resolve_error_handler(403)
 
 
+def test_the_feed_still_has_the_limit_of_watchers() -> None:
+    assert import_module("gossip.runtime.feed").WATCHERS == 1_024
+
+
 def test_a_former_module_refuses_other_names() -> None:
     with pytest.raises(AttributeError, match=r"'gossipnode\.urls' has no attribute 'path'"):
         _ = import_module("gossipnode.urls").path

@@ -23,7 +23,12 @@ from gossip.runtime.watch import (
     WatchEnded,
     WatchRefused,
 )
-from gossip.runtime.watchers import HELD, WatchCounts, Watchers
+from gossip.runtime.watchers import (
+    HELD,
+    WATCHERS,  # noqa: F401  (version 0.1 had it here)
+    WatchCounts,
+    Watchers,
+)
 
 RING: Final = 2 * 1_048_576
 """Bytes of changes kept for watchers that reconnect: more than the largest batch of writes."""

@@ -1,0 +1,226 @@
+"""The public surface: what programs, scripts and monitors of a release may rely on.
+
+`vectors/surface.json` has the surface of the last release. `python -m tests.surface` writes it
+anew: run that when you change the version, or after a removal that the changelog names.
+
+A surface maps each name to its parts: the parameters of a function, the flags of a command, the
+fields of a body. A part has its default or its type, or `None` if a caller must give it.
+"""
+
+import argparse
+import asyncio
+import inspect
+import json
+import os
+import re
+import typing
+from collections.abc import Iterator
+from contextlib import suppress
+from enum import EnumType
+from importlib import import_module
+from pathlib import Path
+from typing import Any, TypeAlias
+
+import django
+import typer
+from django.core.management import BaseCommand, get_commands, load_command_class
+
+import gossip
+from gossip.api.schema import document
+from gossip.conf.variables import VARIABLES
+from gossipnode.cli.main import application
+
+Parts: TypeAlias = dict[str, str | None]
+Surface: TypeAlias = dict[str, Parts]
+Names: TypeAlias = Iterator[tuple[str, Parts]]
+
+ROOT = Path(__file__).parent.parent
+RELEASED = ROOT / "tests/vectors/surface.json"
+MODULES = (
+    *("gossip", "gossip.background", "gossip.cache", "gossip.core.errors", "gossip.layer"),
+    *("gossip.scaled", "gossip.services", "gossip.signals", "gossip.sim.scenario"),
+    *("gossip.testing", "gossipnode.client"),
+)
+
+
+def present() -> Surface:
+    """Return the surface of this source. Django must be set up."""
+    kinds = (_python(), _settings(), _commands(), _http(), _metrics(), _make_targets())
+    return {name: parts for kind in kinds for name, parts in kind}
+
+
+def released() -> tuple[str, Surface]:
+    """Return the version and the surface of the last release."""
+    stored = json.loads(RELEASED.read_text())
+    return stored["version"], stored["surface"]
+
+
+def breaks(old: Surface, new: Surface) -> Iterator[str]:
+    """Say what worked with the old surface, and does not with the new one."""
+    for name, before in old.items():
+        if (now := new.get(name)) is None:
+            yield f"{name} is gone"
+            continue
+        for part, was in before.items():
+            if part not in now:
+                yield f"{name}: {part} is gone"
+            elif was not in (None, now[part]):
+                yield f"{name}: {part} was {was}, and is {now[part] or 'required'}"
+        for part in sorted(now.keys() - before.keys()):
+            if now[part] is None:
+                yield f"{name}: {part} is new and required"
+
+
+def parameters(function: Any) -> Parts:
+    """Return the parameters of a function or class; a positional one has its place in its name."""
+    parts: Parts = {"async": "yes"} if inspect.iscoroutinefunction(function) else {}
+    if isinstance(function, EnumType):
+        # Its signature varies with the version of Python.
+        return parts
+    with suppress(ValueError):  # built-in constructors have no signature
+        for place, one in enumerate(inspect.signature(function).parameters.values()):
+            name = f"{place}:{one.name}" if one.kind <= one.POSITIONAL_OR_KEYWORD else one.name
+            variadic = one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+            parts[name] = None if one.default is one.empty and not variadic else _shown(one.default)
+    return parts
+
+
+def _shown(default: object) -> str:
+    return repr(default) if isinstance(default, int | float | str | bytes | None) else "..."
+
+
+def _python() -> Names:
+    for path in MODULES:
+        seen: set[type] = set()
+        module = import_module(path)
+        own = [name for name, it in vars(module).items() if getattr(it, "__module__", "") == path]
+        for name in getattr(module, "__all__", own):
+            thing = getattr(module, name)
+            if not (name.startswith("_") or isinstance(thing, typing.TypeVar)):
+                yield f"{path}.{name}", parameters(thing) if _is_ours(thing) else {}
+                members = _members(thing if inspect.isclass(thing) else type(thing), seen)
+                yield from ((f"{path}: {member}", parts) for member, parts in members)
+
+
+def _is_ours(thing: object) -> bool:
+    defined = inspect.isclass(thing) or inspect.isfunction(thing)
+    return defined and thing.__module__.startswith("gossip")
+
+
+def _members(kind: Any, seen: set[type]) -> Names:
+    """Name the members of a class, and of the classes of its fields."""
+    for argument in typing.get_args(kind):
+        yield from _members(argument, seen)
+    if not (inspect.isclass(kind) and _is_ours(kind)) or kind in seen:
+        return
+    seen.add(kind)
+    owner = kind.__name__
+    fields: dict[str, Any] = {}
+    with suppress(NameError):  # a type that is imported only for the type checker
+        fields = typing.get_type_hints(kind)
+    names = {name for base in kind.__mro__ if _is_ours(base) for name in vars(base)} | {*fields}
+    for name in sorted(name for name in names if not name.startswith("_")):
+        member = getattr(kind, name, None)
+        yield f"{owner}.{name}", parameters(member) if _is_ours(member) else {}
+        yield from _members(fields.get(name), seen)
+    if issubclass(kind, Exception):
+        yield f"{owner} is caught as", {base.__name__: "" for base in kind.__mro__[1:-2]}
+
+
+def _settings() -> Names:
+    for variable in VARIABLES:
+        yield f"setting {variable.name}", {"default": f"{variable.default} {variable.unit}".strip()}
+
+
+def _commands() -> Names:
+    for name, app in get_commands().items():
+        if app == "gossip":
+            parser = load_command_class(app, name).create_parser("manage.py", name)
+            yield from _argparse(f"manage.py {name}", parser)
+    yield from _typer("gossipnode", typer.main.get_command(application()))
+
+
+def _argparse(name: str, parser: argparse.ArgumentParser) -> Names:
+    parts: Parts = {}
+    for action in parser._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            for verb, inner in action.choices.items():
+                yield from _argparse(f"{name} {verb}", inner)
+        else:
+            default = None if action.required and action.nargs != "*" else _shown(action.default)
+            parts |= dict.fromkeys(action.option_strings or [action.dest], default)
+    # These are Django's, and vary with its version.
+    for flag in parts.keys() & _flags_of_django():
+        del parts[flag]
+    yield name, parts
+
+
+def _flags_of_django() -> set[str]:
+    actions = BaseCommand().create_parser("manage.py", "any")._actions
+    return {flag for action in actions for flag in action.option_strings}
+
+
+def _typer(name: str, command: Any) -> Names:
+    yield name, {flag: None if one.required else "" for one in command.params for flag in one.opts}
+    for verb, inner in getattr(command, "commands", {}).items():
+        yield from _typer(f"{name} {verb}", inner)
+
+
+def _http() -> Names:
+    openapi = document()
+    schemas = openapi["components"]["schemas"]
+    for path, operations in openapi["paths"].items():
+        for method, operation in operations.items():
+            name = f"{method.upper()} {path}"
+            given = operation.get("parameters", ())
+            yield name, {one["name"]: None if one.get("required") else "" for one in given}
+            bodies = {"request": operation.get("requestBody", {})} | operation["responses"]
+            for status, body in bodies.items():
+                # All errors have one form.
+                if status < "400" or status in {"404", "request"}:
+                    for media_type, content in body.get("content", {}).items():
+                        fields = _fields(content.get("schema", {}), schemas)
+                        yield f"{name} {status} {media_type}", dict.fromkeys(fields, "")
+
+
+def _fields(schema: Any, schemas: dict[str, Any]) -> Iterator[str]:
+    """Return the paths of the fields; the names of components do not matter to a client."""
+    if "$ref" in schema:
+        schema = schemas[schema["$ref"].rpartition("/")[2]]
+    for name, inner in schema.get("properties", {}).items():
+        yield name
+        yield from (f"{name}.{field}" for field in _fields(inner, schemas))
+    nested = [schema.get("items"), schema.get("additionalProperties")]
+    for inner in (*nested, *schema.get("oneOf", ()), *schema.get("allOf", ())):
+        if isinstance(inner, dict):
+            yield from _fields(inner, schemas)
+
+
+def _metrics() -> Names:
+    from gossip.api.metrics import exposition
+    from gossip.testing import memory_node
+
+    with memory_node():
+        text = asyncio.run(exposition()).decode()
+    for name, kind in re.findall(r"^# TYPE (gossip\S+) (\S+)", text, re.MULTILINE):
+        labelled = "".join(re.findall(rf"^{name}{{(.*)}}", text, re.MULTILINE))
+        labels = dict.fromkeys(re.findall(r'(\w+)="', labelled), "label")
+        yield f"metric {name}", {"type": kind} | labels
+
+
+def _make_targets() -> Names:
+    targets = re.findall(r"^([\w-]+):.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    yield "make", dict.fromkeys(targets, "")
+
+
+def _record() -> None:
+    os.environ["DJANGO_SETTINGS_MODULE"] = "gossipnode.settings"
+    django.setup()
+    # One line for each name, so that a diff is short.
+    lines = (f"{json.dumps(name)}: {json.dumps(it)}" for name, it in sorted(present().items()))
+    body = ",\n".join(lines)
+    RELEASED.write_text(f'{{"version": "{gossip.__version__}", "surface": {{\n{body}\n}}}}\n')
+
+
+if __name__ == "__main__":
+    _record()

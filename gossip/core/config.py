@@ -62,8 +62,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     tombstone_grace: float = 86_400.0
     """`GOSSIP_TOMBSTONE_GRACE`: tombstones are kept at least this long, however many there are."""
     tombstone_look: float = 3_600.0
-    """Time between checks for too many old tombstones. A guess: a check takes 0.1 s for a million
-    entries."""
+    """Time between checks for too many old tombstones. Long, because a check reads all entries."""
 
     max_state_bytes: int = 2**31
     """`GOSSIP_MAX_STATE_BYTES`: estimated memory of the entries, tombstones included, beyond which
@@ -84,8 +83,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     dial_queue: int = 1_000
     """Addresses of legacy nodes that wait to be dialed; beyond it new ones are ignored."""
     news_delay: float = 0.1
-    """Longest wait before rows of members are forwarded. Measured: it saves a third of the traffic
-    if a fifth of the packets is lost."""
+    """Longest wait before rows of members are forwarded. Rows that wait share a frame, which
+    saves traffic when many packets are lost."""
     lost_for: float = 3 * 86_400.0
     """Time for which lost members are listed and dialed again: a long weekend. If a node forgot
     them at once, slower nodes would bring them back, and the halves of a split network would not

@@ -29,7 +29,7 @@ LARGE: Final = 1_048_576
 LARGE_AT_ONCE: Final = 2
 """Large responses read at a time: each may take 100 MiB (`Fetch.most`)."""
 READ_SIZE: Final = 4_096
-"""Bytes parsed before others get a turn: in chunks of one byte, they take 3 ms."""
+"""Bytes parsed before others get a turn: few, because chunks of one byte are slow to parse."""
 
 
 class HttpFetcher:

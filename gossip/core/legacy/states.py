@@ -36,8 +36,7 @@ keys, and their whole state is read each time that it changed."""
 SILENCE = 1.0
 """Seconds that a node has for its `join` before we ask over HTTP who it is."""
 ROUND = 20
-"""Entries that a legacy node gets in a round. Measured with four native nodes and small values: it
-gets 2.1 kB a second, or 11 kB with 100 entries."""
+"""Entries that a legacy node gets in a round. More would raise the traffic of an idle cluster."""
 ROUND_BYTES = 16_384
 """Bytes of entries that it gets in a round, unless the first one alone is larger."""
 _STATE, _PEERS = "/gossip/state", "/gossip/peers"

@@ -47,8 +47,8 @@ PERIOD_TIMER = "probe"
 LOSSY_FOR = 60.0
 """Seconds after a late answer for which we assume that the network loses many packets."""
 LOSSY = 3
-"""How many times as long an answer may take then. With twice as long, a thousand simulated nodes
-that lose a fifth of the packets suspected six times as many living members."""
+"""How many times as long an answer may take then. It allows for repeated retransmissions, so that
+packet loss makes few living members suspected."""
 DEAF = 3
 """Added to the self-doubt if all helpers are silent as well."""
 WORST = 8

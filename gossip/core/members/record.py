@@ -111,7 +111,7 @@ def is_signed(text: bytes, signature: bytes, node_key: str) -> bool:
 def unseal(sealed: str) -> PeerRecord:
     """Check the signature and every field. Raises `EntryFault`.
 
-    Cached, since a row comes from many peers and with every verdict; a check takes 0.2 ms.
+    Cached, since a row comes from many peers and with every verdict; a check is slow.
     """
     text = sealed[SIGNATURE:].encode()
     if len(text) > _LIMITS.record:

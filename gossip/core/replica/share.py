@@ -7,8 +7,8 @@ peer that sends the same entry in that time is left out. During a burst of write
 frames makes that moment longer.
 
 Members are a set of their own, not keys of the data, so that a suspicion does not start a repair of
-the data. New entries do not travel along spanning trees (Plumtree). Trees saved three quarters of
-the copies, but if a fifth of the packets was lost, the slowest writes took ten times as long.
+the data. New entries do not travel along spanning trees (Plumtree). Trees send fewer copies, but
+under packet loss they delay the slowest writes far more.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -27,7 +27,7 @@ from gossip.core.wire.encoding import encode_entry, framed, rows
 from gossip.core.wire.messages import Entries, Exchange
 
 _TOGETHER = 0.003
-"""Seconds within which writes are sent as one array. Measured: shorter than a commit."""
+"""Seconds within which writes are sent as one array: shorter than a commit."""
 _FRAME = 0.003
 """Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
 frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
@@ -42,7 +42,7 @@ PAGE = 116_000
 """Bytes that end a page. Even if the last entry is as long as one can be, with escapes that make
 its names six times as long, the page fits into a frame."""
 SIGNED = 10
-"""Entries that a signature counts for: it takes about 0.2 ms."""
+"""Entries that a signature counts for, because it is slow to check."""
 FOLLOWERS = 5
 """Native peers to which a node forwards a new entry. One that misses a node arrives with the next
 repair."""

@@ -8,8 +8,8 @@ entry in 64 bits: 16 of the hash of the key, then 48 of its own hash.
 A large part has its own sketch of 32 cells. So a *range* is either a whole part or one cell of it.
 It is a number of 16 bits: the part, then 0 for all of it, or the position of the cell plus 1.
 
-Rateless sketches (Yang, Gilad, Alizadeh, 2024) find single differences with a tenth of the bytes.
-They took 800 more lines, and ten times the processor time for a large set.
+Rateless sketches (Yang, Gilad, Alizadeh, 2024) find single differences with fewer bytes, but
+need much more code, and more processor time for a large set.
 """
 
 from collections.abc import Iterable, Iterator

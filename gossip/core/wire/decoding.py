@@ -45,7 +45,7 @@ class _Exchange(msgspec.Struct):
 
 _SIGNATURE = re.compile(f"(?:[A-Za-z0-9+/]{{{SIGNATURE}}}){{1,2}}")
 _SPLIT_AT_ONCE = 262_144
-"""Bytes of an array that is split in one step, 10 ms at worst: more than any frame that we send."""
+"""Bytes of an array that is split in one step: more than any frame that we send."""
 
 _envelope = msgspec.json.Decoder(_Envelope).decode
 _joined = msgspec.json.Decoder(WireJoin).decode

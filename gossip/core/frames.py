@@ -12,7 +12,7 @@ from gossip.core.members.gate import Gate
 from gossip.core.members.slow import SlowLines
 from gossip.core.members.table import Table
 from gossip.core.wire.decoding import decode
-from gossip.core.wire.messages import Join, Message
+from gossip.core.wire.messages import Heartbeat, Join, Leave, Message
 
 
 class Frames:
@@ -83,7 +83,7 @@ class Frames:
         if message.id in self._seen:
             context.stats.duplicates += 1
             return None
-        if message.id:
+        if message.id and not _is_hearsay(link, message):
             self._seen[message.id] = None
         context.stats.messages_received += 1
         return message
@@ -92,3 +92,10 @@ class Frames:
         link.received = self._context.now.monotonic
         if link.joined and (member := self._table.get(link.peer or "")) is not None:
             self._table.spoke(member)
+
+
+def _is_hearsay(link: Link, message: Message) -> bool:
+    """Whether this is a forwarded copy that we ignore. The original may follow, and must count."""
+    body = message.body
+    ends_here = isinstance(body, Leave) or (isinstance(body, Heartbeat) and not message.ttl)
+    return ends_here and message.sender != link.peer

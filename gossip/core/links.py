@@ -109,6 +109,7 @@ class Links:
         self._links: dict[LinkId, Link] = {}
         self._by_peer: dict[str, list[Link]] = {}
         self._best: list[Link] | None = None
+        self._legacy: list[Link] | None = None
         self._linked: set[str] | None = None
 
     def __len__(self) -> int:
@@ -137,7 +138,7 @@ class Links:
 
     def changed(self) -> None:
         """Forget the cached results: a link joined, began to close or was replaced."""
-        self._best = self._linked = None
+        self._best = self._legacy = self._linked = None
 
     def close(self, link: LinkId) -> Link | None:
         """Remove the link of a connection that is gone."""
@@ -190,7 +191,9 @@ class Links:
 
     def legacy(self) -> list[Link]:
         """For each legacy peer that joined, the link to send on."""
-        return [link for link in self.best() if not link.native]
+        if self._legacy is None:
+            self._legacy = [link for link in self.best() if not link.native]
+        return self._legacy
 
     def best(self) -> list[Link]:
         """For each peer that joined, the link to send on, ordered by number.

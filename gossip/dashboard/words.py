@@ -118,8 +118,8 @@ REASONS = (
         "The state of a peer cannot be fetched",
         "A deployed TypeScript node holds data that this node cannot read. What is written there"
         " may be missing here.",
-        "Look whether this machine reaches the HTTP address of that node, and how large its state"
-        " is.",
+        "Look whether this machine reaches the HTTP address of that node, whether that node"
+        " announces one that works from here, and how large its state is.",
     ),
     Word(
         "future",
@@ -281,10 +281,10 @@ REFUSED = {
     "expiry": "Updates with an impossible expiry",
     "fetch": "Answers over HTTP that could not be used",
     "floor": "Deletions so old that they were forgotten",
+    "heartbeat": "Heartbeats that were too many, too large or unsafe to forward",
     "id-taken": "Connections of legacy nodes with the id of a living member",
     "json": "Frames that are not JSON",
     "key": "Keys that are too long or empty",
-    "leave-relayed": "Leaves in another node's name",
     "links": "Connections over the limit",
     "loopback-endpoint": "Members with a loopback address",
     "members-full": "Members over the limit",

@@ -5,9 +5,13 @@ The measurements were in seconds; the tests count rounds, so that a busy machine
 
 from collections.abc import Iterable
 
+import pytest
+
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Timers
 from tests.interop.raw import mesh, until
+
+pytestmark = pytest.mark.full
 
 FAST = Timers().scaled(1 / 100)
 

@@ -6,6 +6,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings, Timers
 from tests.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
@@ -68,6 +70,7 @@ async def test_a_restarted_native_node_lists_a_legacy_node_with_all_its_fields(
         await soon(is_described)
 
 
+@pytest.mark.full
 async def test_a_legacy_node_gets_the_state_after_each_of_several_quick_restarts(
     tmp_path: Path,
 ) -> None:
@@ -98,8 +101,13 @@ async def test_a_native_node_distinguishes_legacy_nodes_without_an_identity(tmp_
         for number, plain in enumerate(nameless):
             plain.identify(f"0x{number}")
         await soon(lambda: active(ours.client) == {"0x0", "0x1"})
-        nameless[1].set("later", 2)
-        await soon(lambda: data(ours.client).get("later") == 2)
+        # Far more than its rounds would bring.
+        later = {f"later/{number}": number for number in range(1_000)}
+        for key, value in later.items():
+            nameless[1].set(key, value)
+        await soon(lambda: later.items() <= data(ours.client).items())
+        assert await asyncio.to_thread(ours.client.statuses) == {"0x0": "active", "0x1": "active"}
+        assert (await asyncio.to_thread(ours.client.health))["reasons"] == []
 
 
 async def test_health_and_log_say_why_a_legacy_state_cannot_be_fetched(tmp_path: Path) -> None:
@@ -118,6 +126,7 @@ async def test_health_and_log_say_why_a_legacy_state_cannot_be_fetched(tmp_path:
         assert "warning" in line.lower()
 
 
+@pytest.mark.full
 async def test_a_native_node_fetches_a_large_legacy_state_except_invalid_text(
     tmp_path: Path,
 ) -> None:

@@ -12,6 +12,8 @@ from tests.support.cluster import Cluster
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 ID = "changing"
 
 

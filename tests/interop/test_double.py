@@ -130,6 +130,17 @@ async def test_a_legacy_node_ends_without_a_leave() -> None:
         assert await raw.closed() == 1006
 
 
+async def test_release_1_13_signs_its_heartbeats_cosigns_and_ends_with_a_leave() -> None:
+    recent = replace(settings(), recent=True, timers=QUICK_HEARTBEATS)
+    async with Double(recent) as peer, dialed(peer) as raw:
+        await raw.join()
+        assert "auth" in (await raw.next_of("heartbeat"))["data"]
+        peer.outgoing.cosign("cosign-request")
+        assert (await raw.next_of("cosign-request"))["ttl"] == 0
+        await peer.end()
+        assert (await raw.next_of("leave"))["from"] == recent.node_id
+
+
 # Messages that it sends
 
 

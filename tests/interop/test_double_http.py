@@ -140,6 +140,11 @@ async def test_a_legacy_node_refuses_an_invalid_write_with_reasons(
     assert answer == {"message": messages, "error": "Bad Request", "statusCode": 400}
 
 
+async def test_a_legacy_node_takes_a_form(peer: Double, client: httpx.AsyncClient) -> None:
+    json_body(await client.post("/gossip/data", data={"key": "a", "value": "1"}), 201)
+    assert peer.get("a") == "1"
+
+
 async def test_a_legacy_node_answers_400_to_malformed_json(client: httpx.AsyncClient) -> None:
     headers = {"Content-Type": "application/json"}
     answer = await client.post("/gossip/data", content=b"{", headers=headers)

@@ -3,6 +3,8 @@
 from dataclasses import replace
 from pathlib import Path
 
+import httpx
+
 from tests.interop.double.double import Double
 from tests.interop.raw import QUICK_HEARTBEATS, RawServer, about, dialed, settings, until
 
@@ -23,7 +25,7 @@ async def test_a_restarted_legacy_node_dials_remembered_peers_and_sends_them_no_
                 assert await raw.came() == []
 
 
-async def test_a_legacy_node_sends_under_its_new_id_once_it_has_one() -> None:
+async def test_a_new_id_is_in_the_frames_of_a_legacy_node_but_not_in_its_state() -> None:
     nameless = replace(settings("unknown-node"), timers=QUICK_HEARTBEATS)
     async with Double(nameless) as peer, dialed(peer) as raw:
         await raw.join()
@@ -31,3 +33,6 @@ async def test_a_legacy_node_sends_under_its_new_id_once_it_has_one() -> None:
         peer.identify("0xd9d6")
         while (await raw.next_of("heartbeat"))["from"] != "0xd9d6":
             pass
+        async with httpx.AsyncClient(trust_env=False) as client:
+            answer = await client.get(f"{peer.api}/gossip/state")
+        assert answer.json()["state"]["nodeId"] == "unknown-node"

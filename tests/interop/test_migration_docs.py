@@ -14,6 +14,8 @@ from tests.support.manual import ROOT, Command, commands
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 MANUAL = "docs/migration.md"
 TEXT = (ROOT / MANUAL).read_text()
 PLAIN = ("node1", "node2", "node3")

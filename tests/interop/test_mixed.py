@@ -34,7 +34,7 @@ from tests.support.nowhere import CLOSED
 from tests.support.process import Launch
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]
 
 
 class Mixed(NamedTuple):

@@ -4,6 +4,8 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings
 from tests.interop.mixed import (
@@ -21,6 +23,8 @@ from tests.interop.raw import NOWHERE
 from tests.support.client import Client
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
+
+pytestmark = pytest.mark.full
 
 LISTS = {
     "public": {"nated-0", "nated-1", "plain"},

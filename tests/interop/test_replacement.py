@@ -14,6 +14,8 @@ from tests.support.client import Client
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
 
+pytestmark = pytest.mark.full
+
 IDS = [f"node-{number}" for number in range(5)]
 SCOUT = "scout"
 """The native node that starts beside the legacy ones before the first of them is replaced."""

@@ -18,7 +18,7 @@ from tests.support.process import NodeProcess
 from tests.support.released import FORMAT_2, checkout, run_from
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]
 
 FAULTS = 20
 """Bad frames after which the earlier release closes a link."""

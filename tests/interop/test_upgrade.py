@@ -11,6 +11,8 @@ from tests.support.released import FORMAT_2, REVISION, checkout, run_from
 from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 PUBLIC, HIDDEN = 3, 2
 LISTED = 10.0
 """Seconds from the start of a node until all nodes list each other."""

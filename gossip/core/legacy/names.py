@@ -16,8 +16,12 @@ def named(record: PeerRecord) -> PeerRecord:
     """The record with our name for the node, if it has no identity."""
     if record.node_id != UNNAMED or record.gossip_endpoint is None:
         return record
-    name = f"{UNNAMED} {urlsplit(record.gossip_endpoint).netloc}"
-    return msgspec.structs.replace(record, node_id=name)
+    return msgspec.structs.replace(record, node_id=name_at(record.gossip_endpoint))
+
+
+def name_at(endpoint: str) -> str:
+    """Our name for a node without an identity that has this endpoint."""
+    return f"{UNNAMED} {urlsplit(endpoint).netloc}"
 
 
 def is_unnamed(node_id: str | None) -> bool:

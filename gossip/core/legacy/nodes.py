@@ -2,8 +2,8 @@
 
 Theory of operation. A legacy node is a member only for the native nodes that are linked to it. Each
 of them lists it by what it sees itself, and tells the others its address. Legacy nodes get what
-they expect: a `join`, heartbeats, and lists of nodes (`peer_discovery`). `states` handles their
-data.
+they expect: a `join`, heartbeats, and lists of nodes (`peer_discovery`). `states` and `updates`
+handle their data, and `heartbeats` forwards their signs of life.
 
 A legacy node describes itself in its `join`, which it sends only on links that it dialed. On a link
 that we dialed, we ask for the same over HTTP.
@@ -15,9 +15,12 @@ import msgspec
 
 from gossip.core.context import CloseCode, Context
 from gossip.core.events import Fetched
+from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.claims import Claims
-from gossip.core.legacy.names import UNNAMED, is_unnamed, named
+from gossip.core.legacy.heartbeats import Heartbeats
+from gossip.core.legacy.names import UNNAMED, is_unnamed, name_at, named
 from gossip.core.legacy.states import SILENCE, LegacyStates
+from gossip.core.legacy.updates import Updates
 from gossip.core.links import Link
 from gossip.core.members.contacts import Contacts
 from gossip.core.members.dials import Dials
@@ -51,10 +54,14 @@ class Legacy:
         self._joining = joining
         self._claims = Claims(context, table, dials)
         self.states = LegacyStates(context, table, share)
+        self._bridges = Bridges(context, table)
+        self._heartbeats = Heartbeats(context, self._bridges)
+        self._updates = Updates(context, table, share, self._bridges)
+        share.taken = self._updates.forward
 
     # Messages
 
-    def message(self, link: Link, message: Message) -> None:
+    def message(self, link: Link, message: Message, frame: bytes) -> None:
         """Handle a frame of a legacy node, or one about legacy nodes."""
         own = message.sender == (UNNAMED if is_unnamed(link.peer) else link.peer)
         if own:
@@ -68,19 +75,34 @@ class Legacy:
                 # A native node would send its row, and only on its own link.
                 self._context.refuse("record")
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
+                # Only its own counts: somebody else's word about a node proves nothing.
                 self._table.left(member)
-            case Leave():
-                # Somebody else's word about a node proves nothing.
-                self._context.refuse("leave-relayed")
-            case Heartbeat(timestamp) if own:
-                self._table.beat(link, timestamp)
-            case Heartbeat() if is_unnamed(link.peer) and message.ttl == 1:
-                # Relayed heartbeats have no hop left, so this is the peer, which has an identity
-                # now. Let it join again with that.
-                for other in self._context.links.to(link.peer or ""):
-                    self._context.close(other, CloseCode.GOODBYE, "you have another id now")
+            case Heartbeat(timestamp):
+                if message.ttl and link.joined:
+                    self._heartbeats.forward(link, message.sender, message.ttl, frame)
+                if own:
+                    self._table.beat(link, timestamp)
+                elif is_unnamed(link.peer) and message.ttl == 1:
+                    # Relayed heartbeats have no hop left, so this is the peer itself.
+                    self._identified(link, message.sender)
             case PeerList() as names:
                 self._hear_of(link, names)
+
+    def _identified(self, link: Link, node_id: str) -> None:
+        """Let a peer that has got an identity join again with that, and forget our name for it."""
+        for other in self._context.links.to(link.peer or ""):
+            self._context.close(other, CloseCode.GOODBYE, "you have another id now")
+        if (member := self._table.get(link.peer or "")) is not None:
+            self._table.drop(member)
+            if member.url is not None:
+                self._dials.hint(member.url, node_id, loopback=member.loopback)
+
+    def _forget_unnamed(self, successor: PeerRecord) -> None:
+        """Forget the node without an identity that had the address of a node that joined."""
+        if successor.gossip_endpoint is not None:
+            member = self._table.get(name_at(successor.gossip_endpoint))
+            if member is not None and not self._context.links.linked(member.record.node_id):
+                self._table.drop(member)
 
     def _join(self, link: Link, message: Message, record: PeerRecord) -> None:
         """Handle a `join`: of the node at the other end, or of another one that it relays."""
@@ -106,12 +128,14 @@ class Legacy:
             return
         if self._claims.holds_back(link, record, empty=empty):
             return
-        endpoint = record.gossip_endpoint
+        announced = endpoint = record.gossip_endpoint
         if endpoint is not None and addresses.names_loopback(endpoint) and not link.loopback:
             # It is alive, but its endpoint would lead us back to this machine.
             self._context.refuse("loopback-endpoint")
             endpoint = None
-        record = named(msgspec.structs.replace(record, gossip_endpoint=endpoint or link.dialed))
+        links = (link, *self._context.links.to(record.node_id))
+        endpoint = endpoint or next((each.dialed for each in links if each.dialed), None)
+        record = named(msgspec.structs.replace(record, gossip_endpoint=endpoint))
         if not self._table.admit(record, loopback=link.loopback):
             self._context.refuse("members-full")
             return
@@ -126,12 +150,18 @@ class Legacy:
         new = empty or len(self._context.links.to(record.node_id)) == 1
         self.introduce(link, record, new)
         self.states.joined(record.node_id, new=new)
+        if announced is not None and endpoint is None:
+            why = f"it announces {announced} from another machine; set its GOSSIP_PUBLIC_URL"
+            self.states.unreadable(record.node_id, why)
 
     def tick(self) -> None:
-        """Decide on legacy nodes that use the id of a native member."""
+        """Decide on legacy nodes that use the id of a native member, and who forwards what."""
         self._claims.revoke()
         for claim in self._claims.granted():
             self._admit(claim.link, claim.record, empty=claim.empty)
+        self._bridges.tick()
+        self._updates.tick()
+        self._heartbeats.tick()
 
     def introduce(self, link: Link, record: PeerRecord, new: bool) -> None:
         """Name a node that joined and the others to each other.
@@ -139,6 +169,7 @@ class Legacy:
         Legacy nodes hear of all others, native nodes only of legacy ones. We name only nodes that
         answer us: the receiver could not tell that we merely heard of the others.
         """
+        self._forget_unnamed(record)
         others = [member.record for member in self._table.active() if member.answers]
         others = [other for other in others if not (link.native and other.native)]
         self._tell_of([link], [other for other in others if other.node_id != record.node_id])

@@ -2,8 +2,8 @@
 
 Theory of operation. These nodes are deployed, and we cannot change them. They spread one random key
 an interval, ignore an equal version, and lose everything when they restart. So a legacy node gets
-the whole state when it joins, each write at once, and a few entries in each round, in case it
-missed some.
+the whole state when it joins, each write at once (`updates`), and a few entries in each round, in
+case it missed some.
 
 We read its state over HTTP. Native nodes do so in turns, which they take by the clock and in the
 order of their ids. So a legacy node is read every twelve seconds, however many native nodes there
@@ -20,7 +20,7 @@ from gossip.core.context import Context
 from gossip.core.effects import Fetch, NoticeKind
 from gossip.core.events import Fetched, LinkId
 from gossip.core.legacy.answers import AnswerFault, plain_record, plain_state
-from gossip.core.legacy.names import is_unnamed
+from gossip.core.legacy.names import UNNAMED, is_unnamed
 from gossip.core.links import Link
 from gossip.core.members.record import PeerRecord
 from gossip.core.members.rules import Admission
@@ -183,16 +183,22 @@ class LegacyStates:
                 return None
         except AnswerFault as fault:
             self._context.refuse(fault.reason)
-            why = f"{event.url}: {fault.detail}"
-            if link is not None and peer is not None and peer.failure != why:
-                peer.failure = why
-                self._context.notice(NoticeKind.FETCH_FAILED, link.peer or "", why)
+            if link is not None:
+                self.unreadable(link.peer or "", f"{event.url}: {fault.detail}")
         then(False)
         return None
 
+    def unreadable(self, node_id: str, why: str) -> None:
+        """Say in health why we cannot read the state of a peer, and once in the log."""
+        peer = self._peers.get(node_id)
+        if peer is not None and peer.failure != why:
+            peer.failure = why
+            self._context.notice(NoticeKind.FETCH_FAILED, node_id, why)
+
     def _read(self, link: Link, peer: _Peer, event: Fetched) -> Entries:
         state = plain_state(event, self._context.config.limits)
-        if state.node_id != link.peer and not is_unnamed(link.peer):
+        # A node that got its identity while it ran keeps the old id here until it restarts.
+        if state.node_id not in (link.peer, UNNAMED) and not is_unnamed(link.peer):
             raise AnswerFault("plain-state", f"{state.node_id} answers there")
         peer.read, peer.failure = state.count, ""
         return Entries(state.entries, None)

@@ -25,6 +25,8 @@ and count as legacy nodes."""
 
 SIGNATURE = 88
 """Characters of the signature before a record."""
+LEGACY_DIGITS, MOST_LEGACY = 8, 64
+"""Hexadecimal digits for one legacy peer in a record, and the most peers that it lists."""
 _LIMITS = Limits()
 
 
@@ -53,6 +55,8 @@ class PeerRecord(
     """Names of the cluster keys that it accepts. They show when a key may be removed."""
     tags: dict[str, str] = {}
     """What its operator or a program beside it says of it (see `tags`). Shared: never change it."""
+    legacy: str = ""
+    """The legacy nodes that it is linked to (see `gossip.core.legacy.bridges`)."""
     incarnation: int = 0
     """Of two records of a node, the one with the greater number is the later."""
     started: int = 0

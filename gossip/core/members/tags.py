@@ -15,7 +15,7 @@ from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.errors import ConfigurationError, EntryFault, WriteRefused
 from gossip.core.limits import Limits
-from gossip.core.members.record import PeerRecord
+from gossip.core.members.record import LEGACY_DIGITS, MOST_LEGACY, PeerRecord
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.wire.fields import to_json
 
@@ -142,6 +142,7 @@ def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
         tags=tags,
         node_key="0" * 64,
         cluster_keys=("0" * 8,) * _LIMITS.capabilities,
+        legacy="0" * LEGACY_DIGITS * MOST_LEGACY,
         incarnation=MAX_VERSION,
         started=MAX_VERSION,
         left=MAX_VERSION,

@@ -90,6 +90,8 @@ class Share:
         self._unflushed = False
         """Whether entries were queued since the last flush. Those that wait for blocked links do
         not count."""
+        self.taken: Callable[[Entry, Link], None] = lambda _entry, _link: None
+        """Called with each new entry of a peer, and its link."""
 
     # Receiving
 
@@ -120,6 +122,7 @@ class Share:
             self._context.refuse(fault.reason)
             return None
         if new:
+            self.taken(entry, link)
             self._pass_on(entry, link, hops, forwarded)
         else:
             self._outbox.has(link.id, entry)
@@ -145,16 +148,15 @@ class Share:
         """The peers that get a new entry from us: native ones that follow us in the ring of ids.
 
         If all nodes are linked to all, each one follows equally many others. So none is missed, and
-        few are enough. Legacy peers get what legacy nodes send. Native nodes send them their own
-        writes: if others did so too, each write would arrive many times.
+        few are enough. An entry of a legacy node starts here, so then all get it, like a write.
         """
         links, me = self._context.links, self._context.config.node_id
         partial = self.name == "data" and not self._members.linked_to_all()
         native = [other for other in links.native() if other.peer != sender.peer]
         native.sort(key=lambda other: ((other.peer or "") < me, other.peer or ""))
-        legacy = () if sender.native else links.legacy()
-        others = [other for other in legacy if other.peer != sender.peer]
-        return others + native[: FOLLOWERS_OF_WRITES if partial else FOLLOWERS]
+        if partial:
+            return native[:FOLLOWERS_OF_WRITES]
+        return native[:FOLLOWERS] if sender.native else native
 
     def push(
         self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None

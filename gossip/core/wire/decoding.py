@@ -106,6 +106,8 @@ def _body(envelope: _Envelope, limits: Limits) -> tuple[Body, str]:
             case "leave":
                 _record(data)
                 body = messages.Leave()
+            case "cosign-request" | "cosign-response":
+                body = messages.Cosign()
             case "join":
                 body = _join(_joined(data), fields.integer(envelope.timestamp), limits)
             case _:

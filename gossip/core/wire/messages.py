@@ -102,6 +102,10 @@ class Heartbeat(Body, frozen=True):
     """Milliseconds of the sender's clock."""
 
 
+class Cosign(Body, frozen=True):
+    """`cosign-request` or `cosign-response`, which concern only signers."""
+
+
 class Unknown(Body, frozen=True):
     """An exchange of a newer version. It is ignored and counted."""
 

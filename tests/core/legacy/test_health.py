@@ -1,11 +1,15 @@
 """Legacy nodes that send little or restart, and what health says of failed fetches."""
 
-from gossip.core.effects import Effect
+from collections.abc import Callable
+
+import pytest
+
+from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Fetched, FrameReceived, LinkClosed, LinkId, Resumed, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
-from tests.support.core import Subject, notices, pushed
-from tests.support.frames import heartbeat, plain_join
+from tests.support.core import Subject, dials, notices, pushed
+from tests.support.frames import endpoint, heartbeat, plain_join
 from tests.support.plain import STATE, counting, fetches, keys, known, state
 
 BOOT_STATE = "http://boot.example:3001/gossip/state"
@@ -120,3 +124,60 @@ def test_legacy_nodes_with_the_default_id_are_told_apart_by_their_address() -> N
     assert subject.statuses() == names
     hosts = {url.split("/")[2] for url in fetches(subject.wait(2.0))}
     assert hosts == {"a.example:3000", "b.example:3000"}
+
+
+def nameless() -> Subject:
+    """A node whose legacy peer on link 1, at the address of "p", has no identity yet."""
+    subject = Subject()
+    subject.plain(1, "unknown-node", gossipEndpoint=endpoint("p"))
+    return subject
+
+
+def test_a_legacy_node_that_gets_an_id_is_listed_and_read_only_under_that() -> None:
+    subject = nameless()
+    subject.receive(1, heartbeat("p", ttl=1))
+    assert subject.statuses() == {}
+    assert dials(subject.lose(1) + subject.wait(1.0)) == [endpoint("p")]
+    subject.plain(2, "p")
+    assert fetches(subject.wait(1.0)) == [STATE]
+    subject.handle(Fetched(STATE, state(*keys(1), node_id="unknown-node")))
+    assert subject.value("k0") == b"1"
+    assert (subject.statuses(), subject.refused) == ({"p": "active"}, {})
+
+
+@pytest.mark.parametrize("join", [Subject.plain, Subject.joined])
+def test_a_node_with_an_id_replaces_the_nameless_one_at_its_address(
+    join: Callable[[Subject, int, str], object],
+) -> None:
+    subject = nameless()
+    subject.lose(1)
+    join(subject, 2, "p")
+    assert subject.statuses() == {"p": "active"}
+
+
+# With the default address on another machine
+
+LOCALHOST = "ws://localhost:3000/ws"
+
+
+def test_health_and_log_name_a_legacy_node_that_announces_localhost() -> None:
+    subject = Subject()
+    assert (NoticeKind.FETCH_FAILED, "p") in notices(
+        subject.plain(1, "p", gossipEndpoint=LOCALHOST)
+    )
+    assert _reasons(subject) == [
+        f"fetch: p: it announces {LOCALHOST} from another machine; set its GOSSIP_PUBLIC_URL"
+    ]
+    assert notices(subject.plain(2, "p", gossipEndpoint=LOCALHOST)) == []
+
+
+def test_such_a_node_is_read_at_the_address_that_we_dialed() -> None:
+    subject = Subject()
+    subject.reach(1, endpoint("p"))
+    [url] = fetches(subject.wait(2.0))
+    listed = {"peers": [{"nodeId": "p", "gossipEndpoint": LOCALHOST}]}
+    subject.handle(Fetched(url, to_json(listed)))
+    # It dials back, and announces its default again.
+    subject.plain(2, "p", gossipEndpoint=LOCALHOST)
+    assert fetches(subject.wait(1.0)) == [STATE]
+    assert _reasons(subject) == []

@@ -65,7 +65,7 @@ def test_new_ids_replace_the_oldest_in_the_history() -> None:
     [
         plain_join("x", ttl=3),
         plain_join(ME, ttl=3, gossipEndpoint="ws://evil.example/ws"),
-        heartbeat("x", ttl=1),
+        heartbeat("x", ttl=0),
         exchange("p", "root") | {"ttl": 5},
         names("p", []),
     ],

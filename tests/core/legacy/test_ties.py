@@ -31,6 +31,7 @@ def test_every_node_publishes_the_winner_of_a_tie_one_version_higher(first: Entr
     (second,) = {WINNER, LOSER} - {first}
     subject = linked()
     subject.receive(1, sync("a", first))
+    subject.wait(0.1)
     effects = subject.receive(2, sync("p", second))
     assert repaired(effects) == [WINNER.raised_to(8)]
     assert "k" in pushed(effects, 2)

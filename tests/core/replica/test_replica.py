@@ -206,12 +206,10 @@ def test_a_received_entry_is_passed_on_to_a_few_peers() -> None:
     assert len([link for link in range(2, 9) if pushed(effects, link)]) == FOLLOWERS
 
 
-def test_legacy_nodes_get_only_entries_that_enter_the_cluster_here() -> None:
+def test_an_entry_of_a_legacy_node_goes_to_all_peers_but_that_node() -> None:
     subject = mesh(1)
     subject.plain(2, "p")
     subject.plain(3, "q")
-    subject.wait(0.1)
-    assert pushed(subject.receive(1, sync("a", entry("relayed"), hops=3))) == []
     subject.wait(0.1)
     effects = subject.receive(2, message("gossip", "p", wire(entry("theirs")), 5))
     assert pushed(effects, 2) == []

@@ -98,7 +98,7 @@ class Double:
             self.settings.peers_file.write_text(json.dumps(named))
 
     def identify(self, node_id: str) -> None:
-        """Give it an identity while it runs; others learn of it by its next messages."""
+        """Give it an identity while it runs, as its dashboard does. Its next frames carry it."""
         self.node.settings = replace(self.node.settings, node_id=node_id)
         self.node.me.node_id = node_id
 
@@ -108,6 +108,8 @@ class Double:
     async def end(self) -> None:
         """End as the process does on SIGTERM. Raises the errors of its tasks since the start."""
         self._remember()
+        if self.settings.recent:
+            self.outgoing.leave()
         self._halt()
         await self._listener.closed()
         await self._schedule.ended()

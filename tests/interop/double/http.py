@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import unquote
+from urllib.parse import parse_qsl, unquote
 
 from tests.interop.double.javascript import UNDEFINED
 from tests.interop.double.jsontext import parse, stringify
@@ -71,7 +71,7 @@ class Api:
 
     def _set(self, request: Request) -> Response:
         try:
-            body = _json_body(request)
+            body = _body(request)
         except ValueError as error:
             return _failure(400, "Bad Request", str(error))
         if faults := _faults(body):
@@ -92,7 +92,7 @@ class Api:
         state = self._node.state
         return {
             "state": {
-                "nodeId": self._node.settings.node_id,
+                "nodeId": self._node.first_id,
                 "version": state.applied,
                 "lastUpdated": _iso(state.last_updated),
                 "dataCount": len(state.entries),
@@ -173,11 +173,13 @@ def _iso(millis: int | None) -> str | None:
     return f"{moment:%Y-%m-%dT%H:%M:%S}.{millis % 1_000:03}Z"
 
 
-def _json_body(request: Request) -> Any:
-    """The parsed body; an empty object if the content type is not JSON.
+def _body(request: Request) -> Any:
+    """The parsed body; an empty object if it is neither JSON nor a form.
 
     Raises `ValueError` for malformed JSON.
     """
+    if request.content_type.startswith("application/x-www-form-urlencoded") and request.body:
+        return dict(parse_qsl(request.body.decode(), keep_blank_values=True))
     if not request.content_type.startswith("application/json") or not request.body:
         return {}
     return parse(request.body.decode())

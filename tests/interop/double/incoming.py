@@ -51,7 +51,7 @@ class Incoming:
             case "join" if isinstance(data, dict):
                 self._join(message.get("from", UNDEFINED), data, socket)
             case "heartbeat":
-                self._heartbeat(message.get("from", UNDEFINED))
+                self._heartbeat(message.get("from", UNDEFINED), data)
             case "leave":
                 self._leave(message.get("from", UNDEFINED))
 
@@ -107,8 +107,10 @@ class Incoming:
         if truthy(peer.gossip_endpoint):
             self._dial(peer.gossip_endpoint, delay)
 
-    def _heartbeat(self, sender: Any) -> None:
+    def _heartbeat(self, sender: Any, data: Any) -> None:
         if peer := self._node.peers.get(sender):
+            if isinstance(data, dict) and "auth" in data:
+                self._node.auth[sender] = data["auth"]
             peer.status = "active"
             peer.last_seen = now_ms()
             peer.heartbeat_count += 1

@@ -3,6 +3,7 @@
 import random
 from collections import Counter
 from dataclasses import dataclass, field
+from typing import Any
 
 from tests.interop.double.connections import Connections
 from tests.interop.double.history import History
@@ -31,6 +32,10 @@ class Node:
     def __init__(self, settings: Settings, me: Peer) -> None:
         self.settings = settings
         self.me = me
+        self.first_id = settings.node_id
+        """Its id at the start, which its state keeps."""
+        self.auth: dict[str, Any] = {}
+        """`data.auth` of the last heartbeat in each name."""
         self.rng = random.Random(settings.seed)
         self.state = State()
         self.peers = Peers()

@@ -1,7 +1,7 @@
 """The messages that a legacy node sends."""
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Literal
 
 from tests.interop.double.connections import Socket
 from tests.interop.double.javascript import UNDEFINED, greater, one_less
@@ -9,7 +9,7 @@ from tests.interop.double.jsontext import stringify
 from tests.interop.double.node import Node, kind_of
 from tests.interop.double.peers import Peer
 from tests.interop.double.state import Entry
-from tests.interop.double.wire import Message, envelope, now_ms, passed_on
+from tests.interop.double.wire import Message, envelope, now_ms, passed_on, signature
 
 
 class Outgoing:
@@ -54,8 +54,19 @@ class Outgoing:
 
     def heartbeat(self, now: int) -> None:
         """Send a heartbeat on all connections."""
-        data = {"timestamp": now, "status": "active", "version": self._node.state.applied}
+        node = self._node
+        data = {"timestamp": now, "status": "active", "version": node.state.applied}
+        if node.settings.recent:
+            data["auth"] = signature(node.settings.node_id, now)
         self._broadcast(self._message("heartbeat", data, 1))
+
+    def leave(self) -> None:
+        """Say on all connections that this node stops."""
+        self._broadcast(self._message("leave", {"reason": "shutdown"}, self._max_ttl))
+
+    def cosign(self, kind: Literal["cosign-request", "cosign-response"]) -> None:
+        """Send a message of the signers on all connections. Its `data` is made up."""
+        self._broadcast(self._message(kind, {}, 0))
 
     def forward(self, message: Message, source: Socket) -> None:
         """Forward a message while its `ttl` is positive.

@@ -36,6 +36,8 @@ class Settings:
     simulates a NAT."""
     peers_file: Path | None = None
     """The file of known peers, like `data/gossip-peers-<id>.json` of a legacy node; None: none."""
+    recent: bool = False
+    """It is release 1.13, which signs its heartbeats and sends a `leave`."""
     fanout: int = 3
     max_ttl: int = 5
     max_message_history: int = 1_000

@@ -40,3 +40,8 @@ def envelope(kind: str, sender: str, data: Any, ttl: int, applied: int) -> Messa
 def passed_on(message: Message, ttl: float) -> Message:
     """A forwarded message: only `ttl` changes, and unknown fields stay."""
     return {**message, "ttl": ttl}
+
+
+def signature(node_id: str, timestamp: int) -> dict[str, Any]:
+    """Stands for `data.auth` of a heartbeat. Its form is made up."""
+    return {"signed": timestamp, "by": node_id}

@@ -1,0 +1,102 @@
+"""Forwards the heartbeats of legacy nodes, as they do for each other.
+
+Theory of operation. Legacy nodes that cannot reach each other stay on each other's lists only by
+forwarded heartbeats. These may be signed, so nothing but `ttl` changes.
+
+All native nodes together count as one hop. A bridge of the sender gives the heartbeat to its other
+legacy peers, with `ttl` less one. For a legacy node that shares no bridge with the sender, it gives
+the frame as it is to a bridge of that node. What comes from a native node goes only to legacy
+nodes, and `frames` drops a repeated id: so there is no loop.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+
+import msgspec
+
+from gossip.core.context import Context
+from gossip.core.errors import EntryFault
+from gossip.core.legacy.bridges import Bridges, digest
+from gossip.core.links import Link
+from gossip.core.members.record import MOST_LEGACY, PeerRecord
+from gossip.core.replica import values
+from gossip.core.wire.fields import to_json
+
+COPIES = 3
+"""Bridges that forward one heartbeat to one node. A legacy node may not send to each of them."""
+MOST_BYTES = 8_192
+"""Bytes of a heartbeat that is forwarded. One without a signature has about 300."""
+MOST_A_SECOND = 10
+"""Heartbeats that are forwarded for one legacy peer. It sends one in ten seconds."""
+
+_fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+
+
+class Heartbeats:
+    """Forwards heartbeats that have hops left."""
+
+    def __init__(self, context: Context, bridges: Bridges) -> None:
+        self._context = context
+        self._bridges = bridges
+        self._taken = Counter[str | None]()
+        """Heartbeats of this second, by the peer that they came from."""
+
+    def tick(self) -> None:
+        """Begin the next second."""
+        self._taken.clear()
+
+    def forward(self, source: Link, sender: str, ttl: int, frame: bytes) -> None:
+        """Forward the heartbeat of `sender`, which came on this link with a `ttl` above 0."""
+        context = self._context
+        self._taken[source.peer] += 1
+        most = MOST_LEGACY if source.native else MOST_A_SECOND
+        if self._taken[source.peer] > most or not self._is_harmless(frame):
+            context.refuse("heartbeat")
+            return
+        legacy = [link for link in context.links.legacy() if link.peer not in (source.peer, sender)]
+        if not source.native:
+            hearers = self._hearers(source)
+            legacy = [
+                link for link in legacy if self._sends(hearers, self._bridges.of(link.peer or ""))
+            ]
+            self._send(self._further(hearers), frame)
+        left = min(ttl, max(1, context.config.max_ttl)) - 1
+        self._send(legacy, to_json({**_fields(frame), "ttl": left}))
+
+    def _is_harmless(self, frame: bytes) -> bool:
+        """Whether it is short, valid text, and not nested so deep that it kills a legacy node."""
+        if len(frame) > MOST_BYTES:
+            return False
+        try:
+            values.normalise(frame, self._context.config.limits)
+        except EntryFault:
+            return False
+        return True
+
+    def _hearers(self, source: Link) -> set[str]:
+        """The ids of the bridges that get the heartbeats of this peer: those that it can dial."""
+        bridges = self._bridges.of(source.peer or "")
+        dialable = {each.node_id for each in bridges if each.gossip_endpoint is not None}
+        return dialable | {self._context.config.node_id}
+
+    def _sends(self, hearers: set[str], bridges: Iterable[PeerRecord]) -> bool:
+        """Whether we are among the first of these bridges that get the heartbeat."""
+        able = sorted(each.node_id for each in bridges if each.node_id in hearers)
+        return self._context.config.node_id in able[:COPIES]
+
+    def _further(self, hearers: set[str]) -> list[Link]:
+        """Links to a bridge of each legacy node that none of the hearers is linked to."""
+        links = self._context.links
+        if self._context.config.node_id not in sorted(hearers)[:COPIES]:
+            return []
+        ours = {digest(link.peer or "") for link in links.legacy()}
+        chosen = set()
+        for each, bridges in self._bridges.others.items():
+            ids = {bridge.node_id for bridge in bridges}
+            if each not in ours and ids.isdisjoint(hearers):
+                chosen.add(min(filter(links.linked, ids), default=None))
+        return [link for link in links.native() if link.peer in chosen]
+
+    def _send(self, links: list[Link], frame: bytes) -> None:
+        # A heartbeat that waits is of no use: the next one follows.
+        self._context.send([link for link in links if link.blocked_since is None], frame)

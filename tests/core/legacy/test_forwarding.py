@@ -1,0 +1,192 @@
+"""Which native node forwards updates and heartbeats to a legacy node."""
+
+from hashlib import sha256
+from typing import Any
+
+import pytest
+
+from gossip.core.effects import Effect, Send
+from gossip.core.events import LinkBlocked, LinkId
+from gossip.core.wire.fields import to_json
+from tests.support.core import ME, Subject, pushed, sent
+from tests.support.frames import Frame, entry, heartbeat, message, row, sync
+from tests.support.members import later, quiet, suspicion, table, tell
+
+P, Q, FIRST_NATIVE = 1, 2, 3
+"""Links: to the legacy nodes "p" and "q", and to the first native peer."""
+BEFORE, AFTER = "0xa", "0xz"
+"""Ids of native nodes that sort before and after ours."""
+
+
+def listing(*node_ids: str) -> str:
+    return "".join(sorted(sha256(each.encode()).hexdigest()[:8] for each in node_ids))
+
+
+def bridge(natives: dict[str, str] | None = None, **changes: Any) -> Subject:
+    """A node with the legacy peers "p" and "q", and native peers with theirs, a letter for each."""
+    subject = quiet(interval=1e6, heartbeat_interval=1e6)
+    subject.plain(P, "p")
+    subject.plain(Q, "q")
+    for link, (node_id, peers) in enumerate((natives or {}).items(), FIRST_NATIVE):
+        subject.joined(link, node_id, **({"legacy": listing(*peers)} if peers else {}), **changes)
+    subject.wait(1.0)
+    return subject
+
+
+def links(effects: list[Effect]) -> list[int]:
+    return sorted(link for each in effects if isinstance(each, Send) for link in each.links)
+
+
+# The record
+
+
+def test_the_record_lists_the_present_legacy_peers() -> None:
+    subject = bridge({AFTER: ""})
+    assert listing("p", "q") in table(subject, FIRST_NATIVE)[ME]["value"]
+    subject.lose(Q)
+    subject.wait(2.0)
+    assert f'"{listing("p")}"' in table(subject, FIRST_NATIVE)[ME]["value"]
+
+
+def test_the_record_lists_64_legacy_peers_at_most() -> None:
+    subject = quiet()
+    for link in range(65):
+        subject.plain(link, f"p{link}")
+    subject.wait(1.0)
+    assert len(subject.own().legacy) == 64 * 8
+
+
+# Updates
+
+
+@pytest.mark.parametrize(
+    ("natives", "origin", "gets"),
+    [
+        pytest.param({BEFORE: ""}, BEFORE, [P, Q], id="the writer has no link"),
+        pytest.param({AFTER: "p"}, AFTER, [Q], id="the writer sent it"),
+        pytest.param({"w": "", BEFORE: "p", AFTER: "q"}, "w", [Q], id="the first bridge sends it"),
+        pytest.param({BEFORE: "pq"}, ME, [P, Q], id="others leave it to its origin"),
+        pytest.param({AFTER: "pq"}, None, [P, Q], id="a legacy node wrote it"),
+    ],
+)
+def test_one_bridge_sends_a_write(
+    natives: dict[str, str], origin: str | None, gets: list[int]
+) -> None:
+    write = sync(next(iter(natives)), entry(origin=origin), hops=0)
+    assert links(bridge(natives).receive(FIRST_NATIVE, write)) == gets
+
+
+def test_an_update_of_a_legacy_node_goes_to_all_native_peers_and_so_to_the_first_bridge() -> None:
+    subject = bridge({BEFORE: "q"} | dict.fromkeys("stuvwxy", ""))
+    assert links(subject.receive(P, sync("p", entry()))) == list(range(3, 11))
+
+
+@pytest.mark.parametrize("failure", ["crash", "link"])
+def test_the_next_bridge_sends_what_the_first_may_have_missed(failure: str) -> None:
+    subject = bridge({"w": "", BEFORE: "p"})
+    assert pushed(subject.receive(FIRST_NATIVE, sync("w", entry(origin="w"), hops=0)), P) == []
+    assert pushed(subject.wait(3.0), P) == []
+    if failure == "crash":
+        subject.lose(FIRST_NATIVE + 1)
+    news = suspicion(BEFORE) if failure == "crash" else row(later(BEFORE))
+    tell(subject, news, link=FIRST_NATIVE)
+    effects = subject.wait(5.0)
+    assert (pushed(effects, P), pushed(effects, Q)) == (["k"], [])
+
+
+# Heartbeats
+
+SIGNED = (
+    b'{"type":"heartbeat","from":"p","data":{"ttl":1,"auth":{"z": 1.0E3,"a":"\\u00e9\\/",'
+    b'"n":123456789012345678901234567890}},"timestamp":1,"ttl":%d,"messageId":"h","more":[1.50]}'
+)
+
+
+def test_a_heartbeat_is_forwarded_once_and_unchanged_but_for_its_ttl() -> None:
+    subject = bridge({AFTER: ""})
+    assert subject.receive(P, SIGNED % 1) == [Send((LinkId(Q),), SIGNED % 0)]
+    assert subject.receive(P, SIGNED % 1) == subject.receive(Q, SIGNED % 1) == []
+
+
+def test_a_forwarded_copy_that_comes_first_does_not_hide_the_heartbeat() -> None:
+    subject = bridge()
+    assert subject.receive(Q, SIGNED % 0) == []
+    assert links(subject.receive(P, SIGNED % 1)) == [Q]
+
+
+def test_a_heartbeat_gets_no_more_hops_than_any_other_frame() -> None:
+    [frame] = sent(bridge().receive(P, SIGNED % 255))
+    assert frame["ttl"] == 4
+
+
+def test_a_heartbeat_crosses_one_link_of_native_nodes_to_a_node_that_needs_that() -> None:
+    effects = bridge({BEFORE: "r", AFTER: "r"}).receive(P, SIGNED % 1)
+    assert effects == [Send((LinkId(FIRST_NATIVE),), SIGNED % 1), Send((LinkId(Q),), SIGNED % 0)]
+    other_end = bridge({BEFORE: "", AFTER: "r"})
+    assert other_end.receive(FIRST_NATIVE, SIGNED % 1) == [Send((LinkId(Q),), SIGNED % 0)]
+
+
+def test_a_bridge_gets_a_heartbeat_from_us_only_if_the_sender_cannot_dial_it() -> None:
+    assert links(bridge({AFTER: "pr"}).receive(P, SIGNED % 1)) == [Q]
+    hidden = bridge({AFTER: "pr"}, gossip_endpoint=None)
+    assert links(hidden.receive(P, SIGNED % 1)) == [Q, FIRST_NATIVE]
+
+
+@pytest.mark.parametrize(("third", "gets"), [("pq", []), ("p", [Q]), ("q", [Q])])
+def test_three_bridges_of_both_nodes_forward_a_heartbeat(third: str, gets: list[int]) -> None:
+    subject = bridge({"0xa": "pq", "0xb": "pq", "0xc": third})
+    assert links(subject.receive(P, SIGNED % 1)) == gets
+
+
+@pytest.mark.parametrize(
+    "auth",
+    [b'"%b"' % (b"x" * 8_192), b"[" * 33 + b"]" * 33, b'"\xff"'],
+    ids=["long", "deep", "text"],
+)
+def test_a_heartbeat_that_could_do_harm_is_not_forwarded(auth: bytes) -> None:
+    subject = bridge()
+    frame = to_json(heartbeat("p", ttl=1, auth="here")).replace(b'"here"', auth)
+    assert subject.receive(P, frame) == []
+    assert subject.refused.total() == 1
+
+
+def test_ten_heartbeats_a_second_are_forwarded_for_one_peer() -> None:
+    subject = bridge()
+    for _ in range(2):
+        floods = [subject.receive(P, heartbeat(f"x{number}", ttl=1)) for number in range(11)]
+        assert [links(each) for each in floods] == [[Q]] * 10 + [[]]
+        subject.wait(1.0)
+
+
+def test_no_heartbeat_comes_from_a_stranger_or_waits_for_a_blocked_link() -> None:
+    subject = bridge()
+    subject.accept(9)
+    assert subject.receive(9, heartbeat("x", ttl=1)) == []
+    subject.handle(LinkBlocked(LinkId(Q)))
+    assert subject.receive(P, heartbeat("p", ttl=1)) == []
+
+
+# What is not forwarded
+
+
+@pytest.mark.parametrize(
+    "frame",
+    [
+        message("cosign-request", "p", {}),
+        message("cosign-response", "p", {}),
+        message("leave", "q", {"reason": "shutdown"}, 4),
+        sync("p"),
+    ],
+    ids=lambda frame: frame["type"],
+)
+def test_other_frames_of_signers_are_no_faults(frame: Frame) -> None:
+    subject = bridge()
+    assert subject.receive(P, frame) == []
+    assert subject.refused == {}
+
+
+def test_a_forwarded_leave_that_comes_first_does_not_hide_the_real_one() -> None:
+    subject, leave = bridge(), message("leave", "p", {"reason": "shutdown"}, 5)
+    subject.receive(Q, leave | {"ttl": 4})
+    subject.receive(P, leave)
+    assert subject.statuses()["p"] == "inactive"

@@ -1,0 +1,92 @@
+"""Two native nodes beside signers of release 1.13."""
+
+import asyncio
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from tests.interop.double.double import Double
+from tests.interop.double.settings import Settings
+from tests.interop.mixed import SETTINGS, TIMERS, active, soon
+from tests.interop.raw import NOWHERE, until
+from tests.support.client import Client
+from tests.support.ports import free_ports
+from tests.support.process import NodeProcess
+
+Pair = tuple[NodeProcess, NodeProcess]
+HOUR = 3_600.0
+
+
+@pytest.fixture(scope="module")
+def ours(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
+    """Their rounds are so rare that only a push brings a write to a legacy node."""
+    directory, settings = tmp_path_factory.mktemp("signers"), {"GOSSIP_INTERVAL": "3600000"}
+    first, second = (
+        NodeProcess(port, directory / name, settings=SETTINGS | settings | {"NODE_ID": name})
+        for name, port in zip(("first", "second"), free_ports(2), strict=True)
+    )
+    second.settings["GOSSIP_BOOTSTRAP_PEERS"] = first.url
+    second.settings["GOSSIP_COMPAT_NO_PUBLIC_KEY"] = "true"
+    try:
+        for node in first, second:
+            node.start()
+            node.wait_ready()
+        yield first, second
+    finally:
+        first.kill()
+        second.kill()
+
+
+def signer(node_id: str, *seeds: NodeProcess, **changes: Any) -> Double:
+    urls = tuple(seed.url for seed in seeds)
+    return Double(replace(Settings(node_id, bootstrap=urls, timers=TIMERS, recent=True), **changes))
+
+
+def walled(node_id: str, seed: NodeProcess) -> Double:
+    """A signer that reaches only its seed, and that nobody can dial."""
+    timers = replace(TIMERS, dial_back=HOUR, dial_learned=HOUR, redial=HOUR)
+    return signer(node_id, seed, gossip_endpoint=NOWHERE, timers=timers)
+
+
+async def test_the_frames_and_the_empty_state_of_signers_are_no_faults(ours: Pair) -> None:
+    client = ours[0].client
+    async with signer("stays", ours[0]) as stays, signer("leaves", ours[0]) as leaves:
+        await until(lambda: stays.url in leaves.node.connections)
+        await until(lambda: leaves.url in stays.node.connections)
+        leaves.outgoing.cosign("cosign-request")
+        stays.outgoing.cosign("cosign-response")
+        await leaves.end()
+        await soon(lambda: client.statuses()["leaves"] == "inactive")
+        await soon(lambda: "leaves" not in client.statuses())
+        assert (await asyncio.to_thread(client.stats))["refused"] == {}
+
+
+@pytest.mark.parametrize("seed", [0, 1], ids=["one seed", "two seeds"])
+async def test_signers_that_reach_only_native_nodes_hear_each_other(ours: Pair, seed: int) -> None:
+    a, b = f"a{seed}", f"b{seed}"
+    async with walled(a, ours[0]) as one, walled(b, ours[seed]) as other:
+        # They know each other from the time when their seed was a legacy node.
+        one.node.peers.record(b, {}, 2**53)
+        other.node.peers.record(a, {}, 2**53)
+        await until(lambda: b in one.node.auth and a in other.node.auth)
+        assert (one.node.auth[b]["by"], other.node.auth[a]["by"]) == (b, a)
+
+
+async def test_a_write_reaches_a_signer_that_only_another_node_is_linked_to(ours: Pair) -> None:
+    async with walled("far", ours[0]) as far:
+        await soon(lambda: "far" in active(ours[0].client))
+        await asyncio.to_thread(ours[1].client.set, "far", 1)
+        await until(lambda: far.get("far") == 1)
+        assert "far" not in await asyncio.to_thread(active, ours[1].client)
+
+
+async def test_a_node_can_announce_no_public_key_so_that_it_passes_for_no_signer(
+    ours: Pair,
+) -> None:
+    async with signer("asked", ours[0]) as asked:
+        await until(lambda: active(asked) >= {"first", "second"})
+        for client in Client(asked.port), ours[0].client, ours[1].client:
+            peers = (await asyncio.to_thread(client.get, "/gossip/peers")).json["peers"]
+            assert [peer["nodeId"] for peer in peers if not peer["publicKey"]] == ["second"]

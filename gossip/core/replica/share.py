@@ -7,8 +7,8 @@ peer that sends the same entry in that time is left out. During a burst of write
 frames makes that moment longer.
 
 Members are a set of their own, not keys of the data, so that a suspicion does not start a repair of
-the data. New entries do not travel along spanning trees (Plumtree). Trees saved three quarters of
-the copies, but if a fifth of the packets was lost, the slowest writes took ten times as long.
+the data. New entries do not travel along spanning trees (Plumtree). Trees send fewer copies, but
+under packet loss they delay the slowest writes far more.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -27,7 +27,7 @@ from gossip.core.wire.encoding import encode_entry, framed, rows
 from gossip.core.wire.messages import Entries, Exchange
 
 _TOGETHER = 0.003
-"""Seconds within which writes are sent as one array. Measured: shorter than a commit."""
+"""Seconds within which writes are sent as one array: shorter than a commit."""
 _FRAME = 0.003
 """Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
 frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
@@ -42,7 +42,7 @@ PAGE = 116_000
 """Bytes that end a page. Even if the last entry is as long as one can be, with escapes that make
 its names six times as long, the page fits into a frame."""
 SIGNED = 10
-"""Entries that a signature counts for: it takes about 0.2 ms."""
+"""Entries that a signature counts for, because it is slow to check."""
 FOLLOWERS = 5
 """Native peers to which a node forwards a new entry. One that misses a node arrives with the next
 repair."""
@@ -90,6 +90,8 @@ class Share:
         self._unflushed = False
         """Whether entries were queued since the last flush. Those that wait for blocked links do
         not count."""
+        self.taken: Callable[[Entry, Link], None] = lambda _entry, _link: None
+        """Called with each new entry of a peer, and its link."""
 
     # Receiving
 
@@ -120,6 +122,7 @@ class Share:
             self._context.refuse(fault.reason)
             return None
         if new:
+            self.taken(entry, link)
             self._pass_on(entry, link, hops, forwarded)
         else:
             self._outbox.has(link.id, entry)
@@ -145,16 +148,15 @@ class Share:
         """The peers that get a new entry from us: native ones that follow us in the ring of ids.
 
         If all nodes are linked to all, each one follows equally many others. So none is missed, and
-        few are enough. Legacy peers get what legacy nodes send. Native nodes send them their own
-        writes: if others did so too, each write would arrive many times.
+        few are enough. An entry of a legacy node starts here, so then all get it, like a write.
         """
         links, me = self._context.links, self._context.config.node_id
         partial = self.name == "data" and not self._members.linked_to_all()
         native = [other for other in links.native() if other.peer != sender.peer]
         native.sort(key=lambda other: ((other.peer or "") < me, other.peer or ""))
-        legacy = () if sender.native else links.legacy()
-        others = [other for other in legacy if other.peer != sender.peer]
-        return others + native[: FOLLOWERS_OF_WRITES if partial else FOLLOWERS]
+        if partial:
+            return native[:FOLLOWERS_OF_WRITES]
+        return native[:FOLLOWERS] if sender.native else native
 
     def push(
         self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None

@@ -75,7 +75,7 @@ def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Insta
 
 
 @pytest.mark.parametrize(
-    "instances", mostly_full(list(Server)), indirect=True, ids=lambda server: server.name
+    "instances", mostly_full(Server), indirect=True, ids=lambda server: server.name
 )
 def test_instances_of_a_site_share_flags_under_every_server(instances: list[Instance]) -> None:
     eventually(lambda: all("Lamp: 4900" in page(each) for each in instances))

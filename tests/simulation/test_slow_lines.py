@@ -75,12 +75,10 @@ def assert_calm_until_equal(cluster: Cluster, *, within: float) -> None:
     assert opened(cluster) == before
 
 
-@pytest.mark.parametrize(
-    "earlier", mostly_full([False, True]), ids=["this release", "earlier release"]
-)
+@pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
 @pytest.mark.parametrize(("count", "value"), [(600, 1_000), (5, LARGEST)])
 @pytest.mark.parametrize("size", [1, 2])
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", mostly_full(range(3)))
 def test_a_newcomer_behind_a_thin_line_fetches_the_state_once(
     seed: int, size: int, count: int, value: int, earlier: bool
 ) -> None:

@@ -266,7 +266,8 @@ def test_the_options_of_daphne_apply(tmp_path: Path) -> None:
     certificate = certified("localhost", tmp_path)
     options = (
         *("-e", f"ssl:{{port}}:privateKey={certificate}:certKey={certificate}:interface=127.0.0.1"),
-        *("--proxy-headers", "--access-log", "-", "--http-timeout", "1"),
+        # Daphne writes a file line by line, but leaves `-` to Python's buffer.
+        *("--proxy-headers", "--access-log", "/dev/stdout", "--http-timeout", "1"),
     )
     daphne = Launch(("-m", "daphne", *options, APPLICATION))
     port = free_port()

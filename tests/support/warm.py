@@ -71,6 +71,10 @@ class WarmProcess:
         if self.poll() is None:
             os.kill(self.pid, number)
 
+    def terminate(self) -> None:
+        """Ask the process to stop (SIGTERM)."""
+        self.send_signal(signal.SIGTERM)
+
     def kill(self) -> None:
         """Kill the process (SIGKILL)."""
         self.send_signal(signal.SIGKILL)

@@ -50,7 +50,7 @@ def walled(node_id: str, seed: NodeProcess) -> Double:
     return signer(node_id, seed, gossip_endpoint=NOWHERE, timers=timers)
 
 
-async def test_the_frames_and_the_empty_state_of_signers_are_no_faults(ours: Pair) -> None:
+async def test_the_frames_of_signers_are_no_faults(ours: Pair) -> None:
     client = ours[0].client
     async with signer("stays", ours[0]) as stays, signer("leaves", ours[0]) as leaves:
         await until(lambda: stays.url in leaves.node.connections)
@@ -59,7 +59,10 @@ async def test_the_frames_and_the_empty_state_of_signers_are_no_faults(ours: Pai
         stays.outgoing.cosign("cosign-response")
         await leaves.end()
         await soon(lambda: client.statuses()["leaves"] == "inactive")
-        await soon(lambda: "leaves" not in client.statuses())
+        await until(lambda: stays.node.stats.sent["leave"])
+        # It follows the forwarded `leave`.
+        stays.set("after", 1)
+        await soon(lambda: "after" in client.data())
         assert (await asyncio.to_thread(client.stats))["refused"] == {}
 
 

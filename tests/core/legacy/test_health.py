@@ -181,3 +181,11 @@ def test_such_a_node_is_read_at_the_address_that_we_dialed() -> None:
     subject.plain(2, "p", gossipEndpoint=LOCALHOST)
     assert fetches(subject.wait(1.0)) == [STATE]
     assert _reasons(subject) == []
+
+
+def test_an_empty_state_is_no_fault() -> None:
+    subject = Subject()
+    subject.plain(1, "p")
+    assert fetches(subject.wait(1.0)) == [STATE]
+    subject.handle(Fetched(STATE, state()))
+    assert (subject.refused, _reasons(subject)) == ({}, [])

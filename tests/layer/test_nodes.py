@@ -170,7 +170,7 @@ def test_instances_of_a_site_on_one_layer_hear_their_own_node_once(
     Cluster.of([one, other]).wait_whole()
     some, every = stage.consumer(one), stage.consumer(other)
     # A node that has just caught up begins to publish a moment later, with a gap.
-    one.client.set("flags/first", 1)
+    cache_set(one, "flags/first", 1)
     for consumer in (some, every):
         consumer.gap()
     keys = ["flags/a", "secret", "limits/b"]

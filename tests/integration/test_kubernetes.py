@@ -3,6 +3,7 @@
 import itertools
 import re
 import shutil
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -118,7 +119,7 @@ class Story:
             self.cluster.create(pod)
             self.cluster.wait_ready(pod)
             self.write()
-            eventually(lambda pod=pod: self.has_everything(pod))
+            eventually(partial(self.has_everything, pod))
             if STATEFUL_SET.get("minReadySeconds", 0) >= DNS_CACHE:
                 self.cluster.expire_dns_cache()
         self.wait_whole()

@@ -12,6 +12,7 @@ import subprocess
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -257,7 +258,7 @@ class Kubernetes:
     def wait_ready(self, pod: Pod) -> None:
         """Probe a pod until it is ready, and add it to the endpoints."""
         for probe in "startupProbe", "readinessProbe":
-            eventually(lambda probe=probe: pod.passes(probe), within=90)
+            eventually(partial(pod.passes, probe), within=90)
         self.endpoints = [*self.endpoints, pod]
 
     def expire_dns_cache(self) -> None:

@@ -36,8 +36,11 @@ T = TypeVar("T")
 
 _unit = re.compile(rb"%[0-9A-Fa-f]{2}|.", re.DOTALL).finditer
 # Skips plain text, whole surrogate pairs and other escapes, and finds half a pair.
+# The atomic group is for early releases of Python 3.11, whose `*+` misplaces the end of a failed
+# repetition.
 _half_pair = re.compile(
-    rb"(?:[^\\]++|\\u[dD][89abAB]..\\u[dD][c-fC-F]..|\\(?!u[dD][89a-fA-F]).)*+(\\u[dD][89a-fA-F]..)",
+    rb"(?:(?>[^\\]++|\\u[dD][89abAB]..\\u[dD][c-fC-F]..|\\(?!u[dD][89a-fA-F]).))*+"
+    rb"(\\u[dD][89a-fA-F]..)",
     re.DOTALL,
 ).match
 

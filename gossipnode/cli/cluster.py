@@ -45,7 +45,7 @@ def members(
 ) -> None:
     """List the members of the cluster, the node that is asked first."""
     with node(url, token) as client:
-        found = client.members(status, tag=tags or ())
+        found = client.members(status or (Status.ACTIVE if tags else Status.ALL), tag=tags or ())
     if tags and not found:
         raise Failure(f"No member has the tag {' and '.join(tags)}", Code.NOT_FOUND)
     if json:

@@ -146,7 +146,9 @@ class Client:
         """
         self._call(calls.forget(node_id))
 
-    def members(self, status: str | None = None, *, tag: str | Iterable[str] = ()) -> list[Member]:
+    def members(
+        self, status: str = calls.DEFAULT_STATUS, *, tag: str | Iterable[str] = ()
+    ) -> list[Member]:
         """Return the node that answers, then the other members; or only those of one status.
 
         `tag` selects by `NAME` or `NAME=VALUE`; of several, all must hold. It finds only active

@@ -125,7 +125,16 @@ def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
     return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
 
 
-def members(status: str | None, tag: str | Iterable[str] = ()) -> Call[list[Member]]:
+class _DefaultStatus(str):
+    """The status of a caller who names none: `all`, but a search by tag finds active members."""
+
+    __slots__ = ()
+
+
+DEFAULT_STATUS: Final = _DefaultStatus("all")
+
+
+def members(status: str, tag: str | Iterable[str] = ()) -> Call[list[Member]]:
     """List the members of this status, or `all`, that have each `NAME` or `NAME=VALUE`."""
     wanted = [tag] if isinstance(tag, str) else list(tag)
 
@@ -136,7 +145,8 @@ def members(status: str | None, tag: str | Iterable[str] = ()) -> Call[list[Memb
             raise Unsupported(f"{response.url} ignores tags: the node is too old")
         return [_member(told) for told in peers]
 
-    status = status or ("active" if wanted else "all")
+    if status is DEFAULT_STATUS:
+        status = "active" if wanted else "all"
     return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
 
 

@@ -123,7 +123,7 @@ class AsyncClient:
         await self._call(calls.forget(node_id))
 
     async def members(
-        self, status: str | None = None, *, tag: str | Iterable[str] = ()
+        self, status: str = calls.DEFAULT_STATUS, *, tag: str | Iterable[str] = ()
     ) -> list[Member]:
         """Return the node that answers, then the other members; or only those of one status.
 

@@ -193,7 +193,7 @@ def test_a_key_that_was_taken_meanwhile_or_belongs_to_another_node_is_skipped(
     taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
     with failing_node(*absent, refused, taken) as (address, bodies):
         done = run("import", saved({key: 1, "b": 2}), "--url", address)
-    assert (done.code, "wrote 1 keys" in done.errors, told in done.errors) == (0, True, True)
+    assert (done.code, "wrote 1 key from" in done.errors, told in done.errors) == (0, True, True)
     assert bodies[-1] == {"writes": [{"key": "b", "value": 2, "ifVersion": 0}]}
 
 
@@ -218,8 +218,8 @@ def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_p
     )
     assert local("import", "-", given=json.dumps(held)).code == 0
     assert local("import", "-", "--dry-run", given='{"a": 1, "b": 2}').output == "b\n"
-    assert "wrote 1 keys" in local("import", "-", given='{"a": 1, "b": 2}').errors
-    assert "wrote 1 keys" in local("import", "-", "--overwrite", given='{"b": 3}').errors
+    assert "wrote 1 key from" in local("import", "-", given='{"a": 1, "b": 2}').errors
+    assert "wrote 1 key from" in local("import", "-", "--overwrite", given='{"b": 3}').errors
     _, *entries, _ = map(json.loads, local("export", "-").output.splitlines())
     assert [entry["value"] for entry in entries] == ["held", 3]
     assert "exported 1 entries" in local("export", "-", "--prefix", "b").errors

@@ -27,7 +27,7 @@ def test_an_older_node_is_not_taken_for_one_without_the_member_or_the_tag() -> N
         with pytest.raises(Unsupported):
             call.answered(refused(404, "Cannot POST /gossip/messages"))
     with pytest.raises(Unsupported):
-        calls.members(None, "role").answered(answer(200, {"success": True, "peers": [{}]}))
+        calls.members("active", "role").answered(answer(200, {"success": True, "peers": [{}]}))
 
 
 def test_a_slow_listener_returns_to_its_node_and_reports_a_gap() -> None:

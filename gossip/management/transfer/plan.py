@@ -85,7 +85,7 @@ class Plan:
         if self.merges:
             parts = [f"would import {count + self._kept:,} entries: {count:,} are newer"]
         else:
-            told = f"would write {count:,} keys from {self._source}"
+            told = f"would write {_keys(count)} from {self._source}"
             told += f", {self._replaced:,} of which have a value" if self._replaced else ""
             parts = [told, *self._notes()]
         return "; ".join([*parts, "this dry run wrote nothing"])
@@ -93,7 +93,7 @@ class Plan:
     def finish(self, changed: int) -> str:
         """Return the message for the operator after an import that changed so many keys."""
         if not self.merges:
-            return "; ".join([f"wrote {changed:,} keys from {self._source}", *self._notes()])
+            return "; ".join([f"wrote {_keys(changed)} from {self._source}", *self._notes()])
         if changed < len(self.spool):
             # A line of its own: scripts read the result of a merge from the last one.
             sys.stderr.write("gossipnode: a merge undoes no later write or delete: see --restore\n")
@@ -104,3 +104,7 @@ class Plan:
         if self._kept:
             notes.insert(0, f"skipped {self._kept:,} that have a value: see --overwrite")
         return notes
+
+
+def _keys(count: int) -> str:
+    return "1 key" if count == 1 else f"{count:,} keys"

@@ -1,12 +1,14 @@
 """Real Valkey and Sentinel servers that a test can stop, kill and pause."""
 
+import shutil
 import signal
 import subprocess
+import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, mkdtemp
 from typing import Any, Self
 
 from redis import Redis
@@ -121,7 +123,10 @@ class Valkey(Server):
         self, directory: Path, *, password: str | None = None, options: tuple[str, ...] = ()
     ) -> None:
         super().__init__(directory)
-        self.path = directory / "valkey.sock"
+        # The path of a socket file has at most 107 bytes, and `directory` may be longer.
+        short = mkdtemp(prefix="valkey-")
+        weakref.finalize(self, shutil.rmtree, short, ignore_errors=True)
+        self.path = Path(short, "valkey.sock")
         self.url = f"unix://{self.path}"
         self.tcp_url = f"redis://127.0.0.1:{self.port}"
         self.password = password
@@ -168,7 +173,6 @@ class Sentinel(Server):
 @contextmanager
 def valkey(*, password: str | None = None, options: tuple[str, ...] = ()) -> Iterator[Valkey]:
     """Run a server during the block."""
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
     with TemporaryDirectory(prefix="valkey-") as directory:
         server = Valkey(Path(directory), password=password, options=options)
         try:

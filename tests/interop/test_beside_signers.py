@@ -70,9 +70,6 @@ async def test_the_frames_of_signers_are_no_faults(ours: Pair) -> None:
 async def test_signers_that_reach_only_native_nodes_hear_each_other(ours: Pair, seed: int) -> None:
     a, b = f"a{seed}", f"b{seed}"
     async with walled(a, ours[0]) as one, walled(b, ours[seed]) as other:
-        # They know each other from the time when their seed was a legacy node.
-        one.node.peers.record(b, {}, 2**53)
-        other.node.peers.record(a, {}, 2**53)
         await until(lambda: b in one.node.auth and a in other.node.auth)
         assert (one.node.auth[b]["by"], other.node.auth[a]["by"]) == (b, a)
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 from gossip.core.errors import EntryFault
 from gossip.core.legacy.bridges import Bridges, digest
@@ -40,6 +41,8 @@ class Heartbeats:
         self._bridges = bridges
         self._taken = Counter[str | None]()
         """Heartbeats of this second, by the peer that they came from."""
+        self.named = BoundedDict[str, PeerRecord](context.config.limits.peer_list)
+        """Legacy nodes that native peers have named, by id."""
 
     def tick(self) -> None:
         """Begin the next second."""
@@ -60,6 +63,10 @@ class Heartbeats:
                 link for link in legacy if self._sends(hearers, self._bridges.of(link.peer or ""))
             ]
             self._send(self._further(hearers), frame)
+        elif sender in self.named:
+            # They ignore the heartbeat of an unknown node, and the name of a known one.
+            for names in context.encoder.discovery([self.named[sender]]):
+                self._send(legacy, names)
         left = min(ttl, max(1, context.config.max_ttl)) - 1
         self._send(legacy, to_json({**_fields(frame), "ttl": left}))
 

@@ -201,6 +201,8 @@ class Legacy:
                 self._context.refuse("loopback-endpoint")
             else:
                 self._dials.hint(url, record.node_id, loopback=link.loopback)
+                if link.native:
+                    self._heartbeats.named[record.node_id] = record
         self._dials.dial_due()
 
     def fetched(self, event: Fetched) -> None:

@@ -9,7 +9,7 @@ from gossip.core.effects import Effect, Send
 from gossip.core.events import LinkBlocked, LinkId
 from gossip.core.wire.fields import to_json
 from tests.support.core import ME, Subject, pushed, sent
-from tests.support.frames import Frame, entry, heartbeat, message, row, sync
+from tests.support.frames import Frame, entry, heartbeat, message, names, row, sync
 from tests.support.members import later, quiet, suspicion, table, tell
 
 P, Q, FIRST_NATIVE = 1, 2, 3
@@ -124,6 +124,13 @@ def test_a_heartbeat_crosses_one_link_of_native_nodes_to_a_node_that_needs_that(
     assert effects == [Send((LinkId(FIRST_NATIVE),), SIGNED % 1), Send((LinkId(Q),), SIGNED % 0)]
     other_end = bridge({BEFORE: "", AFTER: "r"})
     assert other_end.receive(FIRST_NATIVE, SIGNED % 1) == [Send((LinkId(Q),), SIGNED % 0)]
+
+
+def test_a_heartbeat_from_another_bridge_follows_the_name_of_its_sender() -> None:
+    subject = bridge({AFTER: "r"})
+    subject.receive(FIRST_NATIVE, names(AFTER, ["r"]))
+    name, beat = sent(subject.receive(FIRST_NATIVE, heartbeat("r", ttl=1)), P)
+    assert name["data"]["peers"][0]["id"] == beat["from"] == "r"
 
 
 def test_a_bridge_gets_a_heartbeat_from_us_only_if_the_sender_cannot_dial_it() -> None:

@@ -84,6 +84,7 @@ def test_one_line_without_the_password_reports_an_unreachable_database_server(
     assert "secret" not in line
 
 
+@pytest.mark.full
 def test_an_export_refuses_a_database_url_that_the_shell_truncated(tmp_path: Path) -> None:
     """It once exported the SQLite state from before the move to PostgreSQL, with status 0."""
     manage({"GOSSIP_DATA_DIR": str(tmp_path)}, "migrate", "-v", "0")

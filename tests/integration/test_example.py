@@ -170,6 +170,7 @@ def test_the_commands_of_a_project_need_no_directory_of_the_node(
     assert not (tmp_path / "node").exists()
 
 
+@pytest.mark.full
 def test_the_commands_of_a_node_work_in_a_project(made: Path, tmp_path: Path) -> None:
     site = Instance(free_port(), made, Server.DAPHNE)
     its = {"GOSSIP_DATA_DIR": str(site.data_dir)}

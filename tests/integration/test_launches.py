@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import Cluster
+from tests.support.marks import mostly_full
 from tests.support.process import Launch
 from tests.support.waiting import eventually
 
@@ -13,7 +14,7 @@ from tests.support.waiting import eventually
 EXIT_CODES = {Launch.RUNGOSSIP: 0, Launch.DAPHNE: 0, Launch.UVICORN: -signal.SIGTERM}
 
 
-@pytest.mark.parametrize("launch", Launch)
+@pytest.mark.parametrize("launch", mostly_full(Launch, quick=2))
 def test_a_node_dials_shares_writes_leaves_in_time_and_returns_under_every_launch(
     tmp_path: Path, launch: Launch
 ) -> None:

@@ -68,7 +68,7 @@ class Consumer:
         """Write this key again and again until the consumer hears of it."""
 
         def heard() -> bool:
-            writer.client.set(key, 1)
+            cache_set(writer, key, 1)
             with suppress(TimeoutError):
                 self.until(lambda _: key in self.keys, within=0.5)
             return key in self.keys

@@ -124,6 +124,7 @@ def test_a_stopped_node_is_inactive_at_once_and_soon_listed_again() -> None:
     assert cluster.notices(NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED) == []
 
 
+@pytest.mark.full
 def test_an_undialable_node_lists_all_others_and_is_never_suspected() -> None:
     cluster = Cluster(1, 40, conditions=CALM, bootstraps=2, unreachable={"n007"})
     cluster.start(apart=0.1)
@@ -135,6 +136,7 @@ def test_an_undialable_node_lists_all_others_and_is_never_suspected() -> None:
     cluster.wait_for(lambda: cluster.visible("key", b"1"), within=1)
 
 
+@pytest.mark.full
 def test_a_cluster_with_many_undialable_nodes_is_connected() -> None:
     hidden = {f"n{number:03}" for number in range(12, 40)}
     cluster = Cluster(1, 40, conditions=CALM, bootstraps=2, unreachable=hidden)
@@ -149,6 +151,7 @@ def test_a_cluster_with_many_undialable_nodes_is_connected() -> None:
     assert cluster.notices(NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED) == []
 
 
+@pytest.mark.full
 def test_a_large_cluster_restarted_without_its_bootstrap_peers_is_connected() -> None:
     cluster = crowd()
     for name in cluster.hosts:
@@ -187,6 +190,7 @@ def test_two_nodes_cut_off_from_each_other_cause_few_suspicions() -> None:
     assert cluster.complete()
 
 
+@pytest.mark.full
 def test_the_writes_of_an_isolated_node_reach_all_others_within_eight_seconds() -> None:
     cluster = crowd()
     cluster.partition(["n007"])
@@ -197,6 +201,7 @@ def test_the_writes_of_an_isolated_node_reach_all_others_within_eight_seconds() 
     cluster.wait_for(cluster.equal, within=8, every=0.1)
 
 
+@pytest.mark.full
 def test_when_half_of_the_hosts_go_dark_the_others_suspect_them_within_seconds() -> None:
     # The order of the probes is random: with one seed in four this takes up to 15 s.
     assert median(_until_half_are_suspected(seed) for seed in range(9)) < 9

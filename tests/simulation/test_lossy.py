@@ -7,6 +7,8 @@ from gossip.core.members import probes
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
+pytestmark = pytest.mark.full
+
 LOSSY = Conditions(latency=0.05, jitter=0.0, loss=0.4, resend=0.2)
 """TCP sends a lost packet again after 0.2 s, after 0.4 s more, and so on; later packets wait."""
 

@@ -292,6 +292,7 @@ def test_a_second_node_with_the_same_id_leaves_no_trace_once_it_ends(
     assert {"n001"} <= told <= {"n001", twin}
 
 
+@pytest.mark.full
 def test_nodes_without_a_link_to_either_learn_which_node_keeps_a_shared_id() -> None:
     cluster = Cluster(4, 60)
     cluster.start(apart=0.1)

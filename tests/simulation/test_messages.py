@@ -25,7 +25,7 @@ from tests.support.frames import key_of
 from tests.support.meeting import rules
 
 
-@pytest.fixture(scope="module", params=[5, 20, 100])
+@pytest.fixture(scope="module", params=[5, 20, pytest.param(100, marks=pytest.mark.full)])
 def cluster(request: pytest.FixtureRequest) -> Cluster:
     """A cluster that each test leaves whole."""
     return crowd(request.param, seconds=15)

@@ -127,6 +127,7 @@ def test_wrong_types_and_invalid_texts_are_damage_like_any_other(alias: str, cha
     _is_moved_aside(alias)
 
 
+@pytest.mark.full
 def test_an_invalid_text_on_a_server_is_damage_like_any_other(on_postgres: str) -> None:
     execute(on_postgres, "CREATE CAST (bytea AS text) WITHOUT FUNCTION")
     try:

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import shlex
 import signal
 import stat
 import sys
@@ -66,7 +67,7 @@ def mode(path: Path) -> int:
 def put_in_path(directory: Path, monkeypatch: pytest.MonkeyPatch, script: str) -> Path:
     """Install a server that runs this script; return the file that gets its process id."""
     program, started = directory / "valkey-server", directory / "pid"
-    program.write_text(f"#!/bin/sh\necho $$ > {started}\n{script}\n")
+    program.write_text(f"#!/bin/sh\necho $$ > {shlex.quote(str(started))}\n{script}\n")
     program.chmod(0o700)
     monkeypatch.setenv("PATH", f"{directory}:{os.environ['PATH']}")
     return started

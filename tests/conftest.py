@@ -31,6 +31,9 @@ NodeProcess.warm = True
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
+# Otherwise gunicorn opens a socket in the home directory.
+os.environ["GUNICORN_CMD_ARGS"] = "--no-control-socket"
+
 # Many shells allow 1,024 open files, and a node then takes fewer watchers than tests open.
 _, _MOST_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
 resource.setrlimit(resource.RLIMIT_NOFILE, (min(_MOST_FILES, 65_536), _MOST_FILES))

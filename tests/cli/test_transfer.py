@@ -83,7 +83,8 @@ def test_other_formats_write_only_absent_keys_unless_told_to_overwrite(
     assert f"{count:,} keys from a JSON object, 1 of which have a value" in (
         run(*arguments, "--overwrite", "--dry-run").errors
     )
-    assert f"wrote {count - 1:,} keys from a JSON object; skipped 1 " in run(*arguments).errors
+    wrote = "1 key" if count == 2 else f"{count - 1:,} keys"
+    assert f"wrote {wrote} from a JSON object; skipped 1 " in run(*arguments).errors
     assert node.client.data(prefix) == values | {f"{prefix}1": "held"}
     assert run(*arguments, "--overwrite").code == 0
     assert node.client.data(prefix) == values

@@ -53,7 +53,9 @@ class Heartbeats:
         context = self._context
         self._taken[source.peer] += 1
         most = MOST_LEGACY if source.native else MOST_A_SECOND
-        if self._taken[source.peer] > most or not self._is_harmless(frame):
+        # The next bridge would take one in our name for ours, and its time for our clock.
+        forged = sender == context.config.node_id
+        if forged or self._taken[source.peer] > most or not self._is_harmless(frame):
             context.refuse("heartbeat")
             return
         legacy = [link for link in context.links.legacy() if link.peer not in (source.peer, sender)]

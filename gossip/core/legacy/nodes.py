@@ -56,7 +56,7 @@ class Legacy:
         self.states = LegacyStates(context, table, share)
         self._bridges = Bridges(context, table)
         self._heartbeats = Heartbeats(context, self._bridges)
-        self._updates = Updates(context, table, share, self._bridges)
+        self._updates = Updates(context, table, share, self._bridges, self.states)
         share.taken = self._updates.forward
 
     # Messages

@@ -78,12 +78,16 @@ class LegacyStates:
 
     def joined(self, node_id: str, *, new: bool) -> None:
         """Send the whole state to a new legacy node."""
-        peer = self._peers.get(node_id)
-        if peer is None:
+        if node_id not in self._peers:
             self._peers[node_id] = _Peer(self._share.state.entries())
         elif new:
-            peer.entries, peer.new = self._share.state.entries(), True
+            self.start_over(node_id)
         self.send_rest(node_id)
+
+    def start_over(self, node_id: str) -> None:
+        """Let the next `send_rest` begin with the first entry."""
+        if (peer := self._peers.get(node_id)) is not None:
+            peer.entries, peer.new = self._share.state.entries(), True
 
     def send_rest(self, node_id: str) -> None:
         """Send the rest of the state to a new legacy node, until its links are blocked."""

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from gossip.core.context import Context
 from gossip.core.legacy.bridges import Bridges
+from gossip.core.legacy.states import LegacyStates
 from gossip.core.links import Link
 from gossip.core.members.table import Table
 from gossip.core.replica.entries import Entry
@@ -31,11 +32,14 @@ class _Senders(NamedTuple):
 class Updates:
     """Decides which updates of others this node sends to its legacy peers."""
 
-    def __init__(self, context: Context, table: Table, share: Share, bridges: Bridges) -> None:
+    def __init__(
+        self, context: Context, table: Table, share: Share, bridges: Bridges, states: LegacyStates
+    ) -> None:
         self._context = context
         self._table = table
         self._share = share
         self._bridges = bridges
+        self._states = states
         self._me = me = context.config.node_id
         self._alone = _Senders(frozenset([me]), me)
         self._senders: dict[str, _Senders] = {}
@@ -50,6 +54,11 @@ class Updates:
             return
         self._recent.append((self._context.now.monotonic, entry.key))
         ours = [link for link in links if link.peer != source.peer and self._sends(entry, link)]
+        for link in list(filter(self._share.is_backed_up, ours)):
+            # We fetch faster than it reads, and must not close a link that it dialed. It gets the
+            # whole state instead, at its own pace.
+            self._states.start_over(link.peer or "")
+            ours.remove(link)
         if ours:
             self._context.stats.forwarded += len(ours)
             self._share.push(entry, ours, self._table.full_hops())

@@ -63,13 +63,18 @@ class Outbox:
         if not item[0].supersedes(entry):
             waiting.remove(entry.key)
 
-    def overflows(self, link: LinkId) -> bool:
-        """Whether more waits for this link than a peer that reads would let pile up."""
-        waiting = self._waiting.get(link)
-        return waiting is not None and (
-            len(waiting.entries) > self._limits.outbox_entries
-            or waiting.bytes > self._limits.outbox_bytes
+    def fullness(self, link: LinkId) -> float:
+        """What waits for this link, as a share of what a peer that reads would let pile up."""
+        if (waiting := self._waiting.get(link)) is None:
+            return 0.0
+        limits = self._limits
+        return max(
+            len(waiting.entries) / limits.outbox_entries, waiting.bytes / limits.outbox_bytes
         )
+
+    def overflows(self, link: LinkId) -> bool:
+        """Whether too much waits for this link."""
+        return self.fullness(link) > 1
 
     def drop(self, link: LinkId) -> None:
         """Forget a link that is gone."""

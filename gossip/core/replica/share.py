@@ -166,6 +166,10 @@ class Share:
             self._outbox.add(entry, hops, chosen, text)
             self._unflushed = True
 
+    def is_backed_up(self, link: Link) -> bool:
+        """Whether a link is blocked, and half of what would close it waits already."""
+        return link.blocked_since is not None and self._outbox.fullness(link.id) > 0.5
+
     def flush_soon(self) -> None:
         """Send what was queued now, or a little later if flushes follow each other closely."""
         if not self._unflushed:

@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect, Send
-from gossip.core.events import LinkBlocked, LinkId
+from gossip.core.effects import CloseLink, Effect, Send
+from gossip.core.events import LinkBlocked, LinkId, LinkWritable
+from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
 from tests.support.core import ME, Subject, pushed, sent
 from tests.support.frames import Frame, entry, heartbeat, message, names, row, sync
@@ -94,6 +95,20 @@ def test_the_next_bridge_sends_what_the_first_may_have_missed(failure: str) -> N
     assert (pushed(effects, P), pushed(effects, Q)) == (["k"], [])
 
 
+def test_a_slow_legacy_node_keeps_its_link_and_gets_all_of_a_flood_later() -> None:
+    subject = quiet(interval=1e6, heartbeat_interval=1e6, limits=Limits(outbox_entries=10))
+    subject.plain(P, "p")
+    subject.joined(FIRST_NATIVE, "w")
+    subject.wait(1.0)
+    subject.handle(LinkBlocked(LinkId(P)))
+    keys = [f"k{number}" for number in range(30)]
+    effects = subject.receive(FIRST_NATIVE, sync("w", *(entry(k, origin="w") for k in keys)))
+    effects += subject.wait(1.0)
+    assert not any(isinstance(each, CloseLink) for each in effects)
+    effects = subject.handle(LinkWritable(LinkId(P))) + subject.wait(1.0)
+    assert set(pushed(effects, P)) == set(keys)
+
+
 # Heartbeats
 
 SIGNED = (
@@ -155,6 +170,13 @@ def test_a_heartbeat_that_could_do_harm_is_not_forwarded(auth: bytes) -> None:
     frame = to_json(heartbeat("p", ttl=1, auth="here")).replace(b'"here"', auth)
     assert subject.receive(P, frame) == []
     assert subject.refused.total() == 1
+
+
+def test_a_heartbeat_in_our_name_is_not_forwarded() -> None:
+    # The next bridge would take it for ours, and its `timestamp` for our clock.
+    subject = bridge({AFTER: "r"})
+    assert subject.receive(P, heartbeat(ME, ttl=1)) == []
+    assert subject.refused == {"heartbeat": 1}
 
 
 def test_ten_heartbeats_a_second_are_forwarded_for_one_peer() -> None:

@@ -1,4 +1,4 @@
-"""Whom a node probes in each period, and when, so that the cluster leaves no member out.
+"""The member that a node probes in each period, and the time, so that none is left out.
 
 Theory of operation. Random choices, as in SWIM, leave a third of the members unasked in each
 period. Here the members form a ring in the order of their ids, and the wall clock numbers the

@@ -195,7 +195,7 @@ def test_no_heartbeat_comes_from_a_stranger_or_waits_for_a_blocked_link() -> Non
     assert subject.receive(P, heartbeat("p", ttl=1)) == []
 
 
-# What is not forwarded
+# Frames that are not forwarded
 
 
 @pytest.mark.parametrize(

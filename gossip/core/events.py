@@ -5,7 +5,7 @@ passes each to `Node.handle` with the current instant.
 """
 
 from collections.abc import Iterable
-from typing import Final, NamedTuple, NewType
+from typing import Final, Literal, NamedTuple, NewType, TypeAlias
 
 import msgspec
 
@@ -21,6 +21,10 @@ LinkId = NewType("LinkId", int)
 
 RequestId = NewType("RequestId", int)
 """One batch of local writes that a client waits for. The caller assigns each number only once."""
+
+Copies: TypeAlias = int | Literal["all"]
+"""The nodes that must store a write before it is acknowledged, this one included: a number, or
+every active native member."""
 
 KEEP_EXPIRY: Final = 0
 """The lifetime of a write that expires when the entry that it replaces would have."""
@@ -146,6 +150,7 @@ class WriteRequested(Event, frozen=True):
 
     request: RequestId
     writes: tuple[KeyWrite | Entry, ...]
+    copies: Copies = 1
 
 
 class Committed(Event, frozen=True):

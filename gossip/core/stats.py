@@ -118,6 +118,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """Keys whose stored rows were damaged, and that have no sound entry yet."""
     withheld: int = 0
     """Keys that this node keeps to itself, because the cluster may have deleted them."""
+    stale: str | None = None
+    """Why this node's view may be partial: see `Node.stale`."""
     reasons: tuple[str, ...]
     """Problems of this node as short stable phrases; empty without any."""
 

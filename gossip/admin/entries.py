@@ -282,8 +282,9 @@ class EntryAdmin(LargeTableAdmin):
         return []
 
     def _report(self, request: HttpRequest, error: GossipError) -> HttpResponse:
-        # The outcome of an unanswered write is unknown, and its message says so.
-        known = "" if isinstance(error, WriteUnanswered) else "Nothing was changed: "
+        # These writes are made, or may be, and their messages say so.
+        made = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
+        known = "" if made else "Nothing was changed: "
         messages.error(request, in_line(f"{known}{error}"))
         entries = reverse("admin:gossip_entryrow_changelist", current_app=self.admin_site.name)
         return HttpResponseRedirect(entries)

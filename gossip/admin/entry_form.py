@@ -8,7 +8,13 @@ import msgspec
 from django import forms
 
 from gossip import services
-from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnanswered
+from gossip.core.errors import (
+    EntryFault,
+    GossipError,
+    WriteRefused,
+    WriteUnanswered,
+    WriteUnconfirmed,
+)
 from gossip.core.replica.values import normalise
 from gossip.models import EntryRow
 from gossip.utils.escaping import in_line, in_text, literal
@@ -74,8 +80,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         key = given.get("key") or literal(self.instance.key)
         try:
             self._write(key, given["value"], given["seen"])
-        except WriteUnanswered as unknown:
-            raise forms.ValidationError(str(unknown)) from None
+        except (WriteUnanswered, WriteUnconfirmed) as error:
+            raise forms.ValidationError(str(error)) from None
         except GossipError as error:
             raise forms.ValidationError(in_line(f"Nothing was changed: {error}")) from None
         return given

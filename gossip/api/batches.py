@@ -21,6 +21,7 @@ class Batch(msgspec.Struct, forbid_unknown_fields=True):
     writes: list[msgspec.Raw] | None = None
     entries: list[msgspec.Raw] | None = None
     """Lines of an export."""
+    copies: parsers.CopiesField = msgspec.UNSET
 
 
 class _Write(parsers.Terms, forbid_unknown_fields=True, kw_only=True):

@@ -13,7 +13,13 @@ from rest_framework.exceptions import (
 from rest_framework.views import APIView
 
 from gossip.api.responses import failure
-from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnanswered
+from gossip.core.errors import (
+    EntryFault,
+    GossipError,
+    WriteRefused,
+    WriteUnanswered,
+    WriteUnconfirmed,
+)
 from gossip.services import (
     ForgetRefused,
     NoEngine,
@@ -29,6 +35,9 @@ RETRY_AFTER = {"Retry-After": "1"}
 
 EXPECTED = (APIException, GossipError)
 """Errors that views raise on purpose. Any other is a bug and gets a 500 and a log line."""
+
+_BY_REASON = {"owner": 403, "unproven": 403, "unreachable": 404, "setting": 409, "tags": 413}
+"""Refusals that need nothing but their status."""
 
 
 class BodyTooLarge(APIException):
@@ -66,33 +75,30 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case WriteRefused() if error.reason == "condition":
             # 412 is for preconditions in headers; a failed `ifVersion` is a conflict.
             status = 412 if _has_precondition(context["request"]) else 409
-        case WriteRefused() if error.reason == "owner":
-            status = 403
+        case WriteRefused() | SendRefused() if error.reason in _BY_REASON:
+            status = _BY_REASON[error.reason]
         case WriteRefused() if error.reason == "quota":
             # Without `Retry-After`: waiting makes no room.
             status, message = 507, f"The write was refused (quota): {error}"
-        case WriteRefused() if error.reason == "tags":
-            status = 413
-        case WriteRefused() if error.reason == "setting":
-            status = 409
-        case SendRefused() if error.reason == "unreachable":
-            status = 404
-        case SendRefused() if error.reason == "unproven":
-            status = 403
         case SendRefused():
             status, headers = 429 if error.reason == "overloaded" else 503, RETRY_AFTER
         case WriteRefused():
             status, message = 503, f"The write was refused ({error.reason}): {error}"
             headers = RETRY_AFTER
+        case WriteUnconfirmed():
+            # Without `Retry-After`: the write is made.
+            status = 504
         case NoEngine() | Unavailable() | WriteUnanswered() | WatchRefused():
             status, headers = 503, RETRY_AFTER
         case _:
             return None
-    return failure(status, message[:1].upper() + message[1:], headers=headers, **_blamed(error))
+    return failure(status, message[:1].upper() + message[1:], headers=headers, **_fields(error))
 
 
-def _blamed(error: Exception) -> dict[str, str]:
-    """Return the field that names the key for which a write was refused, if that is known."""
+def _fields(error: Exception) -> dict[str, object]:
+    """Return the copies of an unconfirmed write, or the key for which a write was refused."""
+    if isinstance(error, WriteUnconfirmed):
+        return {"copies": error.copies}
     if isinstance(error, EntryFault | WriteRefused) and error.key is not None:
         return {"key": error.key}
     return {}

@@ -44,6 +44,7 @@ def write(request: HttpRequest) -> parsers.Write:
         value=msgspec.Raw(msgspec.json.encode(fields["value"])),
         ttl=parsers.number(fields, "ttl"),
         if_version=parsers.number(fields, "ifVersion"),
+        copies=parsers.copies(fields),
     )
 
 
@@ -52,8 +53,8 @@ def _fields(body: bytes, charset: str) -> dict[str, str]:
         raise UnsupportedMediaType(MEDIA_TYPE, f"A form must be in {' or '.join(_CHARSETS)}")
     # Legacy nodes make a list of a repeated field, and an object of `value[name]`.
     unexpected = ParseError(
-        "Invalid form: expected `key` and `value`, and optionally `ttl` and `ifVersion`, each once."
-        " For a list or an object, send JSON"
+        "Invalid form: expected `key` and `value`, and optionally `ttl`, `ifVersion` and `copies`,"
+        " each once. For a list or an object, send JSON"
     )
     try:
         pairs = parse_qsl(

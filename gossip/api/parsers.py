@@ -6,7 +6,7 @@ a value must stay the text that was sent. They raise DRF's exceptions or `EntryF
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any, TypeAlias, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
@@ -26,6 +26,7 @@ NOT_JSON = "The body must have Content-Type: application/json"
 OPTIONS = {
     "ttl": "`PUT`, and a field in the body of `POST`",
     "ifVersion": "`PUT` and `DELETE`, and a field in the body of `POST`",
+    "copies": "`PUT` and `DELETE` of a key, and a field in the body of a write or a batch",
     "prefix": "`GET /gossip/data`, `/gossip/state` and `/gossip/export`",
     "after": "`GET /gossip/data` and `/gossip/state`",
     "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
@@ -33,7 +34,10 @@ OPTIONS = {
 """The query parameters of the data, and the requests that take each."""
 
 T = TypeVar("T")
+CopiesField: TypeAlias = int | str | msgspec.UnsetType
+"""`copies` in a request. The services check its value."""
 
+_is_count = re.compile(r"[0-9]{1,18}").fullmatch
 _unit = re.compile(rb"%[0-9A-Fa-f]{2}|.", re.DOTALL).finditer
 # Skips plain text, whole surrogate pairs and other escapes, and finds half a pair.
 # The atomic group is for early releases of Python 3.11, whose `*+` misplaces the end of a failed
@@ -58,7 +62,7 @@ class Terms(msgspec.Struct, kw_only=True):
     @property
     def lifetime(self) -> float | None:
         """The `ttl`, as the services expect it."""
-        return None if isinstance(self.ttl, msgspec.UnsetType) else self.ttl
+        return given(self.ttl)
 
 
 class Write(Terms, forbid_unknown_fields=True, kw_only=True):
@@ -66,6 +70,7 @@ class Write(Terms, forbid_unknown_fields=True, kw_only=True):
 
     key: str
     value: msgspec.Raw
+    copies: CopiesField = msgspec.UNSET
 
 
 _decode_write = msgspec.json.Decoder(Write).decode
@@ -155,9 +160,9 @@ def refuse_options(request: HttpRequest, *allowed: str) -> None:
 
     Names that no request takes are ignored.
     """
-    given = request.GET if request.META.get("QUERY_STRING") else ()
+    query = request.GET if request.META.get("QUERY_STRING") else ()
     for name, use in OPTIONS.items():
-        if name in given and name not in allowed:
+        if name in query and name not in allowed:
             raise ParseError(f"`{name}` is no option of this request: it is one of {use}")
 
 
@@ -170,6 +175,17 @@ def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
         return msgspec.json.decode(text, type=int | float)
     except msgspec.DecodeError:
         raise ParseError(f"`{name}` must be a number") from None
+
+
+def copies(fields: Mapping[str, Any]) -> CopiesField:
+    """Return `copies` of a query or a form: a number if it is one, else the text."""
+    text: str | msgspec.UnsetType = fields.get("copies", msgspec.UNSET)
+    return int(text) if isinstance(text, str) and _is_count(text) else text
+
+
+def given(field: T | msgspec.UnsetType) -> T | None:
+    """Return None for a field that was left out, as the services expect it."""
+    return None if isinstance(field, msgspec.UnsetType) else field
 
 
 def _end_of(count: int, raw: bytes) -> int:

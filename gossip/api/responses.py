@@ -4,12 +4,13 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from datetime import UTC, datetime
 from itertools import chain, repeat
-from typing import Generic, Self, TypeVar
+from typing import Any, Generic, Self, TypeVar
 
 import msgspec
 from django.http import HttpResponse, StreamingHttpResponse
 
 from gossip.core.replica.entries import Entry
+from gossip.runtime.writers import Written
 
 CONTENT_TYPE = "application/json"
 CHUNK = 65_536
@@ -42,6 +43,13 @@ def success(
 ) -> HttpResponse:
     """Return `{"success":true,…}` with these fields in this order."""
     return json_text(_encode({"success": True, **fields}), status, headers)
+
+
+def acknowledged(written: Written[Any], *, status: int = 200, **fields: object) -> HttpResponse:
+    """Return the answer to a write. It states the copies if any were asked for."""
+    if written.copies is not None:
+        fields["copies"] = written.copies
+    return json_text(_encode({"success": True, **fields}), status)
 
 
 def failure(

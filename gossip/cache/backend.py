@@ -19,10 +19,10 @@ from gossip import services
 from gossip.cache import keys as key_names
 from gossip.cache import writes
 from gossip.cache.values import encode
-from gossip.core.events import KeyWrite
+from gossip.core.events import Copies, KeyWrite
 from gossip.services import asking
 from gossip.services.batches import batched
-from gossip.services.checks import lifetime
+from gossip.services.checks import checked_copies, lifetime
 
 T = TypeVar("T")
 Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
@@ -39,6 +39,7 @@ class GossipCache(BaseCache):
         if isinstance(timeout := params.get("TIMEOUT"), float):
             # Django cuts off the fraction, and with 0.5 every `set` would delete.
             self.default_timeout = timeout
+        self._copies = _copies(params.get("OPTIONS", {}))
 
     def validate_key(self, key: Any) -> None:
         """Raise `InvalidCacheKey` for a key that the state cannot hold."""
@@ -58,37 +59,37 @@ class GossipCache(BaseCache):
     def set(
         self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> None:
-        _wait("aset", partial(writes.store, *self._checked(key, value, timeout, version)))
+        _wait("aset", self._write(writes.store, *self._checked(key, value, timeout, version)))
 
     async def aset(
         self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> None:
-        await _run(partial(writes.store, *self._checked(key, value, timeout, version)))
+        await _run(self._write(writes.store, *self._checked(key, value, timeout, version)))
 
     def add(
         self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> bool:
-        return _wait("aadd", partial(writes.add, *self._checked(key, value, timeout, version)))
+        return _wait("aadd", self._write(writes.add, *self._checked(key, value, timeout, version)))
 
     async def aadd(
         self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> bool:
-        return await _run(partial(writes.add, *self._checked(key, value, timeout, version)))
+        return await _run(self._write(writes.add, *self._checked(key, value, timeout, version)))
 
     def touch(self, key: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        touch = partial(writes.touch, self._key(key, version), self._millis(timeout))
+        touch = self._write(writes.touch, self._key(key, version), self._millis(timeout))
         return _wait("atouch", touch)
 
     async def atouch(
         self, key: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> bool:
-        return await _run(partial(writes.touch, self._key(key, version), self._millis(timeout)))
+        return await _run(self._write(writes.touch, self._key(key, version), self._millis(timeout)))
 
     def incr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
-        return _wait("aincr", partial(writes.incr, self._key(key, version), delta))
+        return _wait("aincr", self._write(writes.incr, self._key(key, version), delta))
 
     async def aincr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
-        return await _run(partial(writes.incr, self._key(key, version), delta))
+        return await _run(self._write(writes.incr, self._key(key, version), delta))
 
     def incr_version(self, key: Any, delta: int = 1, version: int | None = None) -> int:
         new, move = self._move(key, delta, version)
@@ -101,10 +102,10 @@ class GossipCache(BaseCache):
         return new
 
     def delete(self, key: Any, version: int | None = None) -> bool:
-        return _wait("adelete", partial(writes.delete, self._key(key, version)))
+        return _wait("adelete", self._write(writes.delete, self._key(key, version)))
 
     async def adelete(self, key: Any, version: int | None = None) -> bool:
-        return await _run(partial(writes.delete, self._key(key, version)))
+        return await _run(self._write(writes.delete, self._key(key, version)))
 
     def set_many(
         self, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
@@ -121,21 +122,21 @@ class GossipCache(BaseCache):
         return []
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        for batch in _deletes([self._key(key, version) for key in keys]):
+        for batch in self._deletes([self._key(key, version) for key in keys]):
             _wait("adelete_many", batch)
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        for batch in _deletes([self._key(key, version) for key in keys]):
+        for batch in self._deletes([self._key(key, version) for key in keys]):
             await _run(batch)
 
     def clear(self) -> None:
         """Delete all versions of all keys below `KEY_PREFIX`, at every node."""
         prefix = self._namespace()
         asking.refuse_own_loop(asking.serving_port(), "aclear")
-        services.delete_prefix(prefix)
+        services.delete_prefix(prefix, copies=self._copies)
 
     async def aclear(self) -> None:
-        await services.adelete_prefix(self._namespace())
+        await services.adelete_prefix(self._namespace(), copies=self._copies)
 
     async def aclose(self, **kwargs: Any) -> None:
         """Do nothing, like `close`: the process keeps its node."""
@@ -163,12 +164,23 @@ class GossipCache(BaseCache):
         texts = {self._key(key, version): encode(value) for key, value in data.items()}
         millis = self._millis(timeout)
         if millis == writes.EXPIRED:
-            return _deletes(texts)
-        return _batches(KeyWrite(key, text, None, millis) for key, text in texts.items())
+            return self._deletes(texts)
+        return self._batches(KeyWrite(key, text, None, millis) for key, text in texts.items())
+
+    def _deletes(self, keys: Iterable[str]) -> Iterator[Write[None]]:
+        return self._batches(KeyWrite(key, None, skip_absent=True) for key in dict.fromkeys(keys))
+
+    def _batches(self, all_writes: Iterable[KeyWrite]) -> Iterator[Write[None]]:
+        return (self._write(writes.batch, part) for part in batched(all_writes))
+
+    def _write(self, write: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> Write[T]:
+        return partial(write, *arguments, copies=self._copies)
 
     def _move(self, key: Any, delta: int, version: int | None) -> tuple[int, Write[None]]:
         old = self.version if version is None else version
-        return old + delta, partial(writes.move, self._key(key, old), self._key(key, old + delta))
+        return old + delta, self._write(
+            writes.move, self._key(key, old), self._key(key, old + delta)
+        )
 
     def _namespace(self) -> str:
         found = key_names.namespace(self.key_prefix, self.make_key("key"))
@@ -180,17 +192,17 @@ class GossipCache(BaseCache):
         return found
 
 
+def _copies(options: Mapping[str, Any]) -> Copies | None:
+    """Return the option `copies`. Django's own backends write options in either case."""
+    try:
+        return checked_copies(options.get("copies", options.get("COPIES")))
+    except services.EntryFault as fault:
+        raise ImproperlyConfigured(f"OPTIONS of GossipCache: {fault}") from None
+
+
 def _wait(instead: str, write: Write[T]) -> T:
     return asking.wait(instead, write, services.WriteUnanswered)
 
 
 async def _run(write: Write[T]) -> T:
     return await asking.write(asking.serving_port(), write())
-
-
-def _deletes(keys: Iterable[str]) -> Iterator[Write[None]]:
-    return _batches(KeyWrite(key, None, skip_absent=True) for key in dict.fromkeys(keys))
-
-
-def _batches(all_writes: Iterable[KeyWrite]) -> Iterator[Write[None]]:
-    return (partial(writes.batch, part) for part in batched(all_writes))

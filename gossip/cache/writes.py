@@ -4,7 +4,8 @@ Theory of operation. A write that depends on the present value reads the entry, 
 condition that it is still the same. If another write came between, it begins again. Within one
 process such writes of a key take turns, so that only processes compete.
 
-`millis` is a lifetime in milliseconds: None is for ever, and `EXPIRED` is over at once.
+`millis` is a lifetime in milliseconds: None is for ever, and `EXPIRED` is over at once. `copies` is
+that of `gossip.services.aset`.
 """
 
 import asyncio
@@ -16,7 +17,7 @@ from weakref import WeakValueDictionary
 
 from gossip import services
 from gossip.cache.values import encode
-from gossip.core.events import KEEP_EXPIRY, KeyWrite
+from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.services import Absent, Entry, OneOf, UnknownKey, WriteRefused
 from gossip.services.batches import abatch_checked
 from gossip.services.data import aset_checked
@@ -34,27 +35,27 @@ _turns = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, str], asyncio.Lock
 """A lock for each key that is being written."""
 
 
-async def store(key: str, text: bytes, millis: int | None) -> None:
+async def store(key: str, text: bytes, millis: int | None, copies: Copies | None) -> None:
     """Set a key."""
     if millis == EXPIRED:
-        await delete(key)
+        await delete(key, copies)
     else:
-        await aset_checked(key, text, None, millis)
+        await aset_checked(key, text, None, millis, copies)
 
 
-async def delete(key: str, only_if: OneOf | None = None) -> bool:
+async def delete(key: str, copies: Copies | None, only_if: OneOf | None = None) -> bool:
     """Delete a key. Returns whether it had a value."""
     try:
-        await services.adelete(key, only_if=only_if)
+        await services.adelete(key, only_if=only_if, copies=copies)
     except UnknownKey:
         return False
     return True
 
 
-async def batch(writes: list[KeyWrite]) -> None:
+async def batch(writes: list[KeyWrite], copies: Copies | None) -> None:
     """Set or delete these keys in one commit."""
     try:
-        await abatch_checked(writes)
+        await abatch_checked(writes, copies)
     except WriteRefused as refusal:
         if refusal.reason == "behind":
             # As for the delete of one key, which the node may have yet to fetch.
@@ -62,34 +63,34 @@ async def batch(writes: list[KeyWrite]) -> None:
         raise
 
 
-async def add(key: str, text: bytes, millis: int | None) -> bool:
+async def add(key: str, text: bytes, millis: int | None, copies: Copies | None) -> bool:
     """Set a key unless it has a value. Returns whether it had none."""
 
     # A refusal alone is no answer: the other write may still wait for its commit, and the `get`
     # that follows in `get_or_set` would miss it.
     async def attempt(entry: Entry | None) -> bool:
         if entry is None and millis != EXPIRED:
-            await aset_checked(key, text, Absent(), millis)
+            await aset_checked(key, text, Absent(), millis, copies)
         return entry is None
 
     return await _update(key, attempt)
 
 
-async def touch(key: str, millis: int | None) -> bool:
+async def touch(key: str, millis: int | None, copies: Copies | None) -> bool:
     """Give a key a new lifetime. Returns whether it has a value."""
 
     async def attempt(entry: Entry | None) -> bool:
         if entry is None or entry.value is None:
             return False
         if millis == EXPIRED:
-            return await delete(key, _unchanged(entry))
-        await aset_checked(key, entry.value, _unchanged(entry), millis)
+            return await delete(key, copies, _unchanged(entry))
+        await aset_checked(key, entry.value, _unchanged(entry), millis, copies)
         return True
 
     return await _update(key, attempt)
 
 
-async def incr(key: str, delta: int) -> int:
+async def incr(key: str, delta: int, copies: Copies | None) -> int:
     """Add to a number, which keeps its expiry. Raises `ValueError` if the key has no value."""
 
     async def attempt(entry: Entry | None) -> int:
@@ -101,13 +102,13 @@ async def incr(key: str, delta: int) -> int:
         total: int = number + delta
         # Not the remaining time: each write would move the end by its own delay.
         millis = None if entry.expires_at is None else KEEP_EXPIRY
-        await aset_checked(key, encode(total), _unchanged(entry), millis)
+        await aset_checked(key, encode(total), _unchanged(entry), millis, copies)
         return total
 
     return await _update(key, attempt)
 
 
-async def move(key: str, target: str) -> None:
+async def move(key: str, target: str, copies: Copies | None) -> None:
     """Move a value to another key, with its remaining time. Raises `ValueError` without one."""
 
     async def attempt(entry: Entry | None) -> None:
@@ -118,8 +119,8 @@ async def move(key: str, target: str) -> None:
         ends = entry.expires_at
         millis = None if ends is None else max(1, ends - time.time_ns() // 1_000_000)
         # The copy comes first, so that a failure between the two writes loses nothing.
-        await aset_checked(target, entry.value, None, millis)
-        await delete(key, _unchanged(entry))
+        await aset_checked(target, entry.value, None, millis, copies)
+        await delete(key, copies, _unchanged(entry))
 
     await _update(key, attempt)
 

@@ -15,6 +15,7 @@ import idna
 
 from gossip.conf.cluster_key import PREFIX, reveals_key
 from gossip.conf.redis_url import UrlFault, parse_redis_url
+from gossip.core.events import Copies
 from gossip.core.limits import Limits
 from gossip.core.wire.addresses import api_url, gossip_url, place
 
@@ -76,6 +77,16 @@ def integer(low: int, high: int) -> Parser[int]:
         return number
 
     return Parser(parse, f"an integer from {low} to {high}")
+
+
+def copies() -> Parser[Copies]:
+    """A number of nodes, or `all`."""
+    number = integer(1, Limits().members)
+
+    def parse(text: str) -> Copies:
+        return "all" if text.lower() == "all" else number.parse(text)
+
+    return Parser(parse, f"{number.allowed}, or all")
 
 
 def flag() -> Parser[bool]:

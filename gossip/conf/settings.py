@@ -20,6 +20,7 @@ from gossip.conf.memory_limit import memory_limit
 from gossip.conf.parsers import HostRule
 from gossip.conf.tags import tags_parser
 from gossip.core.config import Config
+from gossip.core.events import Copies
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey
 from gossip.core.members.rules import Admission, Rules
@@ -153,6 +154,13 @@ class NodeSettings:
         unset="2 GiB, or half of the memory if that is less",
     )
     """None: see `default_quota`."""
+    copies: Copies = variable(
+        "GOSSIP_COPIES",
+        parsers.copies(),
+        "Nodes that must store a write or an import before it is acknowledged, this one included,"
+        " or `all`; a request may name its own `copies`.",
+        default="1",
+    )
     region: str = variable(
         "GOSSIP_REGION",
         parsers.line(Limits().text),

@@ -6,6 +6,7 @@
     │   └── EnvelopeFault    the peer's, unless it is a legacy node that relayed the frame
     ├── EntryFault           the peer's or the client's: only this entry was dropped
     ├── WriteRefused         nobody's or the node's: the write did not happen
+    ├── WriteUnconfirmed     the peers': the write happened, but may have too few copies
     └── WriteUnanswered      nobody's or the node's: the write may have happened
 
 The core counts the faults of peers by `reason`, and never raises them to its caller.
@@ -40,7 +41,7 @@ class _Refusal(GossipError):
         super().__init__(detail or reason)
         self.reason = reason
         if key is not None:
-            # Attributes travel between the processes of a node, as texts.
+            # Attributes travel between the processes of a node.
             self.key = key
 
 
@@ -53,11 +54,28 @@ class WriteRefused(_Refusal):
 
     `reason` is one of `behind` (the node catches up, and cannot judge a condition), `clock` (our
     clock disagrees with most peers, or with the stored entry), `condition` (the condition of the
-    write does not hold), `damaged` (the row that a condition is about is damaged), `journal` (the
-    write could not be made durable), `offline` (the server only shows a backup), `overloaded` (too
-    many writes wait), `owner` (the key belongs to another node), `quota` (the state would grow too
-    large), `setting` (the tag is from the settings), `stopping` and `tags` (no room for this tag).
+    write does not hold), `copies` (too few peers could confirm it), `damaged` (the row that a
+    condition is about is damaged), `journal` (the write could not be made durable), `offline` (the
+    server only shows a backup), `overloaded` (too many writes wait), `owner` (the key belongs to
+    another node), `quota` (the state would grow too large), `setting` (the tag is from the
+    settings), `stopping` and `tags` (no room for this tag).
     """
+
+
+class WriteUnconfirmed(GossipError):
+    """A local write that is made and spreads, but that too few nodes confirmed in time.
+
+    `copies` is the number of nodes that are known to have stored it, this one included. Do not
+    repeat the write blindly: a condition would fail, and an increment would count twice.
+    """
+
+    def __init__(self, copies: int) -> None:
+        super().__init__(copies)
+        self.copies = copies
+
+    def __str__(self) -> str:
+        confirmed = "1 copy is" if self.copies == 1 else f"{self.copies} copies are"
+        return f"the write is made and spreads, but only {confirmed} confirmed"
 
 
 class WriteUnanswered(GossipError):

@@ -95,6 +95,7 @@ class Builder:
             fetcher=HttpFetcher(resolver, self._tls),
             shows=settings.offline,
             rules=files if settings.cluster_keys_file or settings.members_file else None,
+            copies=settings.copies,
         )
         return Engine(parts), database
 

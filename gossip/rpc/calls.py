@@ -24,7 +24,7 @@ from typing import (
 
 import msgspec
 
-from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered
+from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import NodePort, Unavailable, Unsure
 from gossip.runtime.senders import SendRefused
@@ -78,7 +78,7 @@ class Fault(msgspec.Struct, frozen=True, array_like=True):
 
     kind: str
     text: str
-    attributes: dict[str, str]
+    attributes: dict[str, str | int]
 
 
 class Answer(msgspec.Struct, frozen=True, array_like=True):
@@ -92,7 +92,7 @@ class Answer(msgspec.Struct, frozen=True, array_like=True):
 _ERRORS: Final[dict[str, type[GossipError]]] = {
     kind.__name__: kind
     for kind in (
-        *(WriteRefused, WriteUnanswered, SendRefused),
+        *(WriteRefused, WriteUnanswered, WriteUnconfirmed, SendRefused),
         *(WatchRefused, WatchEnded, Unavailable, Unsure),
     )
 }

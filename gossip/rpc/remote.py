@@ -8,7 +8,7 @@ from time import monotonic
 
 import msgspec
 
-from gossip.core.events import KeyWrite
+from gossip.core.events import Copies, KeyWrite
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
@@ -28,6 +28,7 @@ from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.writers import Written
 
 
 class RemoteNode:
@@ -159,14 +160,17 @@ class RemoteNode:
         value: bytes | None,
         only_if: Condition | None = None,
         lifetime: int | None = None,
-    ) -> Entry:
-        return await self.client.call(RemotePort.write, key, value, only_if, lifetime)
+        copies: Copies | None = None,
+    ) -> Written[Entry]:
+        return await self.client.call(RemotePort.write, key, value, only_if, lifetime, copies)
 
-    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
-        return await self.client.call(RemotePort.batch, writes)
+    async def batch(
+        self, writes: list[KeyWrite], copies: Copies | None = None
+    ) -> Written[list[Entry]]:
+        return await self.client.call(RemotePort.batch, writes, copies)
 
-    async def merge(self, entries: list[Entry]) -> int:
-        return await self.client.call(RemotePort.merge, entries)
+    async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
+        return await self.client.call(RemotePort.merge, entries, copies)
 
     async def ask_for_links(self) -> None:
         await self.client.call(RemotePort.ask_for_links)

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from gossip.core.config import Config
-from gossip.core.events import Restored, Started
+from gossip.core.events import Copies, Restored, Started
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
@@ -78,6 +78,8 @@ class Parts:
     """The directory whose copy this node shows, read-only; empty for a node that takes writes."""
     rules: RulesFiles | None = None
     """The files that say who may take part, if there are any."""
+    copies: Copies = 1
+    """For the writes of clients that name none."""
 
 
 class Engine:
@@ -168,6 +170,7 @@ class Engine:
             fetcher=self._parts.fetcher,
             journal=self._parts.journal,
             pending_writes=self._parts.config.limits.pending_writes,
+            copies=self._parts.copies,
         )
         self._driver.recorder.history.restore(records)
         self._port = InProcessPort(node, self._driver, self, self._parts.shows)

@@ -11,7 +11,7 @@ from typing import Protocol
 import msgspec
 
 from gossip.core.errors import WriteRefused
-from gossip.core.events import ForgetRequested, KeyWrite, LinksWanted, TagRequested
+from gossip.core.events import Copies, ForgetRequested, KeyWrite, LinksWanted, TagRequested
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
@@ -26,6 +26,7 @@ from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.writers import Written
 
 CATCH_UP_WITHIN = 3.0
 """Seconds that a request waits for the node to catch up: enough for a small state, or to find out
@@ -168,21 +169,28 @@ class InProcessPort:
         value: bytes | None,
         only_if: Condition | None = None,
         lifetime: int | None = None,
-    ) -> Entry:
+        copies: Copies | None = None,
+    ) -> Written[Entry]:
         self._check_writable()
         if only_if is not None:
             await self._wait_for_catch_up()
-        return await self._driver.write(key, value, only_if, lifetime)
+        writes = (KeyWrite(key, value, only_if, lifetime),)
+        written = await self._driver.writers.write(writes, copies)
+        return Written(written.result[0], written.copies)
 
-    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
+    async def batch(
+        self, writes: list[KeyWrite], copies: Copies | None = None
+    ) -> Written[list[Entry]]:
         self._check_writable()
         if any(write.only_if is not None or write.skip_absent for write in writes):
             await self._wait_for_catch_up()
-        return list(await self._driver.writers.write(writes))
+        written = await self._driver.writers.write(writes, copies)
+        return Written(list(written.result), written.copies)
 
-    async def merge(self, entries: list[Entry]) -> int:
+    async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
         self._check_writable()
-        return len(await self._driver.writers.write(entries))
+        written = await self._driver.writers.write(entries, copies)
+        return Written(len(written.result), written.copies)
 
     def _check_writable(self) -> None:
         if self._shows:

@@ -13,7 +13,7 @@ from typing import Final, Protocol
 
 from gossip.core.effects import Dial, Fetch
 from gossip.core.errors import GossipError
-from gossip.core.events import KeyWrite, RequestId
+from gossip.core.events import Copies, KeyWrite, RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
@@ -26,6 +26,7 @@ from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.writers import Written
 
 
 class Wire(Protocol):
@@ -217,22 +218,27 @@ class NodePort(Protocol):
         value: bytes | None,
         only_if: Condition | None = None,
         lifetime: int | None = None,
-    ) -> Entry:
+        copies: Copies | None = None,
+    ) -> Written[Entry]:
         """Write normalised JSON, or delete (None).
 
         Returns when the write is durable and on its way to peers. `lifetime`: milliseconds until it
-        expires, if it does, or `gossip.core.events.KEEP_EXPIRY`.
+        expires, if it does, or `gossip.core.events.KEEP_EXPIRY`. `copies`: the nodes that must have
+        stored it by then; None for the default of the node.
 
-        Raises `WriteRefused`, or `WriteUnanswered` if the node stops before it knows the result.
+        Raises `WriteRefused`, `WriteUnconfirmed`, or `WriteUnanswered` if the node stops before it
+        knows the result.
         """
 
-    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
+    async def batch(
+        self, writes: list[KeyWrite], copies: Copies | None = None
+    ) -> Written[list[Entry]]:
         """Like `write`, for different keys within `Limits`: all of them or none, in one commit.
 
         Returns their entries in order; a delete that was skipped has none.
         """
 
-    async def merge(self, entries: list[Entry]) -> int:
+    async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
         """Like `batch`, for entries that keep their versions. Returns how many were newer."""
 
     async def ask_for_links(self) -> None:

@@ -6,21 +6,29 @@ are for threads. The latter raise `RuntimeError` in the node's own event loop, w
 stop the node that they wait for.
 
     GossipError
-    ├── NoEngine        no node runs in this process, nor beside it
-    ├── Unavailable     the node cannot answer now
-    ├── UnknownKey      this key has no entry to delete; also a KeyError
-    ├── EntryFault      the key, the value or the tag breaks the rules; nothing was written
-    ├── UnknownMember   there is no such member to forget; also a KeyError
-    ├── ForgetRefused   the member is connected
-    ├── WriteRefused    the node did not write, and will not
-    ├── SendRefused     the node sent nothing: the addressee is unreachable, or peers lag behind
-    ├── WatchRefused    there are too many watchers or listeners already, or the node stops
-    ├── WatchEnded      the watch is over: its reader was too slow, or the node stops or is lost
-    └── WriteUnanswered the node did not answer, or stops: the write may still happen
+    ├── NoEngine         no node runs in this process, nor beside it
+    ├── Unavailable      the node cannot answer now
+    ├── UnknownKey       this key has no entry to delete; also a KeyError
+    ├── EntryFault       the key, the value or the tag breaks the rules; nothing was written
+    ├── UnknownMember    there is no such member to forget; also a KeyError
+    ├── ForgetRefused    the member is connected
+    ├── WriteRefused     the node did not write, and will not
+    ├── SendRefused      the node sent nothing: the addressee is unreachable, or peers lag behind
+    ├── WatchRefused     there are too many watchers or listeners already, or the node stops
+    ├── WatchEnded       the watch is over: its reader was too slow, or the node stops or is lost
+    ├── WriteUnconfirmed the write is made and spreads, but too few nodes confirmed their copy
+    └── WriteUnanswered  the node did not answer, or stops: the write may still happen
 """
 
 import gossip.deprecated  # noqa: F401  (adds attributes to the classes below)
-from gossip.core.errors import EntryFault, GossipError, WriteRefused, WriteUnanswered
+from gossip.core.errors import (
+    EntryFault,
+    GossipError,
+    WriteRefused,
+    WriteUnanswered,
+    WriteUnconfirmed,
+)
+from gossip.core.events import Copies
 from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present, Simple
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
@@ -83,16 +91,16 @@ from gossip.services.watching import watch, watch_counts
 
 __all__ = [
     "LIMITS", "LONGEST_TTL", "LONGEST_WAIT", "SAMPLE", "Absent", "All", "AtVersion", "Change",
-    "ChangeKind", "Condition", "Distribution", "Entry", "EntryFault", "ForgetRefused", "Gap",
-    "GossipError", "Health", "Listener", "MemberView", "Message", "NoEngine", "OneOf", "Outgoing",
-    "PeerCounts", "Present", "Readiness", "Record", "Sample", "SendRefused", "Simple",
+    "ChangeKind", "Condition", "Copies", "Distribution", "Entry", "EntryFault", "ForgetRefused",
+    "Gap", "GossipError", "Health", "Listener", "MemberView", "Message", "NoEngine", "OneOf",
+    "Outgoing", "PeerCounts", "Present", "Readiness", "Record", "Sample", "SendRefused", "Simple",
     "Subscription", "Unavailable", "UnknownKey", "UnknownMember", "Vitals", "Watch", "WatchCounts",
-    "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "aaside", "aask",
-    "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries", "aforget", "aget", "ahealth",
-    "ahistory", "alisten", "amembers", "amerge", "aoverview", "areply", "asend", "asend_many",
-    "aset", "aside", "ask", "ask_for_links", "aslices", "atag", "atags", "auntag", "avitals",
-    "batch", "checked_key", "delete", "delete_prefix", "drop_aside", "entries", "forget", "get",
-    "health", "history", "listen", "listener_counts", "members", "merge", "overview", "ready",
-    "reply", "send", "send_many", "set", "slices", "stale_for", "tag", "tags", "untag", "vitals",
-    "watch", "watch_counts",
+    "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "WriteUnconfirmed",
+    "aaside", "aask", "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries", "aforget",
+    "aget", "ahealth", "ahistory", "alisten", "amembers", "amerge", "aoverview", "areply", "asend",
+    "asend_many", "aset", "aside", "ask", "ask_for_links", "aslices", "atag", "atags", "auntag",
+    "avitals", "batch", "checked_key", "delete", "delete_prefix", "drop_aside", "entries", "forget",
+    "get", "health", "history", "listen", "listener_counts", "members", "merge", "overview",
+    "ready", "reply", "send", "send_many", "set", "slices", "stale_for", "tag", "tags", "untag",
+    "vitals", "watch", "watch_counts",
 ]  # fmt: skip

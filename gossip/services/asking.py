@@ -15,7 +15,7 @@ from gossip.runtime.ports import NodePort, Unavailable
 from gossip.services.errors import NoEngine
 
 TIMEOUT = 10.0
-"""Seconds. A commit takes milliseconds, a read less; after this time it is better to retry."""
+"""Seconds. A commit takes milliseconds, and a write waits at most five seconds for its copies."""
 
 T = TypeVar("T")
 

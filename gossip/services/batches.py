@@ -8,13 +8,14 @@ from typing import TypeVar
 import msgspec
 
 from gossip.core.errors import EntryFault, WriteUnanswered
-from gossip.core.events import KeyWrite, batch_size
+from gossip.core.events import Copies, KeyWrite, batch_size
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
+from gossip.runtime.writers import Written
 from gossip.services import asking
-from gossip.services.checks import LIMITS, checked_key, lifetime, value_text
+from gossip.services.checks import LIMITS, checked_copies, checked_key, lifetime, value_text
 from gossip.services.listing import aslices, slices
 
 T = TypeVar("T")
@@ -42,61 +43,83 @@ class _Line(msgspec.Struct):
     deleted: bool = False
 
 
-async def abatch(writes: Iterable[Write]) -> list[Entry | None]:
+async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
     """Write up to 1,000 different keys and 1 MiB in one commit: all or none at this node.
 
     Returns the entry of each write, in order; None for the delete of a key without a value. Other
-    nodes may see the writes one by one. Raises what `aset` raises; `key` of an `EntryFault` or a
-    `WriteRefused` names the write that caused it, if one did.
+    nodes may see the writes one by one. `copies` and the errors are those of `aset`; `key` of an
+    `EntryFault` or a `WriteRefused` names the write that caused it, if one did.
     """
-    return await abatch_checked(_checked_writes(writes))
+    return (await abatch_counted(writes, copies)).result
 
 
-def batch(writes: Iterable[Write]) -> list[Entry | None]:
+def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
     """`abatch` for threads."""
-    checked = _checked_writes(writes)
-    return asking.wait("abatch", lambda: abatch_checked(checked), WriteUnanswered)
+    checked = _checked_writes(writes), checked_copies(copies)
+    return asking.wait("abatch", lambda: abatch_checked(*checked), WriteUnanswered).result
 
 
-async def abatch_checked(writes: list[KeyWrite]) -> list[Entry | None]:
-    """`abatch` for writes of different keys that are valid and within the limits."""
+async def abatch_counted(writes: Iterable[Write], copies: object) -> Written[list[Entry | None]]:
+    """`abatch`, with the number of copies."""
+    return await abatch_checked(_checked_writes(writes), checked_copies(copies))
+
+
+async def abatch_checked(
+    writes: list[KeyWrite], copies: Copies | None
+) -> Written[list[Entry | None]]:
+    """`abatch_counted` for writes of different keys that are valid and within the limits."""
     port = asking.serving_port()
-    written = {entry.key: entry for entry in await asking.write(port, port.batch(writes))}
-    return [written.get(write.key) for write in writes]
+    written = await asking.write(port, port.batch(writes, copies))
+    by_key = {entry.key: entry for entry in written.result}
+    return Written([by_key.get(write.key) for write in writes], written.copies)
 
 
-async def amerge(entries: Iterable[Entry | bytes | msgspec.Raw]) -> int:
+async def amerge(
+    entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | None = None
+) -> int:
     """Merge entries, or lines of an export: the greater entry of each key stays.
 
     They keep their versions, expiries and origins. Returns how many were newer, once those are
-    durable and on their way to the peers. Limits and errors are those of `abatch`.
+    durable and on their way to the peers. `copies`, limits and errors are those of `abatch`.
     """
-    return await _merge(_checked_entries(entries))
+    return (await amerge_counted(entries, copies)).result
 
 
-def merge(entries: Iterable[Entry | bytes | msgspec.Raw]) -> int:
+def merge(entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | None = None) -> int:
     """`amerge` for threads."""
-    checked = _checked_entries(entries)
-    return asking.wait("amerge", lambda: _merge(checked), WriteUnanswered)
+    checked = _checked_entries(entries), checked_copies(copies)
+    return asking.wait("amerge", lambda: _merge(*checked), WriteUnanswered).result
 
 
-async def adelete_prefix(prefix: str, dry_run: bool = False) -> int:
+async def amerge_counted(
+    entries: Iterable[Entry | bytes | msgspec.Raw], copies: object
+) -> Written[int]:
+    """`amerge`, with the number of copies."""
+    return await _merge(_checked_entries(entries), checked_copies(copies))
+
+
+async def adelete_prefix(
+    prefix: str, dry_run: bool = False, *, copies: Copies | None = None
+) -> int:
     """Delete the keys with this prefix, which must not be empty. Returns how many had a value.
 
     A dry run only counts them. This takes several batches: after an error some keys are deleted,
     and a key that is written meanwhile may stay. Raises what `aentries` and `abatch` raise.
     """
-    count = 0
+    count, copies = 0, checked_copies(copies)
     async for step in aslices(prefix=_checked_prefix(prefix)):
-        count += len(step) if dry_run else _done(await abatch(_deletes(step)))
+        count += len(step) if dry_run else _done(await abatch(_deletes(step), copies=copies))
     return count
 
 
-def delete_prefix(prefix: str, dry_run: bool = False) -> int:
+def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None = None) -> int:
     """`adelete_prefix` for threads."""
     asking.refuse_own_loop(asking.serving_port(), "adelete_prefix")
+    copies = checked_copies(copies)
     steps = slices(prefix=_checked_prefix(prefix))
-    return sum(len(step) if dry_run else _done(batch(_deletes(step))) for step in steps)
+    return sum(
+        len(step) if dry_run else _done(batch(_deletes(step), copies=copies)) for step in steps
+    )
 
 
 def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:
@@ -114,9 +137,9 @@ def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:
         yield part
 
 
-async def _merge(entries: list[Entry]) -> int:
+async def _merge(entries: list[Entry], copies: Copies | None) -> Written[int]:
     port = asking.serving_port()
-    return await asking.write(port, port.merge(entries))
+    return await asking.write(port, port.merge(entries, copies))
 
 
 def _deletes(entries: list[Entry]) -> list[Write]:

@@ -1,10 +1,11 @@
-"""Checks keys, topics, values and times to live. Invalid ones raise `EntryFault`."""
+"""Checks keys, topics, values, times to live and copies. Invalid ones raise `EntryFault`."""
 
 import math
 
 import msgspec
 
 from gossip.core.errors import EntryFault
+from gossip.core.events import Copies
 from gossip.core.limits import Limits
 from gossip.core.replica.values import normalise
 
@@ -45,6 +46,17 @@ def lifetime(ttl: float | None) -> int | None:
     if not 0 < ttl <= LONGEST_TTL:
         raise EntryFault("ttl", f"a ttl is more than 0 and at most {LONGEST_TTL:,} seconds")
     return max(1, round(ttl * 1000))
+
+
+def checked_copies(copies: object) -> Copies | None:
+    """Return a number of nodes, `"all"`, or None, which stands for the default of the node."""
+    if copies is None:
+        return None
+    if copies == "all":
+        return "all"
+    if isinstance(copies, int) and not isinstance(copies, bool) and 1 <= copies <= LIMITS.members:
+        return int(copies)
+    raise EntryFault("copies", f'`copies` must be an integer from 1 to {LIMITS.members}, or "all"')
 
 
 def _json(value: object) -> bytes:

@@ -1,13 +1,15 @@
 """Reads, writes and deletes one key."""
 
 from gossip.core.errors import WriteUnanswered
+from gossip.core.events import Copies
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.in_process import InProcessPort
 from gossip.runtime.ports import NodePort, Unsure
 from gossip.runtime.timers import instant
+from gossip.runtime.writers import Written
 from gossip.services.asking import read, refuse_own_loop, serving_port, wait, write
-from gossip.services.checks import checked_key, lifetime, value_text
+from gossip.services.checks import checked_copies, checked_key, lifetime, value_text
 from gossip.services.errors import UnknownKey
 
 
@@ -32,44 +34,74 @@ def get(key: str) -> Entry | None:
 
 
 async def aset(
-    key: str, value: object, *, ttl: float | None = None, only_if: Condition | None = None
+    key: str,
+    value: object,
+    *,
+    ttl: float | None = None,
+    only_if: Condition | None = None,
+    copies: Copies | None = None,
 ) -> Entry:
     """Write a value. Returns the entry once it is durable and on its way to the peers.
 
     `value` is a Python object that JSON can represent, or JSON text as `msgspec.Raw`. The key
     expires `ttl` seconds from now; each node compares that time with its own clock. If this node's
     entry does not satisfy `only_if`, raises `WriteRefused("condition")`.
-    Raises `EntryFault`, `WriteRefused`, `WriteUnanswered` and `NoEngine`.
+
+    `copies` is the number of nodes that must have stored the write, this one included, or `"all"`;
+    the default is `GOSSIP_COPIES`. With too few peers, raises `WriteRefused("copies")` and writes
+    nothing. If they do not confirm in time, raises `WriteUnconfirmed`: the write is made.
+    Also raises `EntryFault`, `WriteUnanswered` and `NoEngine`.
     """
-    return await aset_checked(checked_key(key), value_text(value), only_if, lifetime(ttl))
+    return (await aset_counted(key, value, ttl, only_if, copies)).result
 
 
 def set(  # noqa: A001  (the word that users know)
-    key: str, value: object, *, ttl: float | None = None, only_if: Condition | None = None
+    key: str,
+    value: object,
+    *,
+    ttl: float | None = None,
+    only_if: Condition | None = None,
+    copies: Copies | None = None,
 ) -> Entry:
     """`aset` for threads."""
     # Checked in this thread: a large value takes milliseconds, too long for the event loop.
-    name, text, millis = checked_key(key), value_text(value), lifetime(ttl)
-    return wait("aset", lambda: aset_checked(name, text, only_if, millis), WriteUnanswered)
+    checked = checked_key(key), value_text(value), only_if, lifetime(ttl), checked_copies(copies)
+    return wait("aset", lambda: aset_checked(*checked), WriteUnanswered).result
+
+
+async def aset_counted(
+    key: str, value: object, ttl: float | None, only_if: Condition | None, copies: object
+) -> Written[Entry]:
+    """`aset`, with the number of copies."""
+    return await aset_checked(
+        checked_key(key), value_text(value), only_if, lifetime(ttl), checked_copies(copies)
+    )
 
 
 async def aset_checked(
-    key: str, text: bytes, only_if: Condition | None, millis: int | None
+    key: str, text: bytes, only_if: Condition | None, millis: int | None, copies: Copies | None
+) -> Written[Entry]:
+    """`aset_counted` for arguments that `gossip.services.checks` has returned."""
+    port = serving_port()
+    return await write(port, port.write(key, text, only_if, millis, copies))
+
+
+async def adelete(
+    key: str, *, only_if: Condition | None = None, copies: Copies | None = None
 ) -> Entry:
-    """`aset` for arguments that `gossip.services.checks` has returned."""
-    port = serving_port()
-    return await write(port, port.write(key, text, only_if, millis))
-
-
-async def adelete(key: str, *, only_if: Condition | None = None) -> Entry:
     """Delete a key. Returns the tombstone. Raises `UnknownKey`, and what `aset` raises."""
-    port = serving_port()
-    return await write(port, _delete(port, key, only_if))
+    return (await adelete_counted(key, only_if, copies)).result
 
 
-def delete(key: str, *, only_if: Condition | None = None) -> Entry:
+def delete(key: str, *, only_if: Condition | None = None, copies: Copies | None = None) -> Entry:
     """`adelete` for threads."""
-    return wait("adelete", lambda: adelete(key, only_if=only_if), WriteUnanswered)
+    return wait("adelete", lambda: adelete(key, only_if=only_if, copies=copies), WriteUnanswered)
+
+
+async def adelete_counted(key: str, only_if: Condition | None, copies: object) -> Written[Entry]:
+    """`adelete`, with the number of copies."""
+    port = serving_port()
+    return await write(port, _delete(port, key, only_if, checked_copies(copies)))
 
 
 async def aaside() -> list[Entry]:
@@ -103,7 +135,9 @@ def _lasting(entry: Entry | None) -> Entry | None:
     return entry if entry is not None and entry.lasts(instant().wall) else None
 
 
-async def _delete(port: NodePort, key: str, only_if: Condition | None) -> Entry:
+async def _delete(
+    port: NodePort, key: str, only_if: Condition | None, copies: Copies | None
+) -> Written[Entry]:
     try:
         if _lasting(await port.get(key)) is None:
             raise UnknownKey(key)
@@ -111,4 +145,4 @@ async def _delete(port: NodePort, key: str, only_if: Condition | None) -> Entry:
         # A delete is how an operator gets rid of a damaged key that no peer has.
         if error.reason != "damaged":
             raise
-    return await port.write(key, None, only_if)
+    return await port.write(key, None, only_if, None, copies)

@@ -232,7 +232,7 @@ async def test_the_overview_lists_the_health_reasons_of_the_process(subject: Sub
 
 
 async def test_a_read_after_a_write_returns_the_written_entry(port: NodePort) -> None:
-    entry = await port.write("k", b'{"a":1}')
+    entry = (await port.write("k", b'{"a":1}')).result
     assert entry.key == "k"
     assert entry.value == b'{"a":1}'
     assert await port.get("k") == entry
@@ -240,13 +240,13 @@ async def test_a_read_after_a_write_returns_the_written_entry(port: NodePort) ->
 
 
 async def test_each_write_of_a_key_has_a_later_version(port: NodePort) -> None:
-    versions = [(await port.write("k", b"1")).version for _ in range(3)]
+    versions = [(await port.write("k", b"1")).result.version for _ in range(3)]
     assert versions == sorted(set(versions))
 
 
 async def test_a_delete_leaves_a_tombstone(port: NodePort) -> None:
     await port.write("k", b"1")
-    tombstone = await port.write("k", None)
+    tombstone = (await port.write("k", None)).result
     assert tombstone.deleted
     assert await port.get("k") == tombstone
     assert await held(port) == [tombstone]
@@ -292,7 +292,7 @@ async def test_a_read_in_steps_returns_each_lasting_key_once_despite_new_writes(
     await asyncio.gather(*(port.write(key, b"1") for key in keys))
     reading = port.entries(after="k0000")
     seen = await anext(reading)
-    changed = await port.write(keys[-1], b"2")
+    changed = (await port.write(keys[-1], b"2")).result
     await asyncio.gather(*(port.write(f"{key}+", b"1") for key in keys))
     async for step in reading:
         assert 0 < len(step) <= STEP
@@ -314,14 +314,14 @@ async def test_other_tasks_have_their_turn_between_two_steps_of_a_read(port: Nod
 async def test_a_write_is_not_readable_before_it_is_durable(
     subject: Subject, port: NodePort
 ) -> None:
-    old = await port.write("k", b"1")
+    old = (await port.write("k", b"1")).result
     subject.hold()
     writing = asyncio.create_task(port.write("k", b"2"))
     await until(subject.waiting)
     assert await port.get("k") == old
     assert await held(port) == [old]
     subject.release()
-    written = await writing
+    written = (await writing).result
     assert await port.get("k") == written
 
 
@@ -335,12 +335,12 @@ async def test_a_cancelled_write_does_not_affect_other_writes(
     await asyncio.wait((impatient,))
     subject.release()
     assert await port.get("k2") is None
-    assert (await port.write("k2", b"2")).value == b"2"
+    assert (await port.write("k2", b"2")).result.value == b"2"
 
 
 async def test_concurrent_writes_are_all_answered(port: NodePort) -> None:
-    entries = await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(200)))
-    assert [entry.key for entry in entries] == [f"k{number}" for number in range(200)]
+    written = await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(200)))
+    assert [each.result.key for each in written] == [f"k{number}" for number in range(200)]
     assert len(await held(port)) == 200
 
 
@@ -353,7 +353,7 @@ async def test_other_threads_can_read_ready_stale_for_and_watch_counts(port: Nod
 
 async def test_a_watcher_gets_each_write_and_delete_with_its_entry(port: NodePort) -> None:
     watch = await port.watch(Interest(), None, port.loop)
-    written = [await port.write("k", b"1"), await port.write("k", None)]
+    written = [(await port.write("k", value)).result for value in (b"1", None)]
     changes = [await anext(watch) for _ in range(2)]
     assert [change.entry for change in changes] == written
     assert [change.kind for change in changes] == [ChangeKind.DATA_SET, ChangeKind.DATA_DELETED]
@@ -374,7 +374,7 @@ async def test_a_watcher_gets_a_write_only_once_it_is_durable(
     await asyncio.sleep(0)
     assert not hearing.done()
     subject.release()
-    written = await writing
+    written = (await writing).result
     assert [change.entry for change in await hearing] == [written]
     watch.close()
 
@@ -385,7 +385,9 @@ async def test_a_new_node_knows_no_absent_member(port: NodePort) -> None:
 
 async def test_a_batch_is_all_or_none_and_a_refusal_names_the_key(port: NodePort) -> None:
     nothing = KeyWrite("nothing", None, skip_absent=True)
-    b, a = await port.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])
+    b, a = (
+        await port.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])
+    ).result
     with pytest.raises(WriteRefused) as refusal:
         await port.batch([KeyWrite("c", b"3"), KeyWrite("a", b"3", Absent())])
     assert (refusal.value.reason, refusal.value.key) == ("condition", "a")
@@ -393,8 +395,8 @@ async def test_a_batch_is_all_or_none_and_a_refusal_names_the_key(port: NodePort
 
 
 async def test_a_merge_keeps_the_greater_entries_and_counts_them(port: NodePort) -> None:
-    ours, theirs = await port.write("a", b"1"), Entry("b", 5, b"2", None, 5, "elsewhere")
-    assert await port.merge([Entry("a", 5, b"2"), theirs]) == 1
+    ours, theirs = (await port.write("a", b"1")).result, Entry("b", 5, b"2", None, 5, "elsewhere")
+    assert (await port.merge([Entry("a", 5, b"2"), theirs])).result == 1
     assert await held(port) == [ours, theirs]
 
 
@@ -402,7 +404,7 @@ async def test_many_batches_of_a_megabyte_may_come_at_once(port: NodePort) -> No
     value = b'"%b"' % (b"x" * 131_000)
     writes = [KeyWrite(str(number), value) for number in range(8)]
     results = await asyncio.gather(*(port.batch(writes) for _ in range(17)))
-    assert {len(entries) for entries in results} == {8}
+    assert {len(written.result) for written in results} == {8}
 
 
 async def test_in_the_same_process_the_first_step_has_the_keys_from_its_start() -> None:

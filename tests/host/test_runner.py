@@ -102,7 +102,7 @@ def lock_is_free(settings: NodeSettings) -> bool:
 
 async def test_a_restarted_node_keeps_its_identity_and_its_state(settings: NodeSettings) -> None:
     async with started(settings):
-        written = await port().write("k", b'{"a":1}')
+        written = (await port().write("k", b'{"a":1}')).result
         first = (await port().overview()).me
     assert running() is None
     async with started(settings):
@@ -117,7 +117,7 @@ async def test_a_node_that_is_taken_over_ends_and_loses_no_acknowledged_write(
     settings: NodeSettings,
 ) -> None:
     async with started(settings) as task:
-        written = await port().write("k", b"1")
+        written = (await port().write("k", b"1")).result
         life = await asyncio.to_thread(begin_life, "me", 1)
         with pytest.raises(
             WriteRefused, match=f"the epoch is {life.epoch}, ours was {life.epoch - 1}"

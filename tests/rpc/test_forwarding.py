@@ -20,7 +20,7 @@ from tests.support.hub import Link, Listening
 from tests.support.ports import free_port
 from tests.support.runtime import until
 
-WRITE = RemotePort.write, "k", b"1", None, None
+WRITE = RemotePort.write, "k", b"1", None, None, None
 
 
 class Wire:
@@ -194,7 +194,7 @@ async def test_peers_get_the_last_frames_of_a_node_that_stops_with_all_its_proce
 
 
 async def test_another_process_gets_the_same_answers_and_refusals(world: World) -> None:
-    assert await world.client.call(*WRITE) == await world.port.get("k")
+    assert (await world.client.call(*WRITE)).result == await world.port.get("k")
     world.port.refusal = WriteRefused("clock", "it is off")
     with pytest.raises(WriteRefused, match="it is off") as refused:
         await world.client.call(*WRITE)
@@ -221,16 +221,16 @@ async def test_a_write_under_way_gets_its_answer_while_its_process_stops(world: 
     closing = asyncio.create_task(world.client.close())
     await asyncio.sleep(0)
     world.port.gate.set()
-    assert await asking == await world.port.get("k")
+    assert (await asking).result == await world.port.get("k")
     await closing
 
 
 async def test_a_call_that_cannot_be_encoded_fails_alone(world: World) -> None:
-    wrong = RemotePort.write, "\ud800", b"1", None, None
+    wrong = RemotePort.write, "\ud800", b"1", None, None, None
     asked = (world.client.call(*call) for call in (WRITE, wrong, WRITE))
     first, second, third = await asyncio.gather(*asked, return_exceptions=True)
     assert isinstance(second, UnicodeEncodeError)
-    assert first.key == third.key == "k"  # type: ignore[union-attr]
+    assert first.result.key == third.result.key == "k"  # type: ignore[union-attr]
 
 
 async def test_calls_wait_for_the_process_that_takes_over(lonely: World) -> None:

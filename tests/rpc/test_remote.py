@@ -77,7 +77,7 @@ async def world(alias: str, tmp_path: Path) -> AsyncIterator[World]:
 
 
 async def test_the_node_answers_while_it_is_there(world: World) -> None:
-    written = await world.remote.write("k", b"1")
+    written = (await world.remote.write("k", b"1")).result
     assert await world.remote.get("k") == written
     assert await world.remote.get("x") is None
     assert await world.listed() == [written]

@@ -33,6 +33,7 @@ from gossip.core.events import (
     Event,
     Fetched,
     FrameReceived,
+    KeyWrite,
     LinkBlocked,
     LinkClosed,
     LinkId,
@@ -66,6 +67,11 @@ STARTED = Started(1)
 
 async def no_dialer(dial: Dial, hub: Hub) -> None:
     raise DialRefused("nothing listens", refused=True)
+
+
+async def write_one(driver: Driver) -> Entry:
+    [entry] = (await driver.writers.write([KeyWrite("k", b"1")])).result
+    return entry
 
 
 def make(node: ScriptedNode, journal: MemoryJournal | None = None, **bounds: int) -> Driver:
@@ -300,7 +306,7 @@ async def test_a_full_journal_pauses_frames_but_not_writes_and_timers() -> None:
         await until(lambda: TimerFired("round", 1) in node.events)
         link = driver.opened(MemoryWire())
         link.received("x")
-        await asyncio.wait_for(driver.write("k", b"1"), 5)
+        await asyncio.wait_for(write_one(driver), 5)
         assert node.frames == []
         journal.full = False
         journal.room.set()
@@ -319,7 +325,7 @@ async def test_a_journal_with_room_pauses_nothing() -> None:
 
 async def test_a_write_returns_the_entry_that_the_node_replies() -> None:
     async with running(driver := make(ScriptedNode(writing))):
-        assert await driver.write("k", b"1") == ENTRY
+        assert await write_one(driver) == ENTRY
 
 
 async def test_a_refused_write_raises_an_error_with_the_reason() -> None:
@@ -330,7 +336,7 @@ async def test_a_refused_write_raises_an_error_with_the_reason() -> None:
 
     async with running(driver := make(ScriptedNode(refuse))):
         with pytest.raises(WriteRefused, match="an hour ahead") as refusal:
-            await driver.write("k", b"1")
+            await write_one(driver)
     assert refusal.value.reason == "clock"
 
 
@@ -339,27 +345,27 @@ async def test_one_pending_write_past_the_bound_is_refused() -> None:
     journal.held = True
     driver = make(ScriptedNode(writing), journal, pending_writes=3)
     async with running(driver):
-        waiting = [asyncio.create_task(driver.write("k", b"1")) for _ in range(3)]
+        waiting = [asyncio.create_task(write_one(driver)) for _ in range(3)]
         await until(lambda: len(journal.waiting) == 3)
         with pytest.raises(WriteRefused) as refusal:
-            await driver.write("k", b"1")
+            await write_one(driver)
         assert refusal.value.reason == "overloaded"
         journal.release()
         await asyncio.gather(*waiting)
         journal.held = False
-        await driver.write("k", b"1")
+        await write_one(driver)
 
 
 async def test_settle_waits_for_pending_writes_and_refuses_new_ones() -> None:
     journal = MemoryJournal()
     journal.held = True
     async with running(driver := make(ScriptedNode(writing), journal)):
-        write = asyncio.create_task(driver.write("k", b"1"))
+        write = asyncio.create_task(write_one(driver))
         await until(lambda: journal.waiting)
         settled = asyncio.create_task(driver.settle())
         await asyncio.sleep(0)
         with pytest.raises(WriteRefused) as refusal:
-            await driver.write("k", b"1")
+            await write_one(driver)
         assert refusal.value.reason == "stopping"
         journal.release()
         await settled
@@ -370,7 +376,7 @@ async def test_a_write_still_in_the_journal_at_a_stop_may_still_happen() -> None
     journal = MemoryJournal()
     journal.held = True
     async with running(driver := make(ScriptedNode(writing), journal)):
-        write = asyncio.create_task(driver.write("k", b"1"))
+        write = asyncio.create_task(write_one(driver))
         await until(lambda: journal.waiting)
     with pytest.raises(WriteUnanswered, match="may still happen"):
         await write
@@ -378,7 +384,7 @@ async def test_a_write_still_in_the_journal_at_a_stop_may_still_happen() -> None
 
 async def test_a_write_that_never_reached_the_journal_is_refused_at_a_stop() -> None:
     async with running(driver := make(ScriptedNode())):
-        write = asyncio.create_task(driver.write("k", b"1"))
+        write = asyncio.create_task(write_one(driver))
         await driver.settle()
     with pytest.raises(WriteRefused) as refusal:
         await write
@@ -511,7 +517,7 @@ async def test_watchers_do_not_get_a_refused_write() -> None:
     watch = watching(driver)
     async with running(driver):
         with pytest.raises(WriteRefused):
-            await driver.write("k", b"1")
+            await write_one(driver)
     assert [change.entry for change in await watch.batch()] == [ENTRY]
 
 

@@ -368,7 +368,7 @@ async def test_a_worker_that_hands_over_does_not_leave_the_cluster(world: World)
     world.engine.hub.opened(late)
     world.journal.release()
     await finishing
-    assert (await write).key == "k"
+    assert (await write).result.key == "k"
     assert StopRequested() not in world.node.events
     assert None not in (wire.closed_with, late.closed_with)
 

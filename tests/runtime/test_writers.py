@@ -27,7 +27,7 @@ async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> N
     await until(lambda: len(asked) == 3)
     writers.dismiss()
     done, *others = await asyncio.gather(*tasks, return_exceptions=True)
-    assert (done, {error.reason for error in others}) == ((), {"stopping"})
+    assert (done.result, {error.reason for error in others}) == ((), {"stopping"})
 
 
 @pytest.mark.parametrize("drains", [True, False])
@@ -56,4 +56,4 @@ async def test_a_batch_takes_room_by_its_size() -> None:
 
     writers = Writers(answer, lambda _: None, lambda: False, 10)
     crowd = [writers.write(LARGE[: SMALL_KEYS + 1]) for _ in range(2 * LARGE_WAITING)]
-    assert set(await asyncio.gather(*crowd)) == {()}
+    assert {each.result for each in await asyncio.gather(*crowd)} == {()}

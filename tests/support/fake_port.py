@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 import msgspec
 
 from gossip.core.errors import WriteRefused, WriteUnanswered
-from gossip.core.events import KEEP_EXPIRY, KeyWrite
+from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.core.members.record import PeerRecord
 from gossip.core.posts import Message, Outgoing
 from gossip.core.replica.conditions import Condition
@@ -23,6 +23,7 @@ from gossip.runtime.senders import SendRefused
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Interest, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.writers import Written
 from gossip.testing.resettable import counting
 from tests.support.runtime import overview, vitals
 
@@ -150,21 +151,27 @@ class FakePort:
         value: bytes | None,
         only_if: Condition | None = None,
         lifetime: int | None = None,
-    ) -> Entry:
-        [entry] = await self.batch([KeyWrite(key, value, only_if, lifetime)])
-        return entry
+        copies: Copies | None = None,
+    ) -> Written[Entry]:
+        written = await self.batch([KeyWrite(key, value, only_if, lifetime)], copies)
+        return Written(written.result[0], written.copies)
 
-    async def batch(self, writes: list[KeyWrite]) -> list[Entry]:
+    async def batch(
+        self, writes: list[KeyWrite], copies: Copies | None = None
+    ) -> Written[list[Entry]]:
         await self._commit()
         entries = [entry for entry in map(self._written, writes) if entry is not None]
         self.hold(*entries)
-        return entries
+        return Written(entries, self._copies(copies))
 
-    async def merge(self, entries: list[Entry]) -> int:
+    async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
         await self._commit()
         newer = [entry for entry in entries if entry.supersedes(self._entries.get(entry.key))]
         self.hold(*newer)
-        return len(newer)
+        return Written(len(newer), self._copies(copies))
+
+    def _copies(self, wanted: Copies | None) -> int | None:
+        return 1 + len(self.views) if wanted == "all" else wanted
 
     async def _commit(self) -> None:
         self.waiting += 1

@@ -37,8 +37,8 @@ ERRORS: Final = {
     415: "The body is not `application/json`, or it is compressed",
     429: "Messages come faster than the other members take them; nothing was sent",
     503: (
-        "Not now: the node catches up, the key is damaged, the disk fails, too many writes wait, or"
-        " the node stops or does not answer"
+        "Not now: the node catches up, the key is damaged, the disk fails, too many writes wait,"
+        " too few peers could confirm the `copies`, or the node stops or does not answer"
     ),
     507: "The state would grow beyond GOSSIP_MAX_STATE_BYTES; nothing was written",
 }
@@ -88,6 +88,12 @@ _SUCCESSOR: Final = _header("Link", "The request that replaces this one", respon
 _WRITTEN: Final = OpenApiResponse(
     bodies.WrittenSerializer, "It is on disk and on its way to the other nodes"
 )
+_UNCONFIRMED: Final = {
+    504: OpenApiResponse(
+        bodies.UnconfirmedSerializer,
+        "The write is made and spreads, but too few nodes confirmed it in time; do not repeat it",
+    )
+}
 _VALUE: Final = OpenApiResponse(
     PolymorphicProxySerializer(
         "ValueOrError", [success("Value", data=JSONField()), ErrorSerializer], None
@@ -101,8 +107,12 @@ _BATCHED: Final = OpenApiResponse(
     PolymorphicProxySerializer(
         "BatchResponse",
         [
-            success("Writes", results=bodies.ResultSerializer(many=True)),
-            success("Entries", newer=CountField(help_text="Entries that were newer than ours")),
+            success("Writes", results=bodies.ResultSerializer(many=True), copies=bodies.copies()),
+            success(
+                "Entries",
+                newer=CountField(help_text="Entries that were newer than ours"),
+                copies=bodies.copies(),
+            ),
         ],
         None,
     ),
@@ -135,7 +145,7 @@ OPERATIONS: Final = {
     "POST /gossip/data": Operation(
         # The form is left out: clients that are generated from this should send JSON.
         "data",
-        {201: _WRITTEN},
+        {201: _WRITTEN} | _UNCONFIRMED,
         WRITE,
         _CONDITIONS,
         {"application/json": bodies.WriteSerializer},
@@ -153,20 +163,20 @@ OPERATIONS: Final = {
     ),
     "PUT /gossip/data/{key}": Operation(
         "data",
-        {201: _WRITTEN},
+        {201: _WRITTEN} | _UNCONFIRMED,
         WRITE,
-        (_KEY, bodies.WriteOptionsSerializer, *_CONDITIONS),
+        (_KEY, bodies.WriteOptionsSerializer, bodies.CopyingSerializer, *_CONDITIONS),
         {"application/json": {"description": "Any JSON value"}},
     ),
     "DELETE /gossip/data/{key}": Operation(
         "data",
-        {200: _WRITTEN},
+        {200: _WRITTEN} | _UNCONFIRMED,
         (400, 401, 403, 404, 409, 412, 503),
-        (_KEY, bodies.DeleteOptionsSerializer, *_CONDITIONS),
+        (_KEY, bodies.DeleteOptionsSerializer, bodies.CopyingSerializer, *_CONDITIONS),
     ),
     "POST /gossip/batch": Operation(
         "data",
-        {200: _BATCHED},
+        {200: _BATCHED} | _UNCONFIRMED,
         (400, 401, 403, 409, 415, 503, 507),
         request={"application/json": _BATCH},
     ),

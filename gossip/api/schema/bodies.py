@@ -39,6 +39,18 @@ class WaitField(serializers.FloatField):
     pass
 
 
+@extend_schema_field(
+    {
+        "oneOf": [
+            {"type": "integer", "minimum": 1, "maximum": LIMITS.members},
+            {"type": "string", "const": "all"},
+        ]
+    }
+)
+class CopiesField(serializers.CharField):
+    pass
+
+
 # DRF orders fields by their creation, so this one has to exist before the others.
 _SUCCESS: Final = TrueField()
 
@@ -46,6 +58,12 @@ _SUCCESS: Final = TrueField()
 def success(name: str, **fields: Any) -> Any:
     """Return a serializer for `{"success":true,…}` with these fields."""
     return inline_serializer(f"{name}Response", {"success": _SUCCESS, **fields})
+
+
+def copies() -> serializers.IntegerField:
+    """Return the field of an answer that counts the copies of a write."""
+    text = "Nodes that have stored it, if the request names `copies` or GOSSIP_COPIES is not 1"
+    return serializers.IntegerField(min_value=1, required=False, help_text=text)
 
 
 def _version(**kwargs: Any) -> serializers.IntegerField:
@@ -71,6 +89,22 @@ class NotReadySerializer(ErrorSerializer):
     reasons = serializers.ListField(child=serializers.CharField())
 
 
+class UnconfirmedSerializer(serializers.Serializer[Any]):
+    success = FalseField()
+    message = serializers.CharField()
+    copies = serializers.IntegerField(min_value=1, help_text="Nodes that are known to have it")
+
+
+class CopyingSerializer(serializers.Serializer[Any]):
+    copies = CopiesField(
+        required=False,
+        help_text=(
+            "Nodes that must store the write before the answer, this one included, or `all`. The"
+            " default is GOSSIP_COPIES"
+        ),
+    )
+
+
 class DeleteOptionsSerializer(serializers.Serializer[Any]):
     ifVersion = CountField(
         max_value=MAX_VERSION,
@@ -88,7 +122,7 @@ class WriteOptionsSerializer(DeleteOptionsSerializer):
 @extend_schema_serializer(
     examples=[OpenApiExample("A status", {"key": "node-status", "value": {"status": "active"}})]
 )
-class WriteSerializer(WriteOptionsSerializer):
+class WriteSerializer(WriteOptionsSerializer, CopyingSerializer):
     """Other fields are refused."""
 
     key = _key()
@@ -100,6 +134,7 @@ class WrittenSerializer(serializers.Serializer[Any]):
     message = serializers.CharField()
     version = _version()
     expiresAt = _version(required=False, help_text="Milliseconds since 1970, if there is a `ttl`")
+    copies = copies()
 
 
 class BatchSetSerializer(WriteOptionsSerializer):
@@ -128,13 +163,13 @@ class BatchWriteField(serializers.DictField):
         )
     ]
 )
-class WritesSerializer(serializers.Serializer[Any]):
+class WritesSerializer(CopyingSerializer):
     writes = serializers.ListField(
         child=BatchWriteField(), max_length=LIMITS.batch_keys, help_text="Each key at most once"
     )
 
 
-class EntriesSerializer(serializers.Serializer[Any]):
+class EntriesSerializer(CopyingSerializer):
     entries = serializers.ListField(
         child=serializers.DictField(),
         max_length=LIMITS.batch_keys,

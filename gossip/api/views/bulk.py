@@ -7,12 +7,13 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import batches, parsers
-from gossip.api.responses import begin, chunked, success
+from gossip.api.responses import acknowledged, begin, chunked
 from gossip.api.serializers import ExportQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
+from gossip.services.batches import abatch_counted, amerge_counted
 
 
 class BatchView(NodeView):
@@ -21,12 +22,14 @@ class BatchView(NodeView):
     async def post(self, request: Request) -> HttpResponseBase:
         """Write or merge many keys in one commit: all or none at this node."""
         batch = await batches.read(request)
+        copies = parsers.given(batch.copies)
         if batch.writes is None:
-            return success(newer=await services.amerge(batch.entries or ()))
+            merged = await amerge_counted(batch.entries or (), copies)
+            return acknowledged(merged, newer=merged.result)
         # One more than the limit is enough for the refusal.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
-        written = await services.abatch(writes)
-        return success(results=list(map(_result, writes, written)))
+        written = await abatch_counted(writes, copies)
+        return acknowledged(written, results=list(map(_result, writes, written.result)))
 
 
 class ExportView(NodeView):

@@ -15,10 +15,12 @@ from rest_framework.response import Response
 
 from gossip import services
 from gossip.api import conditions, forms, parsers
-from gossip.api.responses import begin, empty, failure, iso, stream, success
+from gossip.api.responses import acknowledged, begin, empty, failure, iso, stream, success
 from gossip.api.serializers import PageQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.entries import Entry
+from gossip.runtime.writers import Written
+from gossip.services.data import adelete_counted, aset_counted
 
 # RFC 9745: since 2026-12-25.
 _DEPRECATED = {"Deprecation": "@1798156800"}
@@ -41,8 +43,9 @@ class DataView(NodeView):
         """Write a key."""
         wanted = forms.write(request) if forms.is_form(request) else parsers.write(request)
         only_if = conditions.condition(request, wanted.if_version)
+        copies = parsers.given(wanted.copies)
         return _written(
-            await services.aset(wanted.key, wanted.value, ttl=wanted.lifetime, only_if=only_if)
+            await aset_counted(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
         )
 
 
@@ -66,18 +69,21 @@ class KeyView(NodeView):
 
     async def put(self, request: Request, key: str) -> HttpResponseBase:
         """Write a key: the body is the value."""
-        terms = parsers.terms(request, "ttl", "ifVersion")
+        terms = parsers.terms(request, "ttl", "ifVersion", "copies")
         only_if = conditions.condition(request, terms.if_version)
         name = parsers.key_in_path(request, key)
         value = msgspec.Raw(parsers.body(request))
-        return _written(await services.aset(name, value, ttl=terms.lifetime, only_if=only_if))
+        copies = parsers.given(parsers.copies(request.GET))
+        return _written(await aset_counted(name, value, terms.lifetime, only_if, copies))
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
-        only_if = conditions.condition(request, parsers.terms(request, "ifVersion").if_version)
+        terms = parsers.terms(request, "ifVersion", "copies")
+        only_if = conditions.condition(request, terms.if_version)
         name = services.checked_key(parsers.key_in_path(request, key))
-        tombstone = await services.adelete(name, only_if=only_if)
-        return success(message=f"Data deleted for key '{name}'", version=tombstone.version)
+        written = await adelete_counted(name, only_if, parsers.given(parsers.copies(request.GET)))
+        message = f"Data deleted for key '{name}'"
+        return acknowledged(written, message=message, version=written.result.version)
 
 
 class AsideView(NodeView):
@@ -122,14 +128,15 @@ class StateView(NodeView):
         return stream(opened, found, member, b"}}}")
 
 
-def _written(entry: Entry) -> HttpResponseBase:
+def _written(written: Written[Entry]) -> HttpResponseBase:
+    entry = written.result
     told: dict[str, Any] = {
         "message": f"Data set for key '{entry.key}'",
         "version": entry.version,
     }
     if entry.expires_at is not None:
         told["expiresAt"] = entry.expires_at
-    return success(status=201, **told)
+    return acknowledged(written, status=201, **told)
 
 
 def _has_it(request: Request, tag: str) -> bool:

@@ -20,7 +20,7 @@ from gossip.core.effects import (
 )
 from gossip.core.events import Instant
 from gossip.core.links import Link, Links
-from gossip.core.members.record import NATIVE, PeerRecord
+from gossip.core.members.record import CONFIRMS, NATIVE, PeerRecord
 from gossip.core.posts import CAPABILITY
 from gossip.core.replica.standing import Standing
 from gossip.core.stats import Stats
@@ -69,7 +69,7 @@ class Context:
             gossip_endpoint=config.gossip_endpoint,
             api_endpoint=config.api_endpoint,
             region=config.region,
-            capabilities=(NATIVE, CAPABILITY),
+            capabilities=(NATIVE, CAPABILITY, CONFIRMS),
             version="1.0.0",  # As TypeScript nodes have it.
             name=config.name,
             software=config.software,

@@ -20,7 +20,8 @@ LinkId = NewType("LinkId", int)
 """One connection, dialed or accepted. The caller assigns increasing numbers, each only once."""
 
 RequestId = NewType("RequestId", int)
-"""One batch of local writes that a client waits for. The caller assigns each number only once."""
+"""One batch of local writes that a client waits for. The caller assigns each number only once,
+and no negative ones."""
 
 Copies: TypeAlias = int | Literal["all"]
 """The nodes that must store a write before it is acknowledged, this one included: a number, or
@@ -189,6 +190,7 @@ class StandingStored(Event, frozen=True):
     """This standing is durable, and so are all entries that were to be stored before it."""
 
     standing: Standing
+    """The very object of the `StoreStanding`: equal ones may be under way."""
 
 
 class ForgetRequested(Event, frozen=True):

@@ -9,6 +9,7 @@ from gossip.core.members.missing import Missing
 from gossip.core.members.probes import Probes
 from gossip.core.members.table import Table
 from gossip.core.posts.posts import Posts
+from gossip.core.replica.copies import Copies, Keeper
 from gossip.core.replica.handover import Handover
 from gossip.core.replica.repair import Repair
 from gossip.core.wire import messages
@@ -25,6 +26,8 @@ class Exchanges:
         sets: Mapping[str, Repair],
         *,
         handover: Handover,
+        copies: Copies,
+        keeper: Keeper,
         posts: Posts,
         probes: Probes,
         graph: Graph,
@@ -34,12 +37,14 @@ class Exchanges:
         self._table = table
         self._sets = sets
         self._handover = handover
+        self._copies = copies
+        self._keeper = keeper
         self._posts = posts
         self._probes = probes
         self._graph = graph
         self._missing = missing
 
-    def receive(self, link: Link, message: Message, body: Body) -> None:
+    def receive(self, link: Link, message: Message, body: Body) -> None:  # noqa: C901  # one short case for each exchange
         """Handle an exchange of a native node. A peer that has not joined gets no answer."""
         if not link.joined or not link.native:
             self._context.refuse("not-joined")
@@ -50,10 +55,14 @@ class Exchanges:
                 self._posts.receive(link, body)
             case Round():
                 self._round_came(link, body)
-            case messages.RootExchange(leaving=True):
-                self._handover.asked(link)
+            case messages.Keep():
+                self._keeper.asked(link, body)
+            case messages.Kept():
+                self._copies.answered(link, body)
+            case messages.RootExchange(root, leaving=True):
+                self._handover.asked(link, root)
             case messages.Pulled():
-                self._handover.pulled(link)
+                self._handover.pulled(link, body)
             case messages.RootExchange(root, answer):
                 repair.told(link, root, answer=answer)
             case messages.PageRequest() | messages.SketchRequest():

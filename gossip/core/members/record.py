@@ -22,6 +22,8 @@ from gossip.core.wire.fields import MALFORMED, to_json
 NATIVE = "gx2"
 """The capability of nodes that sign their records. `gx1` marks nodes of version 0.1, which do not,
 and count as legacy nodes."""
+CONFIRMS = "keep1"
+"""The capability of nodes that confirm what they have stored: copies, and hand-overs."""
 
 SIGNATURE = 88
 """Characters of the signature before a record."""

@@ -4,6 +4,7 @@
     state, index, summary, roots   a set of entries, and how two are compared
     share, outbox, repair          how entries spread, and how differences are repaired
     replica, writes                the data: entries from peers, and local writes
+    copies                         writes that wait until peers have stored them
     expiry, tombstones, owners     entries that expire, are deleted, or belong to a node
     quota                          how large the data may grow
     catching_up, handover          a node that is new, and one that stops

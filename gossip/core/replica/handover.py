@@ -1,92 +1,166 @@
-"""A node that stops lets a peer fetch what only it has: its disk may never come back.
+"""A node that stops lets a peer store what only it has: its disk may never come back.
 
 Theory of operation. The node sends its root to a few peers and says that it is leaving. Each pulls
-at once, and says when it has everything. The first such answer is enough. A peer of an earlier
-release pulls too, but does not answer; then the node waits for as long as it may.
+at once, waits until its store has all that it holds in memory, and says so. The first such answer
+is enough. Equal roots spare the pull, but not the question: a root says nothing of a disk.
+
+A peer that is still catching up may confirm too, since its disk then has all our entries. A peer of
+an earlier release can only show that it has received them. The node prefers the others, and tells
+the operator if that was all it could learn.
 """
 
 from functools import partial
 
+import msgspec
+
 from gossip.core.context import Context
-from gossip.core.effects import HandedOver, NoticeKind
+from gossip.core.effects import HandedOver, NoticeKind, StoreStanding
 from gossip.core.events import LinkId
 from gossip.core.links import Link
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
-from gossip.core.replica.quota import Quota
+from gossip.core.replica.copies import confirms
 from gossip.core.replica.repair import Repair
 from gossip.core.replica.roots import Root, Stage
+from gossip.core.replica.standing import Standing
 from gossip.core.wire.messages import Pulled, RootExchange
 
 WITHIN = 1.0
 """Seconds for a hand-over, of the five for a whole stop."""
 _ASKED = 3
-"""Peers that are asked: one may be frozen, or busy with another pull."""
+"""Peers that are asked at a time: one may be frozen, or busy with another pull."""
 _UNKNOWN = Root(0, "0", stage=Stage.SEARCHING)
 
 
 class Handover:
     """Both ends of a hand-over."""
 
-    def __init__(self, context: Context, table: MemberList, repair: Repair, quota: Quota) -> None:
+    def __init__(self, context: Context, table: MemberList, repair: Repair) -> None:
         self._context = context
         self._table = table
         self._repair = repair
-        self._quota = quota
-        self._asked: set[LinkId] = set()
-        """The links on which we wait for an answer."""
+        self._share = repair.share
         self._leaving = False
+        self._over = False
+        self._asked: dict[LinkId, Link] = {}
+        """The links on which we wait for an answer."""
+        self._tried: set[LinkId] = set()
+        self._received = False
+        """Whether a peer of an earlier release has all our entries, at least in memory."""
+        self._broken = False
+        """Whether a peer that we asked went away without leaving in order."""
+        self._storing: list[Link] = []
+        """The links of leaving peers whose entries wait for our store."""
+
+    # The node that leaves
 
     def begin(self) -> None:
-        """Ask the peers that need least time to fetch the rest. `HandedOver` follows."""
+        """Ask the peers that need least time to store the rest. `HandedOver` follows."""
         self._leaving = True
-        share = self._repair.share
-        share.flush()
-        ours = share.state.root
-        staying = [link for link in self._context.links.native() if not link.leaves]
-        roots = [(link, link.sync("data").root or _UNKNOWN) for link in staying]
-        if ours.n == 0 or any(root.equals(ours) for _, root in roots):
-            self._end(doubt=False)
+        self._share.flush()
+        ours = self._share.state.root
+        if ours.n == 0:
+            self._end()
             return
-        if not roots:
-            # If all others have left in order, nobody expects a hand-over.
-            self._end(doubt=any(map(self._table.being, (Status.SUSPECTED, Status.LOST))))
-            return
-        roots.sort(key=lambda each: (each[1].stage is not Stage.COMPLETE, -each[1].n))
-        for link, _ in roots[:_ASKED]:
-            self._asked.add(link.id)
-            share.say(link, RootExchange(ours, answer=True, leaving=True))
+        older = [link for link in self._staying() if not confirms(self._table, link)]
+        self._received = any(_root_of(link).equals(ours) for link in older)
         self._context.set_timer("handover", WITHIN, self._give_up)
+        self._ask()
 
-    def pulled(self, link: Link) -> None:
+    def _staying(self) -> list[Link]:
+        return [link for link in self._context.links.native() if not link.leaves]
+
+    def _ask(self) -> None:
+        """Ask more peers if too few are asked, or end if no answer can tell us more."""
+        links = [link for link in self._staying() if link.id not in self._tried]
+        if self._received:
+            links = [link for link in links if confirms(self._table, link)]
+            self._asked = {n: it for n, it in self._asked.items() if confirms(self._table, it)}
+        for link in sorted(links, key=self._rank)[: _ASKED - len(self._asked)]:
+            self._asked[link.id] = link
+            self._tried.add(link.id)
+            self._share.say(link, RootExchange(self._share.state.root, answer=True, leaving=True))
+        if self._asked:
+            return
+        silent = any(map(self._table.being, (Status.SUSPECTED, Status.LOST)))
+        if self._received or self._broken or silent:
+            self._give_up()
+        else:
+            # If all others have left in order, nobody expects a hand-over.
+            self._end()
+
+    def _rank(self, link: Link) -> tuple[bool, bool, bool, int]:
+        root, silent = _root_of(link), not self._share.hears(link)
+        return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
+
+    def pulled(self, link: Link, answer: Pulled) -> None:
         """Note that a peer has all our entries."""
-        if link.id in self._asked:
-            self._end(doubt=False)
+        if self._asked.pop(link.id, None) is None:
+            return
+        if answer.stored:
+            self._end()
+        else:
+            self._received = True
+            self._ask()
 
     def gone(self, link: Link) -> None:
         """Wait no longer for the peer on this link."""
-        if self._asked == {link.id}:
-            self._end(doubt=not link.leaves)
-        self._asked.discard(link.id)
+        if self._asked.pop(link.id, None) is not None:
+            member = self._table.get(link.peer or "")
+            left = link.leaves or member is None or member.status is Status.INACTIVE
+            self._broken = self._broken or not left
+            self._ask()
 
     def _give_up(self) -> None:
-        if self._asked:
-            self._end(doubt=True)
+        if self._over:
+            return
+        if self._received:
+            kind = NoticeKind.HANDED_OVER_UNCONFIRMED
+            detail = "an older peer has all entries, but cannot confirm that it has stored them"
+        else:
+            kind = NoticeKind.NOT_HANDED_OVER
+            detail = "no peer confirmed that it has stored all entries; keep the data directory"
+        self._context.notice(kind, self._context.config.node_id, detail)
+        self._end()
 
-    def _end(self, *, doubt: bool) -> None:
-        if doubt:
-            detail = "no peer confirmed that it has all entries; keep the data directory"
-            self._context.notice(NoticeKind.NOT_HANDED_OVER, self._context.config.node_id, detail)
+    def _end(self) -> None:
+        self._over = True
         self._asked.clear()
         self._context.emit(HandedOver())
 
-    def asked(self, link: Link) -> None:
-        """Fetch the rest from a peer that leaves, unless we leave too."""
+    # The peer that stays
+
+    def asked(self, link: Link, theirs: Root) -> None:
+        """Fetch and store the rest from a peer that leaves, unless we leave too."""
         known, link.leaves = link.leaves, True
         self.gone(link)
-        if not (self._leaving or known):
-            self._repair.pull_from(link, partial(self._confirm, link))
+        if self._leaving or known:
+            return
+        if theirs.equals(self._share.state.root):
+            self._store(link)
+        else:
+            self._repair.pull_from(link, partial(self._fetched, link))
 
-    def _confirm(self, link: Link, whole: bool) -> None:
-        if whole and not (self._quota.short or self._leaving):
-            self._repair.share.say(link, Pulled())
+    def _fetched(self, link: Link, whole: bool) -> None:
+        # A pull also fails if we have refused entries, as for the quota.
+        if whole and link.sync("data").failing_since is None:
+            self._store(link)
+
+    def _store(self, link: Link) -> None:
+        """Flush the store, which writes a standing behind all entries that wait."""
+        context = self._context
+        self._storing = [*(each for each in self._storing if not each.closing), link]
+        # A new object, so that the answer to an equal standing of before cannot pass for its own.
+        context.standing = msgspec.structs.replace(context.standing)
+        context.emit(StoreStanding(context.standing))
+
+    def stored(self, standing: Standing) -> None:
+        """Confirm to the peers that leave, once the latest standing is durable."""
+        if standing is self._context.standing and not self._leaving:
+            links, self._storing = self._storing, []
+            for link in links:
+                self._share.say(link, Pulled(stored=True))
+
+
+def _root_of(link: Link) -> Root:
+    return link.sync("data").root or _UNKNOWN

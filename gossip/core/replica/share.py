@@ -166,6 +166,11 @@ class Share:
             self._outbox.add(entry, hops, chosen, text)
             self._unflushed = True
 
+    def unqueue(self, link: Link, entries: Iterable[Entry]) -> None:
+        """Do not push these entries on this link: they travel another way."""
+        for entry in entries:
+            self._outbox.has(link.id, entry)
+
     def is_backed_up(self, link: Link) -> bool:
         """Whether a link is blocked, and half of what would close it waits already."""
         return link.blocked_since is not None and self._outbox.fullness(link.id) > 0.5

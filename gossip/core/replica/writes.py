@@ -2,7 +2,8 @@
 
 Theory of operation. A request is a batch of writes; a single write is a batch of one. Each write
 becomes an entry, and one refusal refuses them all. The entries wait until the journal has committed
-them together. Only then are they merged, pushed and acknowledged, within one event.
+them together. Only then are they merged, pushed and acknowledged, within one event. A batch that
+needs copies is acknowledged later: see `copies`.
 
 A write never loses to one that it follows: its version is above the one that this node holds,
 whatever the clock says. So a version from the future is overwritten like any other, and no version
@@ -17,6 +18,7 @@ from gossip.core.errors import WriteRefused
 from gossip.core.events import KEEP_EXPIRY, KeyWrite, RequestId, WriteRequested
 from gossip.core.members.clocks import Clocks
 from gossip.core.replica.conditions import Absent, All, Condition
+from gossip.core.replica.copies import Copies
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import Replica, unsure_text
 from gossip.core.replica.state import size_of
@@ -28,11 +30,12 @@ _NEW_ONLY = (Absent(), All((Absent(),)))
 class Writes:
     """Judges local writes, and keeps them until their commit ends."""
 
-    def __init__(self, context: Context, replica: Replica, clocks: Clocks) -> None:
+    def __init__(self, context: Context, replica: Replica, clocks: Clocks, copies: Copies) -> None:
         self._context = context
         self._replica = replica
         self._state = replica.share.state
         self._clocks = clocks
+        self._copies = copies
         self._pending: dict[RequestId, tuple[tuple[Entry, ...], int]] = {}
         """Batches that wait for their commit, each with the bytes by which it grows the state."""
         self._pending_keys: dict[str, Entry] = {}
@@ -42,13 +45,14 @@ class Writes:
 
     def begin(self, wanted: WriteRequested) -> None:
         """Begin a batch. `committed` or `failed` ends it, unless it is answered at once."""
-        request = wanted.request
+        request, plain = wanted.request, wanted.copies == 1
         try:
             entries, growth = self._new_entries(wanted.writes)
+            stored = entries if plain else self._copies.admit(wanted, entries)
         except WriteRefused as refusal:
             self._refuse(request, refusal)
             return
-        if not entries:
+        if plain and not entries:
             self._context.emit(Reply(request))
             return
         self._pending[request] = entries, growth
@@ -57,24 +61,27 @@ class Writes:
         for entry in entries:
             if entry.supersedes(self._pending_keys.get(entry.key)):
                 self._pending_keys[entry.key] = entry
-        self._context.emit(Commit(request, entries))
+        self._context.emit(Commit(request, stored))
 
     def committed(self, requests: Iterable[RequestId]) -> None:
         """Merge, push and acknowledge batches that are durable, in the order of the commits."""
-        batches = {request: entries for request in requests if (entries := self._settle(request))}
+        batches = {each: self._settle(each) for each in requests if each in self._pending}
         self._replica.adopt([entry for entries in batches.values() for entry in entries])
         for request, entries in batches.items():
             self._context.stats.writes += len(entries)
-            self._context.emit(Reply(request, entries))
+            if not self._copies.committed(request):
+                self._context.emit(Reply(request, entries))
 
     def failed(self, requests: Iterable[RequestId], detail: str) -> None:
         """Refuse batches that were not stored. Nobody has seen them."""
         for request in requests:
-            if self._settle(request):
+            if request in self._pending:
+                self._settle(request)
+                self._copies.failed(request)
                 self._refuse(request, WriteRefused("journal", detail))
 
     def _settle(self, request: RequestId) -> tuple[Entry, ...]:
-        entries, growth = self._pending.pop(request, ((), 0))
+        entries, growth = self._pending.pop(request)
         self._pending_entries -= len(entries)
         self._pending_growth -= growth
         for entry in entries:

@@ -30,6 +30,8 @@ MOST_POSTED = 500
 MOST_HOPS = 16
 """Nodes that may forward such a frame one after another. Each forwards only its first copy, which
 may have come a long way round."""
+MOST_TTL = 255
+"""Hops of an entry, as in an envelope."""
 
 Element = Annotated[bytes, Meta(min_length=WIDTH, max_length=WIDTH)]
 Hex = Annotated[str, Meta(max_length=128, pattern=r"^([0-9a-f]{2})*\Z")]
@@ -156,6 +158,26 @@ class RootExchange(Exchange, frozen=True, tag="root"):
 
 class Pulled(Exchange, frozen=True, tag="pulled"):
     """The sender has all entries of the receiver, which is about to stop."""
+
+    stored: bool = False
+    """They are on its disk. Earlier releases answer before that, and do not say it."""
+
+
+class Keep(Exchange, frozen=True, tag="keep"):
+    """Pushes entries of a write, and asks the receiver to store them now and to answer `Kept`."""
+
+    n: Count
+    """The number of this frame, which returns in the answer."""
+    entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
+    hops: Annotated[int, Meta(ge=0, le=MOST_TTL)] = 0
+
+
+class Kept(Exchange, frozen=True, tag="kept"):
+    """The answer to a `Keep`."""
+
+    n: Count
+    stored: bool
+    """Whether all its entries, or greater ones, are on the sender's disk."""
 
 
 class SketchRequest(Exchange, frozen=True, tag="sketch-req"):

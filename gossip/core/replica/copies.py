@@ -1,0 +1,304 @@
+"""Lets a writer wait until other nodes have its entries on their disks.
+
+Theory of operation. The write is committed here as always. Then each peer that can confirm gets the
+entries in `keep` frames, in place of the push. It merges them, commits what it now holds for these
+keys, and answers each frame. So a peer that has a greater entry confirms too, and the readers of a
+peer that has confirmed see the write.
+
+The writer gets its answer when enough peers have confirmed, when no other answer can come, or after
+five seconds. Nothing is rolled back: a write with too few copies spreads like any other.
+
+A write that changes nothing here, such as a repeated import, relies on the entry that we hold. That
+entry may be on no disk yet, so it is committed and copied in the place of a new one.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count
+
+import msgspec
+from msgspec import Raw
+
+from gossip.core.context import Context
+from gossip.core.effects import Commit, Reply
+from gossip.core.errors import WriteRefused
+from gossip.core.events import LinkId, RequestId, WriteRequested
+from gossip.core.links import Link
+from gossip.core.members.member import Status
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.record import CONFIRMS
+from gossip.core.members.slow import send_announced
+from gossip.core.naming import some
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.replica import Replica
+from gossip.core.replica.share import Share
+from gossip.core.replica.state import size_of
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import MOST_TTL, Entries, Keep, Kept
+
+WITHIN = 5.0
+"""Seconds after its commit for which a write waits for its copies."""
+_REQUEST = 600
+"""Bytes that a request counts for besides its entries, so that empty ones are bounded too."""
+
+
+def confirms(table: MemberList, link: Link) -> bool:
+    """Whether the peer on this link can confirm that it has stored entries."""
+    member = table.get(link.peer or "")
+    return member is not None and CONFIRMS in member.record.capabilities
+
+
+def _weight(entries: Iterable[Entry]) -> int:
+    return _REQUEST + sum(map(size_of, entries))
+
+
+class _Write(msgspec.Struct, kw_only=True):
+    """A batch that needs copies."""
+
+    request: RequestId
+    written: tuple[Entry, ...]
+    copied: tuple[Entry, ...]
+    """The written entries, and those that we hold for the other keys of the batch."""
+    wanted: int | set[str]
+    """A number of nodes; for `all`, the ids of the other members."""
+    due: float = 0.0
+    """Monotonic seconds."""
+    frames: dict[int, bytes] = {}
+    """By number."""
+    unanswered: dict[LinkId, set[int]] = {}
+    """The links that got the frames, each with the numbers that its peer has yet to confirm."""
+    stored: set[str] = set()
+    """The peers that have confirmed all frames."""
+    refused: set[str] = set()
+
+    @property
+    def enough(self) -> bool:
+        if isinstance(self.wanted, int):
+            return 1 + len(self.stored) >= self.wanted
+        return self.wanted <= self.stored
+
+
+class Copies:
+    """The writer's end: asks peers to store entries, and counts their confirmations."""
+
+    def __init__(
+        self, context: Context, table: MemberList, replica: Replica, stale: Callable[[], str | None]
+    ) -> None:
+        """`stale` returns `Node.stale`."""
+        self._context = context
+        self._table = table
+        self._replica = replica
+        self._share = replica.share
+        self._stale = stale
+        self._committing: dict[RequestId, _Write] = {}
+        self._waiting: dict[RequestId, _Write] = {}
+        """Committed writes, the oldest first."""
+        self._by_frame: dict[int, _Write] = {}
+        self._numbers = count(1)
+        self._bytes = 0
+        """The weight of all writes, committed or not."""
+        self._timer_set = False
+
+    # Before the commit
+
+    def admit(self, asked: WriteRequested, written: tuple[Entry, ...]) -> tuple[Entry, ...]:
+        """Return the entries to commit for a batch. Raises `WriteRefused` if it cannot get copies.
+
+        Call `committed` or `failed` when that commit ends.
+        """
+        wanted = self._all() if asked.copies == "all" else self._enough(asked.copies)
+        copied = (*written, *self._unchanged(asked, written))
+        weight, most = _weight(copied), self._context.config.limits.copies_bytes
+        if self._bytes + weight > most:
+            raise WriteRefused("overloaded", f"more than {most} bytes would wait for copies")
+        self._bytes += weight
+        self._committing[asked.request] = _Write(
+            request=asked.request, written=written, copied=copied, wanted=wanted
+        )
+        return copied
+
+    def _able(self) -> list[Link]:
+        """The links to the peers that can confirm."""
+        return [link for link in self._context.links.native() if confirms(self._table, link)]
+
+    def _enough(self, wanted: int) -> int:
+        active = sum(self._status(link.peer or "") is Status.ACTIVE for link in self._able())
+        if 1 + active < wanted:
+            raise WriteRefused(
+                "copies",
+                f"{wanted} copies were asked for, but only {1 + active} can be confirmed:"
+                " by this node, and by its connected peers that are neither older nor legacy nodes",
+            )
+        return wanted
+
+    def _all(self) -> set[str]:
+        if (stale := self._stale()) is not None:
+            raise WriteRefused("copies", f"this node may not know all members: {stale}")
+        records = [member.record for member in self._table.native()]
+        if old := [each.called for each in records if CONFIRMS not in each.capabilities]:
+            raise WriteRefused("copies", f"older members cannot confirm a copy: {some(old, str)}")
+        linked = {link.peer for link in self._context.links.native()}
+        if far := [each.called for each in records if each.node_id not in linked]:
+            raise WriteRefused(
+                "copies", f"this node is not connected to all members: {some(far, str)}"
+            )
+        return {each.node_id for each in records}
+
+    def _status(self, peer: str) -> Status:
+        member = self._table.get(peer)
+        return Status.INACTIVE if member is None else member.status
+
+    def _unchanged(self, asked: WriteRequested, written: tuple[Entry, ...]) -> Iterator[Entry]:
+        """The entries that we hold for the keys that a batch leaves as they are."""
+        changed = {entry.key for entry in written}
+        for key in (write.key for write in asked.writes if write.key not in changed):
+            if (held := self._share.state.get(key)) is not None:
+                yield held
+            elif self._replica.get(key) is not None:
+                why = f"this node withholds {key!r} from its peers; write it again or delete it"
+                raise WriteRefused("copies", why, key)
+
+    def failed(self, request: RequestId) -> None:
+        """Forget a batch that was not stored here."""
+        if (write := self._committing.pop(request, None)) is not None:
+            self._bytes -= _weight(write.copied)
+
+    # After the commit
+
+    def committed(self, request: RequestId) -> bool:
+        """Ask for the copies of a batch that was just merged. Returns False if it needs none."""
+        if (write := self._committing.pop(request, None)) is None:
+            return False
+        self._waiting[request] = write
+        write.due = self._context.now.monotonic + WITHIN
+        hops = min(self._table.full_hops(), MOST_TTL)
+        for page in self._pages(write.copied):
+            number = next(self._numbers)
+            write.frames[number] = framed(Keep(number, tuple(map(Raw, page)), hops))
+            self._by_frame[number] = write
+        self._advance(write, self._able())
+        self._set_timer()
+        return True
+
+    def _pages(self, entries: tuple[Entry, ...]) -> Iterator[list[bytes]]:
+        """Cut entries into at least one page: each peer must have something to answer."""
+        rest, most = iter(entries), self._context.config.limits.slice_entries
+        yield self._share.page(rest, most)
+        while page := self._share.page(rest, most):
+            yield page
+
+    def _advance(self, write: _Write, able: list[Link]) -> None:
+        """Ask the peers that have yet to be asked, or answer if there is nothing to wait for."""
+        if not isinstance(write.wanted, int):
+            # A member that has left in order shows nothing to anybody.
+            write.wanted = {it for it in write.wanted if self._status(it) is not Status.INACTIVE}
+        answered = write.stored | write.refused
+        awaited = [link for link in able if link.peer not in answered]
+        if write.enough or not awaited:
+            self._end(write, "no other peer can confirm")
+            return
+        new = [it for it in awaited if it.id not in write.unanswered and it.blocked_since is None]
+        for link in new:
+            write.unanswered[link.id] = set(write.frames)
+            self._share.unqueue(link, write.copied)
+        for frame in write.frames.values():
+            send_announced(self._context, new, frame, periods=1)
+
+    def links_changed(self) -> None:
+        """Go on after a link has closed or drained. Another link to its peer may take over."""
+        if self._waiting:
+            able = self._able()
+            for write in list(self._waiting.values()):
+                self._advance(write, able)
+
+    def answered(self, link: Link, answer: Kept) -> None:
+        """Count the answer to one frame. Those that come after the writer's answer are usual."""
+        write = self._by_frame.get(answer.n)
+        if write is None or (numbers := write.unanswered.get(link.id)) is None:
+            return
+        if answer.stored:
+            numbers.discard(answer.n)
+            if numbers:
+                return
+        (write.stored if answer.stored else write.refused).add(link.peer or "")
+        self._advance(write, self._able())
+
+    def stop(self) -> None:
+        """Answer all writers that wait."""
+        for write in list(self._waiting.values()):
+            self._end(write, "the node is stopping")
+
+    def _set_timer(self) -> None:
+        if self._waiting and not self._timer_set:
+            self._timer_set = True
+            wait = next(iter(self._waiting.values())).due - self._context.now.monotonic
+            self._context.set_timer("copies", wait, self._time_out)
+
+    def _time_out(self) -> None:
+        self._timer_set = False
+        now = self._context.now.monotonic
+        for write in [write for write in self._waiting.values() if write.due <= now]:
+            self._end(write, f"no other peer confirmed within {WITHIN:g} seconds")
+        self._set_timer()
+
+    def _end(self, write: _Write, why: str) -> None:
+        """Answer the writer. `why` explains too few copies."""
+        del self._waiting[write.request]
+        for number in write.frames:
+            del self._by_frame[number]
+        self._bytes -= _weight(write.copied)
+        copies, detail = 1 + len(write.stored), ""
+        if not write.enough:
+            wanted = write.wanted
+            of = wanted if isinstance(wanted, int) else 1 + len(wanted | write.stored)
+            detail = f"the write is made and spreads, but has only {copies} of {of} copies: {why}"
+            if write.refused:
+                detail += f"; {some(sorted(write.refused), self._called)} could not store it"
+        reply = Reply(
+            write.request, write.written, detail=detail, copies=copies, confirmed=write.enough
+        )
+        self._context.emit(reply)
+
+    def _called(self, peer: str) -> str:
+        member = self._table.get(peer)
+        return peer if member is None else member.record.called
+
+
+class Keeper:
+    """The peer's end: stores the entries of a `keep` at once, and says whether it has."""
+
+    def __init__(self, context: Context, share: Share) -> None:
+        self._context = context
+        self._share = share
+        self._commits: dict[RequestId, tuple[Link, int, int]] = {}
+        """For each commit under way: the link, the number of its frame, and the weight."""
+        self._requests = count(-1, -1)
+        self._bytes = 0
+
+    def asked(self, link: Link, keep: Keep) -> None:
+        """Take the entries like pushed ones, then commit what we hold for their keys."""
+        self._context.work(self._keep(link, keep))
+
+    def _keep(self, link: Link, keep: Keep) -> Iterator[None]:
+        valid: list[Entry] = []
+        yield from self._share.take(link, Entries(map(bytes, keep.entries), keep.hops), valid)
+        pairs = ((entry, self._share.state.get(entry.key)) for entry in valid)
+        held = tuple(ours for entry, ours in pairs if ours and not entry.supersedes(ours))
+        weight = _weight(held)
+        if len(held) < len(keep.entries):
+            self._share.say(link, Kept(keep.n, stored=False))
+        elif self._bytes + weight > self._context.config.limits.copies_bytes:
+            self._context.refuse("keep-overloaded")
+            self._share.say(link, Kept(keep.n, stored=False))
+        else:
+            request = RequestId(next(self._requests))
+            self._commits[request] = link, keep.n, weight
+            self._bytes += weight
+            self._context.emit(Commit(request, held))
+
+    def ended(self, requests: Iterable[RequestId], *, stored: bool) -> None:
+        """Answer the peers whose commits are among these."""
+        for request in requests:
+            if request in self._commits:
+                link, number, weight = self._commits.pop(request)
+                self._bytes -= weight
+                self._share.say(link, Kept(number, stored))

@@ -24,6 +24,7 @@ from django.http.response import HttpResponseBase
 from django.urls import resolve, set_script_prefix, set_urlconf
 
 from gossip.api.batches import MAX_BATCH
+from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.middleware import Cors, HostCheck, readable
 from gossip.api.parsers import MAX_BODY
 from gossip.api.responses import failure
@@ -103,7 +104,12 @@ class ApiHandler(BoundedHandler):
             lingering = _lingering(receive, send) if refusal.more else send
             await self.send_response(self._readable(scope, self.too_large(most)), lingering)
             return
-        response = await self._respond(scope, body)
+        try:
+            response = await self._respond(scope, body)
+        except asyncio.CancelledError:
+            # A server that ends cancels its last requests, and would answer them with 500.
+            await self.send_response(self._readable(scope, _stopping(scope)), send)
+            raise
         sending = self.send_response(response, send)
         # A write goes on when its client has gone. A stream ends, because nobody reads it.
         await (_send_while_connected(sending, receive) if response.streaming else sending)
@@ -121,6 +127,12 @@ class ApiHandler(BoundedHandler):
     def _readable(self, scope: Scope, response: HttpResponse) -> HttpResponseBase:
         """Add the CORS headers to a refusal that never reaches the middleware."""
         return readable(self.request_class({**scope, "query_string": b""}, BytesIO()), response)
+
+
+def _stopping(scope: Scope) -> HttpResponse:
+    reads = scope["method"] in {"GET", "HEAD"}
+    message = "The node is stopping" + ("" if reads else ": the write may still happen")
+    return failure(503, message, headers=RETRY_AFTER)
 
 
 def _takes_many(scope: Scope) -> bool:

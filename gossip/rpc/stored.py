@@ -30,10 +30,13 @@ class StoredEntries:
         self._alias = alias
         self._thread = ThreadPoolExecutor(1, "reads")
         self._waiting = 0
+        self._closed = False
 
     def close(self) -> None:
-        """End the thread."""
-        self._thread.shutdown(wait=False, cancel_futures=True)
+        """Refuse the reads that wait and all later ones, and end the thread."""
+        self._closed = True
+        # Cancelling the waiting reads would cancel their requests, which then get no answer.
+        self._thread.shutdown(wait=False)
 
     async def get(self, key: str) -> Entry | None:
         """See `NodePort.get`."""
@@ -67,6 +70,7 @@ class StoredEntries:
             raise Unavailable(why)
 
     async def _answer(self, read: Callable[[], T]) -> T:
+        self._check_open()
         self._waiting += 1
         try:
             async with asyncio.timeout(READ_WITHIN):
@@ -77,8 +81,13 @@ class StoredEntries:
         finally:
             self._waiting -= 1
 
+    def _check_open(self) -> None:
+        if self._closed:
+            raise Unavailable("this process is stopping")
+
     def _read(self, read: Callable[[], T]) -> T:
         try:
+            self._check_open()
             return read()
         finally:
             if self._waiting <= 1:

@@ -133,3 +133,24 @@ async def test_an_error_while_sending_is_not_swallowed(port: FakePort) -> None:
 
     with pytest.raises(ConnectionResetError):
         await ApiHandler()(scope("GET", b"/gossip/data"), receive, send)
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT"])
+async def test_a_request_that_the_server_cancels_at_its_end_gets_503(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
+    port.gate.clear()
+    monkeypatch.setattr(port, "get", lambda key: port.write(key, b"1"))
+    sent: asyncio.Queue[Message] = asyncio.Queue()
+
+    async def receive() -> Message:
+        return {"type": "http.request", "body": b"1"}
+
+    request = scope(method, b"/gossip/data/k", headers=JSON)
+    answering = asyncio.create_task(ApiHandler()(request, receive, sent.put))
+    await port.until_waiting(1)
+    answering.cancel()
+    await asyncio.wait([answering])
+    assert answering.cancelled()
+    assert sent.get_nowait()["status"] == 503
+    assert (b"the write may still happen" in sent.get_nowait()["body"]) == (method == "PUT")

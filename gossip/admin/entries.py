@@ -65,6 +65,7 @@ def delete_selected(
                 model_admin.delete_model(request, row)
                 deleted += 1
     except GossipError as error:
+        deleted += isinstance(error, services.WriteUnconfirmed)
         messages.error(request, in_line(f"Not all was done: {error}"))
     were = "entry was" if deleted == 1 else "entries were"
     messages.info(request, f"{deleted} {were} deleted.")
@@ -266,15 +267,21 @@ class EntryAdmin(LargeTableAdmin):
         except GossipError as error:
             return self._report(request, error)
 
-    def save_model(self, _request: HttpRequest, obj: EntryRow, _form: Any, change: bool) -> None:
+    def save_model(self, request: HttpRequest, obj: EntryRow, form: Any, change: bool) -> None:
         """Save nothing: the form has written the entry. A new one gets its alias."""
+        if form.unconfirmed is not None:
+            messages.warning(request, in_line(str(form.unconfirmed)))
         if not change:
             obj.key = alias(obj.key)
 
     def delete_model(self, request: HttpRequest, obj: EntryRow) -> None:
         """Write a tombstone, which spreads to all nodes."""
-        services.delete(literal(obj.key))
         log: Any = super().log_deletions
+        try:
+            services.delete(literal(obj.key))
+        except services.WriteUnconfirmed:
+            log(request, [obj])
+            raise
         log(request, [obj])
 
     def log_deletions(self, _request: HttpRequest, _rows: Any) -> list[LogEntry]:

@@ -45,6 +45,9 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     seen = forms.IntegerField(required=False, widget=forms.HiddenInput)
     """The version to replace; 0: only if the key has no value; left out: any version."""
 
+    unconfirmed: WriteUnconfirmed | None = None
+    """Set if the entry is written, but has too few copies."""
+
     class Meta:
         model = EntryRow
         fields = ("key", "value")
@@ -80,8 +83,10 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         key = given.get("key") or literal(self.instance.key)
         try:
             self._write(key, given["value"], given["seen"])
-        except (WriteUnanswered, WriteUnconfirmed) as error:
-            raise forms.ValidationError(str(error)) from None
+        except WriteUnconfirmed as warning:
+            self.unconfirmed = warning
+        except WriteUnanswered as unknown:
+            raise forms.ValidationError(str(unknown)) from None
         except GossipError as error:
             raise forms.ValidationError(in_line(f"Nothing was changed: {error}")) from None
         return given

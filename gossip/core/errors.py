@@ -69,13 +69,9 @@ class WriteUnconfirmed(GossipError):
     repeat the write blindly: a condition would fail, and an increment would count twice.
     """
 
-    def __init__(self, copies: int) -> None:
-        super().__init__(copies)
+    def __init__(self, copies: int, detail: str = "") -> None:
+        super().__init__(detail or f"the write is made and spreads; confirmed copies: {copies}")
         self.copies = copies
-
-    def __str__(self) -> str:
-        confirmed = "1 copy is" if self.copies == 1 else f"{self.copies} copies are"
-        return f"the write is made and spreads, but only {confirmed} confirmed"
 
 
 class WriteUnanswered(GossipError):

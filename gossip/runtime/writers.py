@@ -112,7 +112,7 @@ class Writers:
         elif effect.confirmed:
             reply.set_result(effect)
         else:
-            reply.set_exception(WriteUnconfirmed(effect.copies))
+            reply.set_exception(WriteUnconfirmed(effect.copies, effect.detail))
 
     async def settle(self, within: float) -> None:
         """Refuse new writes, and give the others these seconds to be answered."""
@@ -127,7 +127,8 @@ class Writers:
             if reply.done():
                 continue
             if request in self._made:
-                reply.set_exception(WriteUnconfirmed(1))
+                detail = "the write is made, but the node stopped before it had counted the copies"
+                reply.set_exception(WriteUnconfirmed(1, detail))
             elif request in self.committing:
                 reply.set_exception(WriteUnanswered("the node is stopping"))
             else:

@@ -40,6 +40,7 @@ from gossip.runtime.senders import SendRefused
 from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Change, ChangeKind, Subscription, Watch, WatchEnded, WatchRefused
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.writers import Written
 from gossip.services.batches import (
     Write,
     abatch,
@@ -96,11 +97,11 @@ __all__ = [
     "Outgoing", "PeerCounts", "Present", "Readiness", "Record", "Sample", "SendRefused", "Simple",
     "Subscription", "Unavailable", "UnknownKey", "UnknownMember", "Vitals", "Watch", "WatchCounts",
     "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "WriteUnconfirmed",
-    "aaside", "aask", "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries", "aforget",
-    "aget", "ahealth", "ahistory", "alisten", "amembers", "amerge", "aoverview", "areply", "asend",
-    "asend_many", "aset", "aside", "ask", "ask_for_links", "aslices", "atag", "atags", "auntag",
-    "avitals", "batch", "checked_key", "delete", "delete_prefix", "drop_aside", "entries", "forget",
-    "get", "health", "history", "listen", "listener_counts", "members", "merge", "overview",
-    "ready", "reply", "send", "send_many", "set", "slices", "stale_for", "tag", "tags", "untag",
-    "vitals", "watch", "watch_counts",
+    "Written", "aaside", "aask", "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries",
+    "aforget", "aget", "ahealth", "ahistory", "alisten", "amembers", "amerge", "aoverview",
+    "areply", "asend", "asend_many", "aset", "aside", "ask", "ask_for_links", "aslices", "atag",
+    "atags", "auntag", "avitals", "batch", "checked_key", "delete", "delete_prefix", "drop_aside",
+    "entries", "forget", "get", "health", "history", "listen", "listener_counts", "members",
+    "merge", "overview", "ready", "reply", "send", "send_many", "set", "slices", "stale_for", "tag",
+    "tags", "untag", "vitals", "watch", "watch_counts",
 ]  # fmt: skip

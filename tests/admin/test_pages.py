@@ -4,10 +4,11 @@ import re
 
 import msgspec
 import pytest
+from django.contrib.admin.models import LogEntry
 from django.contrib.auth.models import User
 from django.test import Client
 
-from gossip.core.errors import WriteRefused
+from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.core.members.record import PeerRecord
 from gossip.runtime.ports import Unavailable
 from gossip.stores.rows import upsert_peers
@@ -145,3 +146,14 @@ def test_members_are_shown_and_found_with_their_tags(client: Client, port: FakeP
     port.know("0xb", tags={"role": "idle"})
     page = client.get("/admin/now/members/", {"q": "role=signer"}).content.decode()
     assert re.findall(r'class="tag">(.*?)<', page) == ["role=signer", "note=&lt;b&gt;"]
+
+
+def test_an_unconfirmed_write_is_saved_and_logged_with_a_warning(
+    client: Client, port: FakePort
+) -> None:
+    port.refusal = WriteUnconfirmed(1, "the write has too few copies")
+    form = {"key": "k", "value": "1", "seen": "0"}
+    page = client.post("/admin/gossip/entryrow/add/", form, follow=True).content.decode()
+    assert "he write has too few copies" in page
+    assert "Nothing was changed" not in page
+    assert LogEntry.objects.get().is_addition()

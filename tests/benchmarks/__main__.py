@@ -14,6 +14,7 @@ from pathlib import Path
 from tests.benchmarks import (
     bulk,
     caches,
+    copies,
     cost,
     failures,
     flooding,
@@ -34,6 +35,7 @@ from tests.support.revision import ROOT
 KEPT = ROOT / ".benchmarks.jsonl"
 CASES = {
     "spreading": spreading.CASE,
+    "copies": copies.CASE,
     "failures": failures.CASE,
     "halves": halves.CASE,
     "twenty": twenty.CASE,

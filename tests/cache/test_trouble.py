@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from django.core.exceptions import ImproperlyConfigured
 
 from gossip import services
 from gossip.cache import GossipCache, writes
@@ -123,3 +124,32 @@ async def test_a_write_that_came_between_is_not_lost(
     await cache.aset("k", 1)
     await overtaken(journal, getattr(cache, name)("k"))
     assert {entry.key: entry.data async for entry in services.aentries()} == expected
+
+
+@pytest.mark.parametrize("name", sorted(ALL.keys() - {"get", "has_key", "get_many"}))
+async def test_every_write_asks_for_the_copies_of_the_options(
+    journal: MemoryJournal, name: str
+) -> None:
+    careful = GossipCache("", {"KEY_PREFIX": "p", "OPTIONS": {"copies": 2}})
+    if name not in {"add", "get_or_set"}:
+        await cache.aset("k", 1)
+    before = await services.aget("p/k")
+    # A node in memory has no peer that could confirm.
+    with pytest.raises(services.WriteRefused, match="2 copies"):
+        await getattr(careful, f"a{name}")(*ALL[name])
+    with pytest.raises(services.WriteRefused, match="2 copies"):
+        await asyncio.to_thread(getattr(careful, name), *ALL[name])
+    assert await services.aget("p/k") == before
+
+
+async def test_an_unconfirmed_increment_is_not_repeated(port: FakePort) -> None:
+    await cache.aset("k", 1)
+    port.refusal = services.WriteUnconfirmed(1)
+    with pytest.raises(services.WriteUnconfirmed):
+        await cache.aincr("k")
+
+
+@pytest.mark.parametrize("options", [{"copies": 0}, {"COPIES": "most"}])
+def test_invalid_copies_are_a_mistake_in_the_settings(options: dict[str, object]) -> None:
+    with pytest.raises(ImproperlyConfigured, match="copies"):
+        GossipCache("", {"OPTIONS": options})

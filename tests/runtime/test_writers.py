@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from gossip.core.effects import Reply
-from gossip.core.errors import WriteRefused
+from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.core.events import KeyWrite, WriteRequested
 from gossip.runtime import writers as module
 from gossip.runtime.writers import LARGE_WAITING, SMALL_KEYS, Writers
@@ -57,3 +57,32 @@ async def test_a_batch_takes_room_by_its_size() -> None:
     writers = Writers(answer, lambda _: None, lambda: False, 10)
     crowd = [writers.write(LARGE[: SMALL_KEYS + 1]) for _ in range(2 * LARGE_WAITING)]
     assert {each.result for each in await asyncio.gather(*crowd)} == {()}
+
+
+async def test_large_batches_wait_for_their_copies_side_by_side() -> None:
+    asked: list[WriteRequested] = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    first, second = (asyncio.create_task(writers.write(LARGE, 3)) for _ in range(2))
+    await until(lambda: asked)
+    assert len(asked) == 1
+    writers.committed([asked[0].request])
+    await until(lambda: len(asked) == 2)
+    writers.reply(Reply(asked[0].request, copies=3))
+    writers.reply(Reply(asked[1].request, copies=2, confirmed=False))
+    assert (await first).copies == 3
+    with pytest.raises(WriteUnconfirmed) as late:
+        await second
+    assert late.value.copies == 2
+
+
+async def test_a_stop_tells_each_writer_how_far_its_write_got() -> None:
+    asked: list[WriteRequested] = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10, copies="all")
+    tasks = [asyncio.create_task(writers.write(LARGE[:1])) for _ in range(3)]
+    await until(lambda: len(asked) == 3)
+    assert {each.copies for each in asked} == {"all"}
+    writers.committing.update(each.request for each in asked[:2])
+    writers.committed([asked[0].request])
+    writers.dismiss()
+    errors = await asyncio.gather(*tasks, return_exceptions=True)
+    assert list(map(type, errors)) == [WriteUnconfirmed, WriteUnanswered, WriteRefused]

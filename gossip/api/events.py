@@ -9,13 +9,13 @@ import msgspec
 from gossip import services
 from gossip.api.responses import iso
 from gossip.services import Change, ChangeKind, Watch
+from gossip.services.cluster import mark
 
 HEARTBEAT: Final = 15.0
 """Seconds of silence after which a comment shows client and proxies that the stream is alive.
 Common timeouts are 30 and 60."""
 RETRY: Final = 3_000
 """Milliseconds after which a refused browser connects again, as after a lost connection."""
-COMMENT: Final = b":\n\n"
 KEPT: Final = 2 * 1_048_576
 """Bytes of changes whose texts are kept: more than the largest batch of writes."""
 
@@ -63,6 +63,12 @@ async def stream(
             yield end(ended.reason, str(ended))
 
 
+def comment() -> bytes:
+    """Return a heartbeat, with the word of `Gossip-Stale` while the node is in doubt."""
+    word = mark()
+    return b": %b\n\n" % word.encode() if word else b":\n\n"
+
+
 def come_again(refusal: Exception) -> bytes:
     """Return a stream that ends at once: an `EventSource` gives up after any status but 200."""
     return b"retry: %d\n%b" % (RETRY, end("refused", str(refusal)))
@@ -95,7 +101,7 @@ async def _next(watch: Watch, heartbeat: float) -> bytes:
         async with asyncio.timeout(heartbeat):
             changes = await watch.batch()
     except TimeoutError:
-        return COMMENT
+        return comment()
     return b"".join(map(_texts.of, changes))
 
 

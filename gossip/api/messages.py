@@ -78,7 +78,7 @@ async def replies(query: Outgoing, wait: float, heartbeat: float) -> AsyncIterat
     """Send a query and yield the lines of its replies. Only the first step raises."""
     async with services.aask(query.topic, query.value, to=query.to, wait=wait) as listener:
         # Some servers and proxies send the status only with the first bytes of the body.
-        yield events.COMMENT
+        yield events.comment()
         async for text in _events(listener, "reply", heartbeat):
             yield text
 
@@ -91,7 +91,7 @@ async def _events(
             async with asyncio.timeout(heartbeat):
                 items = await listener.batch()
         except TimeoutError:
-            yield events.COMMENT
+            yield events.comment()
         except services.WatchEnded as ended:
             yield events.end(ended.reason, str(ended))
             return

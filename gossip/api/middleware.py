@@ -15,7 +15,7 @@ from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 from django.utils.cache import patch_vary_headers
 
-from gossip.api.responses import empty, failure
+from gossip.api.responses import STALE, empty, failure
 
 GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
@@ -32,7 +32,7 @@ PERMISSIONS = {
     "Access-Control-Allow-Headers": (
         "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID"
     ),
-    "Access-Control-Expose-Headers": "Age, ETag, Expires-At, Retry-After",
+    "Access-Control-Expose-Headers": f"Age, ETag, Expires-At, {STALE}, Retry-After",
     # Seconds for which a browser may remember a preflight. Chrome's upper bound is 7200.
     "Access-Control-Max-Age": "600",
 }

@@ -10,9 +10,11 @@ import msgspec
 from django.http import HttpResponse, StreamingHttpResponse
 
 from gossip.core.replica.entries import Entry
-from gossip.runtime.writers import Written
+from gossip.services import Written
 
 CONTENT_TYPE = "application/json"
+STALE = "Gossip-Stale"
+"""The header with the word of `gossip.services.cluster.mark`."""
 CHUNK = 65_536
 """Bytes that a stream collects before it sends them: as many as Django sends in one message."""
 

@@ -35,6 +35,8 @@ STREAM: Final = "/stream"
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
 """For a peer that runs on the same machine as the process that forwards it."""
+WORKER: Final = "worker"
+"""The word of `NodePort.stale` in a process that answers without the one that runs the node."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
 """The methods that may have changed something if their answer is lost."""
 
@@ -87,6 +89,10 @@ class Answer(msgspec.Struct, frozen=True, array_like=True):
     number: int
     result: msgspec.Raw
     fault: Fault | None = None
+    stale: str | None = None
+    """`NodePort.stale` at the time of this answer, so that nobody needs a call for it."""
+    partial: bool = False
+    """`NodePort.partial`, in the answers of a listing."""
 
 
 _ERRORS: Final[dict[str, type[GossipError]]] = {
@@ -136,15 +142,15 @@ def arguments_of(asked: Call) -> tuple[Any, ...]:
     return found
 
 
-def returned(number: int, result: Any) -> Answer:
+def returned(number: int, result: Any, stale: str | None = None, partial: bool = False) -> Answer:
     """Return the answer that carries this result."""
-    return Answer(number, msgspec.Raw(encode(result)))
+    return Answer(number, msgspec.Raw(encode(result)), None, stale, partial)
 
 
-def refused(number: int, error: GossipError) -> Answer:
+def refused(number: int, error: GossipError, stale: str | None = None) -> Answer:
     """Return the answer that makes the calling process raise this error."""
     fault = Fault(type(error).__name__, str(error), vars(error))
-    return Answer(number, msgspec.Raw(encode(None)), fault)
+    return Answer(number, msgspec.Raw(encode(None)), fault, stale)
 
 
 def result_of(method: Callable[..., object], result: msgspec.Raw) -> Any:

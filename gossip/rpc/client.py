@@ -67,6 +67,10 @@ class RpcClient:
         self._outage = Outage("worker")
         self.trouble = NO_WORKER
         """Why nobody answers, for people."""
+        self.stale: str | None = None
+        """`NodePort.stale`, as the answer has it that a caller got last."""
+        self.partial = False
+        """Likewise `NodePort.partial`."""
 
     @property
     def connected(self) -> bool:
@@ -106,7 +110,7 @@ class RpcClient:
         if a write was sent and its answer is lost.
         """
         session = await self._connected()
-        result: T = calls.result_of(method, await session.ask(method, arguments))
+        result: T = calls.result_of(method, self._result(await session.ask(method, arguments)))
         return result
 
     async def stream(
@@ -120,9 +124,9 @@ class RpcClient:
             while True:
                 async with patience(within):
                     answer = calls.decode_answer(await connection.recv(decode=False))
-                if answer.fault is not None:
-                    raise calls.raised(answer.fault)
-                if (item := calls.result_of(method, answer.result)) is None:
+                if method is RemotePort.entries:
+                    self.partial = answer.partial
+                if (item := calls.result_of(method, self._result(answer))) is None:
                     return
                 yield item
                 # `recv` returns at once for messages that came together: let other tasks run.
@@ -152,6 +156,13 @@ class RpcClient:
     def kept_at(self, method: Callable[..., object]) -> float:
         """Return the monotonic time of the result of `last`; minus infinity if there is none."""
         return self._kept.get(method, (-inf, None))[0]
+
+    def _result(self, answer: calls.Answer) -> msgspec.Raw:
+        """Note the mark of an answer, and return its result or raise its error."""
+        self.stale = answer.stale
+        if answer.fault is not None:
+            raise calls.raised(answer.fault)
+        return answer.result
 
     async def _connected(self) -> "_Session":
         """Return the connection for calls; wait for a new one if it was lost just now."""
@@ -200,7 +211,8 @@ class RpcClient:
             async with patience(SILENT):
                 for method, lasts in KEPT.items():
                     if monotonic() - self.kept_at(method) >= lasts:
-                        self._kept[method] = monotonic(), await session.ask(method, ())
+                        asked_at = monotonic()
+                        self._kept[method] = asked_at, self._result(await session.ask(method, ()))
         except (TimeoutError, GossipError):
             session.give_up("the worker does not answer")
             return
@@ -242,14 +254,14 @@ class _Session:
         self._lost = lost
         self._outbox = Outbox(connection, tasks)
         self._numbers = count(1)
-        self._asked: dict[int, tuple[str, asyncio.Future[msgspec.Raw]]] = {}
+        self._asked: dict[int, tuple[str, asyncio.Future[calls.Answer]]] = {}
         self._reading = asyncio.create_task(self._read(), name="answers")
 
     async def ask(
         self, method: Callable[..., object], arguments: tuple[object, ...]
-    ) -> msgspec.Raw:
+    ) -> calls.Answer:
         number = next(self._numbers)
-        answer: asyncio.Future[msgspec.Raw] = asyncio.get_running_loop().create_future()
+        answer: asyncio.Future[calls.Answer] = asyncio.get_running_loop().create_future()
         self._asked[number] = method.__name__, answer
         try:
             self._outbox.put(calls.call(number, method, arguments))
@@ -281,12 +293,8 @@ class _Session:
             while True:
                 for answer in calls.decode_answers(await self._connection.recv(decode=False)):
                     _, waiting = self._asked.get(answer.number, (None, None))
-                    if waiting is None or waiting.done():
-                        continue
-                    if answer.fault is None:
-                        waiting.set_result(answer.result)
-                    else:
-                        waiting.set_exception(calls.raised(answer.fault))
+                    if waiting is not None and not waiting.done():
+                        waiting.set_result(answer)
         except ConnectionClosed:
             pass
         except msgspec.DecodeError as error:

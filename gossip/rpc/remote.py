@@ -13,7 +13,7 @@ from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
-from gossip.rpc.calls import Method, P, RemotePort, T
+from gossip.rpc.calls import WORKER, Method, P, RemotePort, T
 from gossip.rpc.client import NO_WORKER, SILENT, RpcClient
 from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.server import Address
@@ -111,13 +111,23 @@ class RemoteNode:
             return monotonic() - self._view_at
         return self.client.silent_for
 
+    @property
+    def stale(self) -> str | None:
+        return self.client.stale if self.client.connected else WORKER
+
+    @property
+    def partial(self) -> bool:
+        return self.client.partial
+
     async def get(self, key: str) -> Entry | None:
         try:
             return await self._asked(RemotePort.get, key)
         except Unsure:
             raise
         except Unavailable:
-            return await self._stored.get(key)
+            entry = await self._stored.get(key)
+            self._stand_in()
+            return entry
 
     async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`. If the node is lost on the way, the database has the rest."""
@@ -133,7 +143,9 @@ class RemoteNode:
             raise
         except Unavailable:
             async for stored in self._stored.entries(prefix, after):
+                self._stand_in()
                 yield stored
+            self._stand_in()
 
     async def members(self) -> list[MemberView]:
         return await self._latest(RemotePort.members)
@@ -146,7 +158,7 @@ class RemoteNode:
         reasons = tuple(dict.fromkeys((*found.reasons, *self.reasons)))
         # Callers take this for the present time, also while the node is away.
         me = msgspec.structs.replace(found.me, last_seen=instant().wall)
-        return msgspec.structs.replace(found, me=me, reasons=reasons)
+        return msgspec.structs.replace(found, me=me, reasons=reasons, stale=self.stale)
 
     async def vitals(self) -> Vitals:
         return await self._latest(RemotePort.vitals)
@@ -185,10 +197,15 @@ class RemoteNode:
         try:
             return await self._asked(method)
         except Unavailable:
+            self._stand_in()
             if not self._view_is_newer(method):
                 return self.client.last(method)
         cached: T = getattr(self._view, method.__name__)
         return cached
+
+    def _stand_in(self) -> None:
+        """Mark an answer that is not the worker's, even if the worker is back by now."""
+        self.client.stale = WORKER
 
     def _view_is_newer(self, method: Method[[], T]) -> bool:
         return self._view_at > self.client.kept_at(method)

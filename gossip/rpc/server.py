@@ -152,7 +152,7 @@ class RpcServer:
                     await self._check()
                 except Unavailable as error:
                     for asked in group:
-                        answers.put(calls.refused(asked.number, error))
+                        answers.put(calls.refused(asked.number, error, calls.WORKER))
                     continue
                 for asked in group:
                     answering = self._answer(answers, asked)
@@ -169,13 +169,14 @@ class RpcServer:
     async def _answer(self, answers: Outbox, asked: calls.Call) -> None:
         try:
             method = getattr(self._port, asked.method)
-            answer = calls.returned(asked.number, await method(*calls.arguments_of(asked)))
+            result = await method(*calls.arguments_of(asked))
+            answer = calls.returned(asked.number, result, self._port.stale)
         except GossipError as error:
-            answer = calls.refused(asked.number, error)
+            answer = calls.refused(asked.number, error, self._port.stale)
         except Exception as error:  # noqa: BLE001  # a bug: the caller must not wait for ever
             _log.error("request_failed", exc_info=error)
             failure = WriteUnanswered if asked.method in calls.WRITING else Unavailable
-            answer = calls.refused(asked.number, failure("the node failed to answer"))
+            answer = calls.refused(asked.number, failure("the node failed to answer"), calls.WORKER)
         answers.put(answer)
 
     # Streams
@@ -183,7 +184,9 @@ class RpcServer:
     async def _answer_stream(self, connection: ServerConnection) -> None:
         asked = calls.decode_call(await connection.recv(decode=False))
         items = self._streams[asked.method](*calls.arguments_of(asked))
-        sending = asyncio.create_task(self._send(connection, items))
+        sending = asyncio.create_task(
+            self._send(connection, items, listing=asked.method == "entries")
+        )
         # Notice when the reader leaves: the next change may be hours away.
         closed = asyncio.create_task(connection.wait_closed())
         try:
@@ -192,18 +195,24 @@ class RpcServer:
             await cancel(sending, closed)
 
     async def _send(
-        self, connection: ServerConnection, items: AsyncGenerator[object, None]
+        self, connection: ServerConnection, items: AsyncGenerator[object, None], *, listing: bool
     ) -> None:
         """Send all items, and their end, without which a broken stream would look complete."""
+        port = self._port
         with suppress(ConnectionClosed):
             try:
                 await self._check()
                 async with aclosing(items):
-                    async for item in items:
-                        await connection.send(calls.encode(calls.returned(0, item)))
-                end = calls.returned(0, None)
+                    item = await anext(items, None)
+                    # Once, because it looks at every withheld key.
+                    omits = listing and port.partial
+                    while item is not None:
+                        answer = calls.returned(0, item, port.stale, omits)
+                        await connection.send(calls.encode(answer))
+                        item = await anext(items, None)
+                end = calls.returned(0, None, port.stale, omits)
             except GossipError as error:
-                end = calls.refused(0, error)
+                end = calls.refused(0, error, port.stale)
             await connection.send(calls.encode(end))
 
     async def _entries(self, prefix: str, after: str) -> AsyncGenerator[list[Entry], None]:

@@ -75,6 +75,14 @@ class InProcessPort:
     def stale_for(self) -> float:
         return 0.0
 
+    @property
+    def stale(self) -> str | None:
+        return self._node.stale
+
+    @property
+    def partial(self) -> bool:
+        return self._node.partial
+
     async def get(self, key: str) -> Entry | None:
         entry = self._node.get(key)
         if self._node.unsure(key) and (entry is None or not entry.lasts(instant().wall)):
@@ -100,7 +108,8 @@ class InProcessPort:
 
     async def _wait_for_catch_up(self) -> None:
         ends = self._loop.time() + CATCH_UP_WITHIN
-        while self._node.catching_up and self._loop.time() < ends:  # noqa: ASYNC110  # no event says so
+        # A node that stops will not catch up, and its server will not wait for the answer.
+        while self._node.catching_up and self._driver.accepting and self._loop.time() < ends:  # noqa: ASYNC110  # no event says so
             await asyncio.sleep(_POLL)
 
     async def _wait_until_sure(self, key: str | None = None) -> None:

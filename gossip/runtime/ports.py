@@ -186,6 +186,17 @@ class NodePort(Protocol):
         Reads still work, but may miss what peers have changed, or what has expired, since then.
         """
 
+    @property
+    def stale(self) -> str | None:
+        """Why the latest answer may be partial: a word of `Node.stale`, or `worker`; else None.
+
+        Read it right after that answer. It does not ask the node.
+        """
+
+    @property
+    def partial(self) -> bool:
+        """Like `stale`: whether the latest listing omits damaged or withheld keys."""
+
     async def get(self, key: str) -> Entry | None:
         """Return the entry of this key, be it a tombstone; None for a key never written."""
 

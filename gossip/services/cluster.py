@@ -163,6 +163,16 @@ def stale_for() -> float:
     return serving_port().stale_for
 
 
+def mark(*, listing: bool = False) -> str | None:
+    """Return the word that says why the answer just received may be partial; None without doubt.
+
+    `listing`: whether that answer lists keys. Does not ask the node, and never raises.
+    """
+    if (found := serving.running()) is None:
+        return None
+    return found.port.stale or ("partial" if listing and found.port.partial else None)
+
+
 async def _members(port: NodePort, status: str | None) -> list[MemberView]:
     if status == "absent":
         return await port.absent()

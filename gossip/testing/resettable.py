@@ -108,6 +108,14 @@ class ResettableNode:
     def catching_up(self) -> bool:
         return self._core.catching_up
 
+    @property
+    def stale(self) -> str | None:
+        return self._core.stale
+
+    @property
+    def partial(self) -> bool:
+        return self._core.partial
+
 
 def counting(seen: Overview, members: Iterable[MemberView]) -> Overview:
     """Return the overview with the numbers of these members."""

@@ -102,7 +102,8 @@ async def test_a_page_of_a_named_origin_may_read(
     client = configure(cors_origins=frozenset({APP}))
     answer = await client.get(path, headers={"Origin": APP})
     assert answer.headers["Access-Control-Allow-Origin"] == APP
-    assert answer.headers["Access-Control-Expose-Headers"] == "Age, ETag, Expires-At, Retry-After"
+    exposed = answer.headers["Access-Control-Expose-Headers"]
+    assert exposed == "Age, ETag, Expires-At, Gossip-Stale, Retry-After"
     assert answer.headers["Vary"] == "Origin"
 
 

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from pytest_django.plugin import DjangoDbBlocker
 
-from gossip.core.errors import WriteUnanswered
+from gossip.core.errors import WriteUnanswered, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
 from gossip.core.stats import Stats
@@ -19,6 +19,7 @@ from gossip.rpc.calls import RemotePort
 from gossip.rpc.local import local_address, serve_locally
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
+from gossip.rpc.stored import StoredEntries
 from gossip.rpc.view import parse, take
 from gossip.runtime.ports import STEP, Unavailable
 from gossip.runtime.timers import instant
@@ -226,3 +227,37 @@ async def test_a_process_seldom_asks_for_the_members_that_nobody_wants(
     await world.remote.members()
     assert asked["members"] == 1
     await world.stop()
+
+
+async def test_copies_and_their_time_out_travel(world: World) -> None:
+    assert (await world.remote.write("k", b"1", copies=3)).copies == 3
+    assert (await world.remote.batch([], "all")).copies == 1
+    world.node.refusal = WriteUnconfirmed(2, "the write is made")
+    with pytest.raises(WriteUnconfirmed, match="the write is made") as late:
+        await world.remote.merge([], 3)
+    assert late.value.copies == 2
+    await world.stop()
+
+
+async def test_each_answer_brings_the_doubt_of_the_node(world: World) -> None:
+    for world.node.stale in ("minority", None):
+        await world.remote.get("k")
+        assert world.remote.stale == world.node.stale
+    for world.node.stale, world.node.partial in (("behind", True), (None, False)):
+        await world.listed()
+        assert (world.remote.stale, world.remote.partial) == (world.node.stale, world.node.partial)
+    # The worker is connected, but the answer is from the database.
+    world.node.unavailable = Unavailable("another process has taken over")
+    assert await world.remote.get("k0001") == STORED[1]
+    assert world.remote.stale == "worker"
+    await world.stop()
+    assert (await world.remote.overview()).stale == "worker"
+
+
+async def test_reads_are_refused_and_not_cancelled_when_this_process_stops(alias: str) -> None:
+    stored = StoredEntries(alias)
+    reads = [asyncio.create_task(stored.get("k0001")) for _ in range(200)]
+    await asyncio.sleep(0)
+    stored.close()
+    results = await asyncio.gather(*reads, stored.get("k0001"), return_exceptions=True)
+    assert set(map(type, results)) - {Entry} == {Unavailable}

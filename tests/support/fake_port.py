@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
-from gossip.core.errors import WriteRefused, WriteUnanswered
+from gossip.core.errors import GossipError, WriteRefused
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.core.members.record import PeerRecord
 from gossip.core.posts import Message, Outgoing
@@ -52,12 +52,14 @@ class FakePort:
         self.views: list[MemberView] = []
         self.ready = True
         self.stale_for = 0.0
+        self.stale: str | None = None
+        self.partial = False
         self.unavailable: Unavailable | None = None
         """If set, every read and every step of a read raises it."""
         self.catching_up = False
         """Whether absent keys, listings and watches raise `Unsure`; see `fall_behind`."""
         self.refused_as_behind = 0
-        self.refusal: WriteRefused | WriteUnanswered | None = None
+        self.refusal: GossipError | None = None
         """If set, every write raises it."""
         self.gate = asyncio.Event()
         """Writes wait for this event as for a commit; it is set unless a test clears it."""

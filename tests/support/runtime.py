@@ -76,6 +76,8 @@ class ScriptedNode:
         self.instants: list[Instant] = []
         self.held: dict[str, Entry] = {}
         self.catching_up = False
+        self.stale: str | None = None
+        self.partial = False
 
     def handle(self, event: Event, now: Instant) -> list[Effect]:
         self.events.append(event)

@@ -18,6 +18,7 @@ from rest_framework.serializers import CharField, DictField, JSONField
 
 from gossip.api import serializers
 from gossip.api.fields import CountField
+from gossip.api.responses import STALE
 from gossip.api.schema import bodies
 from gossip.api.schema.bodies import ErrorSerializer, TrueField, success
 from gossip.api.urls import VIEWS
@@ -79,6 +80,12 @@ _CONDITIONS: Final = (
     _header("If-None-Match", "Only if the key has no value", enum=["*"]),
 )
 _AGE: Final = _header("Age", "Seconds since the node last reported, if long", response=[200, 304])
+_STALE: Final = _header(
+    STALE,
+    "Only while the node knows that its view may be partial: why",
+    enum=["provisional", "behind", "minority", "worker", "partial"],
+    response=[200, 201, 202, 304, 404, 409, 412, 503, 504],
+)
 _OF_ERRORS: Final = (
     _header("WWW-Authenticate", "`Bearer`; `Basic` for reading", response=[401]),
     _header("Retry-After", "Seconds", response=[429, 503]),
@@ -313,6 +320,8 @@ class NodeSchema(AutoSchema):
             parameters.insert(0, type(view.query))
         if self.method == "GET" and view.tells_age:
             parameters.append(_AGE)
+        if view.marked:
+            parameters.append(_STALE)
         return parameters
 
     def get_request_serializer(self) -> Any:

@@ -18,7 +18,8 @@ from gossip import services
 from gossip.api.exceptions import EXPECTED, exception_handler
 from gossip.api.permissions import CHALLENGE, LOGIN, Access
 from gossip.api.renderers import FirstRenderer, JSONRenderer
-from gossip.api.responses import empty, json_text
+from gossip.api.responses import STALE, empty, json_text
+from gossip.services.cluster import mark
 
 Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
@@ -53,16 +54,22 @@ class NodeView(APIView):
 
     tells_age = True
     """Whether the answer is data of the node, which may be old in another process."""
+    marked = True
+    """Whether answers are about keys or members, and say so if the node is in doubt."""
+    lists_keys = False
+    """Whether `GET` lists keys, and may omit some."""
 
     async def dispatch(  # type: ignore[override]  # Django awaits the views of a class like this
         self, request: HttpRequest, *args: Any, **kwargs: Any
     ) -> HttpResponseBase:
         self.request = self.initialize_request(request, *args, **kwargs)
         self.headers: dict[str, str] = {}
+        admitted = False
         try:
             # Before the permissions: an unknown method is 405 for everybody.
             handler = self._handler(request.method or "")
             self.initial(self.request, *args, **kwargs)
+            admitted = True
             response = await handler(self.request, *args, **kwargs)
             if isinstance(response, Response):
                 response = _rendered(self.finalize_response(self.request, response))
@@ -72,6 +79,10 @@ class NodeView(APIView):
                 _tell_age(response)
         except EXPECTED as error:
             response = self.handle_exception(error)
+        if admitted and self.marked:
+            listing = self.lists_keys and request.method in {"GET", "HEAD"}
+            if word := mark(listing=listing):
+                response.headers[STALE] = word
         # Otherwise caches may keep any answer for as long as they like, even a 404.
         response.headers.setdefault("Cache-Control", "no-cache")
         if request.method == "HEAD":

@@ -36,6 +36,7 @@ class ExportView(NodeView):
     """`/gossip/export`."""
 
     query = ExportQuerySerializer()
+    lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries and tombstones, as the file that `gossipnode export` writes."""

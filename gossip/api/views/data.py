@@ -19,7 +19,7 @@ from gossip.api.responses import acknowledged, begin, empty, failure, iso, strea
 from gossip.api.serializers import PageQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.entries import Entry
-from gossip.runtime.writers import Written
+from gossip.services import Written
 from gossip.services.data import adelete_counted, aset_counted
 
 # RFC 9745: since 2026-12-25.
@@ -32,6 +32,7 @@ class DataView(NodeView):
     """`/gossip/data`."""
 
     query = PageQuerySerializer()
+    lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All keys with a value, in their order."""
@@ -109,6 +110,7 @@ class StateView(NodeView):
     """`/gossip/state`, from which peers pull."""
 
     query = PageQuerySerializer()
+    lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries with their versions; a deleted key has no value."""

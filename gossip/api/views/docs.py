@@ -34,6 +34,7 @@ class SchemaView(NodeView):
     """`/api/schema`."""
 
     tells_age = False
+    marked = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         """This document."""
@@ -49,6 +50,7 @@ class DocsView(NodeView):
     """`/api/docs`."""
 
     tells_age = False
+    marked = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         if not apps.is_installed("drf_spectacular_sidecar"):

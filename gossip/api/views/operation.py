@@ -16,6 +16,7 @@ class AliveView(NodeView):
 
     permission_classes = ()
     tells_age = False
+    marked = False
 
     async def get(self, _request: Request) -> Response:
         """Whether the process answers."""
@@ -27,6 +28,7 @@ class ReadyView(NodeView):
 
     permission_classes = ()
     tells_age = False
+    marked = False
 
     async def get(self, _request: Request) -> HttpResponse:
         """Whether the node can serve."""
@@ -40,6 +42,8 @@ class ReadyView(NodeView):
 class MetricsView(NodeView):
     """`/metrics`."""
 
+    marked = False
+
     async def get(self, _request: Request) -> HttpResponse:
         """Metrics for Prometheus."""
         body = await metrics.exposition()
@@ -52,6 +56,7 @@ class LinkView(NodeView):
 
     permission_classes = ()
     tells_age = False
+    marked = False
 
     async def get(self, _request: Request) -> HttpResponse:
         message = (

@@ -8,8 +8,18 @@ from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 from gossip.core.effects import CloseLink, Commit, Dial, Effect, Fetch, Notice, Send, StoreEntry
-from gossip.core.events import DialFailed, Fetched, LinkBlocked, LinkId, LinkOpened, LinkWritable
+from gossip.core.events import (
+    Copies,
+    DialFailed,
+    Fetched,
+    KeyWrite,
+    LinkBlocked,
+    LinkId,
+    LinkOpened,
+    LinkWritable,
+)
 from gossip.core.limits import Limits
+from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.addresses import api_url, gossip_url
@@ -34,7 +44,9 @@ LIMITS = Limits(
     outbox_entries=20,
     pending_writes=8,
     slice_entries=2,
+    copies_bytes=12_000,
 )
+_COPIES: tuple[Copies, ...] = 1, 1, 2, 3, "all"
 
 
 class Attack:
@@ -88,7 +100,8 @@ class Attack:
                 del self._links[link]
                 self._done(subject.lose(link, rng.choice([None, 1000, 4409, 4410])))
             case 5:
-                _, effects = subject.begin(rng.choice(KEYS), rng.choice([None, b"1", b'"own"']))
+                write = KeyWrite(rng.choice(KEYS), rng.choice([None, b"1", b'"own"']))
+                _, effects = subject.begin_batch(write, copies=rng.choice(_COPIES))
                 self._done(effects)
             case _:
                 self.frames += 1
@@ -105,6 +118,8 @@ class Attack:
                 return
             case 1 | 2:
                 introduction = plain_join(peer)
+            case 3:
+                introduction = join(peer, capabilities=(NATIVE, CONFIRMS))
             case _:
                 introduction = join(peer)
         self._done(self._subject.receive(link, introduction))

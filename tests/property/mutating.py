@@ -30,6 +30,7 @@ from tests.support.frames import (
     row,
     rows,
     sync,
+    wire,
 )
 
 LEARNED = 200
@@ -126,7 +127,7 @@ class Mutator:
 
     def _words(self, sender: str, roots: dict[str, Any]) -> Frame:
         rng = self._rng
-        match rng.randrange(7):
+        match rng.randrange(9):
             case 0:
                 return exchange(sender, "root", answer=rng.random() < 0.5, root=roots["root"])
             case 1 | 2 | 3:
@@ -136,8 +137,25 @@ class Mutator:
             case 5:
                 probe, about = rng.choice(["ping", "ack"]), rng.choice(["target", "asker"])
                 return exchange(sender, probe, **{about: rng.choice(PEERS)})
+            case 6 | 7:
+                return self._confirmation(sender, roots["root"])
             case _:
                 return rows(*(self._row() for _ in range(rng.randrange(4))), hops=rng.randrange(3))
+
+    def _confirmation(self, sender: str, told: Frame) -> Frame:
+        """An exchange about copies, or of a hand-over."""
+        rng = self._rng
+        number, stored = rng.randrange(20), rng.random() < 0.7
+        match rng.randrange(5):
+            case 0 | 1:
+                entries = [wire(entry) for entry in self._entries()]
+                return exchange(sender, "keep", n=number, entries=entries, hops=rng.randrange(3))
+            case 2:
+                return exchange(sender, "kept", n=number, stored=stored)
+            case 3:
+                return exchange(sender, "root", root=told, answer=True, leaving=True)
+            case _:
+                return exchange(sender, "pulled", stored=stored)
 
     def _pull(self, sender: str, told: Frame) -> Frame:
         """An exchange of two peers while one pulls from the other."""

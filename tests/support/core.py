@@ -28,6 +28,7 @@ from gossip.core.effects import (
 from gossip.core.events import (
     CommitFailed,
     Committed,
+    Copies,
     Event,
     FrameReceived,
     Instant,
@@ -183,10 +184,12 @@ class Subject:
         """Request a local write, without committing it."""
         return self.begin_batch(KeyWrite(key, value, only_if, lifetime))
 
-    def begin_batch(self, *writes: KeyWrite | Entry) -> tuple[RequestId, list[Effect]]:
+    def begin_batch(
+        self, *writes: KeyWrite | Entry, copies: Copies = 1
+    ) -> tuple[RequestId, list[Effect]]:
         """Request a batch, without committing it."""
         request = RequestId(next(self._requests))
-        return request, self.handle(WriteRequested(request, writes))
+        return request, self.handle(WriteRequested(request, writes, copies))
 
     def commit(self, *requests: RequestId) -> list[Effect]:
         return self.handle(Committed(requests))

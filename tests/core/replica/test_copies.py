@@ -1,0 +1,342 @@
+"""Writes that wait for copies: the writer's end, then the peer's."""
+
+from collections.abc import Iterable
+from typing import Any
+
+import pytest
+
+from gossip.core.effects import Commit, Effect, Reply
+from gossip.core.events import (
+    Copies,
+    KeyWrite,
+    LinkBlocked,
+    LinkId,
+    LinkWritable,
+    RequestId,
+    Started,
+    StopRequested,
+)
+from gossip.core.limits import Limits
+from gossip.core.members.record import CONFIRMS, NATIVE
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.standing import NEW
+from tests.support.core import Subject, bootstrapped, commits, pushed, replies, sent
+from tests.support.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
+
+CURRENT = (NATIVE, CONFIRMS)
+ONE = KeyWrite("k", b"1")
+
+
+def cluster(size: int = 2, **changes: Any) -> Subject:
+    """A node linked to peers a, b … on links 1, 2 …, which can confirm."""
+    subject = Subject(**changes)
+    for link, peer in enumerate("abcdef"[:size], 1):
+        subject.joined(link, peer, capabilities=CURRENT)
+    subject.wait(0.1)
+    return subject
+
+
+def ask(subject: Subject, copies: Copies, *writes: KeyWrite | Entry) -> list[Effect]:
+    return subject.begin_batch(*(writes or (ONE,)), copies=copies)[1]
+
+
+def requests(effects: Iterable[Effect]) -> list[RequestId]:
+    return [effect.request for effect in effects if isinstance(effect, Commit)]
+
+
+def write(subject: Subject, copies: Copies, *writes: KeyWrite | Entry) -> list[Effect]:
+    """Ask for a write, and commit it."""
+    [request] = requests(ask(subject, copies, *writes))
+    return subject.commit(request)
+
+
+def said(effects: Iterable[Effect], link: int, kind: str) -> list[Frame]:
+    exchanges = (frame["data"] for frame in sent(effects, link))
+    return [data for data in exchanges if isinstance(data, dict) and data.get("x") == kind]
+
+
+def kept_keys(effects: Iterable[Effect], link: int) -> list[str]:
+    return [each["key"] for keep in said(effects, link, "keep") for each in keep["entries"]]
+
+
+def answer(subject: Subject, link: int, asked: list[Effect], *, stored: bool = True) -> list[Reply]:
+    """Answer all `keep` frames of this link."""
+    answers = [
+        exchange("", "kept", n=keep["n"], stored=stored) for keep in said(asked, link, "keep")
+    ]
+    assert answers
+    return replies(effect for frame in answers for effect in subject.receive(link, frame))
+
+
+def outcome(answers: list[Reply]) -> tuple[int, bool]:
+    [reply] = answers
+    assert reply.refused is None
+    return reply.copies, reply.confirmed
+
+
+def refusal(subject: Subject, copies: Copies, *writes: KeyWrite | Entry) -> tuple[str | None, str]:
+    effects = ask(subject, copies, *writes)
+    assert not requests(effects)
+    [reply] = replies(effects)
+    return reply.refused, reply.detail
+
+
+# The writer's end
+
+
+def test_a_write_is_answered_once_when_enough_peers_have_stored_it() -> None:
+    subject = cluster(3)
+    asked = write(subject, 3)
+    assert subject.value("k") == b"1"
+    assert not replies(asked)
+    assert not answer(subject, 1, asked)
+    assert not answer(subject, 1, asked), "one peer is one copy"
+    [reply] = answer(subject, 3, asked)
+    assert (reply.entries, reply.copies, reply.confirmed) == ((subject.node.get("k"),), 3, True)
+    assert not answer(subject, 2, asked)
+    assert not replies(subject.wait(6.0))
+
+
+def test_each_peer_gets_the_entry_once() -> None:
+    subject = cluster(1)
+    subject.joined(2, "older")
+    subject.plain(3, "legacy")
+    effects = write(subject, 2) + subject.wait(0.5)
+    got = [(kept_keys(effects, link), pushed(effects, link)) for link in (1, 2, 3)]
+    assert got == [(["k"], []), ([], ["k"]), ([], ["k"])]
+
+
+def test_a_plain_write_asks_nobody() -> None:
+    effects = write(cluster(), 1)
+    assert outcome(replies(effects)) == (1, True)
+    assert (kept_keys(effects, 1), pushed(effects, 1)) == ([], ["k"])
+
+
+def test_older_and_legacy_peers_do_not_count() -> None:
+    subject = cluster(1)
+    subject.joined(3, "older")
+    subject.plain(4, "legacy")
+    reason, detail = refusal(subject, 3)
+    assert reason == "copies"
+    assert "3 copies were asked for, but only 2 can be confirmed" in detail
+    assert subject.value("k") is None
+
+
+def test_a_suspected_peer_does_not_count() -> None:
+    subject = cluster(1, probe_interval=1.0)
+    while subject.statuses()["a"] == "active":
+        subject.wait(0.1)
+    assert subject.open == {1}
+    assert refusal(subject, 2)[0] == "copies"
+
+
+def test_each_write_waits_five_seconds_of_its_own() -> None:
+    subject = cluster()
+    answer(subject, 1, write(subject, 3))
+    subject.wait(2.0)
+    write(subject, 3)
+    assert not replies(subject.wait(2.9))
+    [first] = replies(subject.wait(0.2))
+    assert (len(first.entries), first.copies, first.confirmed) == (1, 2, False)
+    assert "is made and spreads, but has only 2 of 3 copies" in first.detail
+    assert not replies(subject.wait(1.8))
+    assert outcome(replies(subject.wait(0.2))) == (1, False)
+
+
+def test_the_answer_comes_at_once_when_no_other_peer_can_confirm() -> None:
+    subject = cluster(3)
+    asked = write(subject, 3)
+    assert not answer(subject, 1, asked, stored=False)
+    assert not answer(subject, 2, asked)
+    [reply] = replies(subject.lose(3))
+    assert (reply.copies, reply.confirmed) == (2, False)
+    assert "a.example:3001 could not store it" in reply.detail
+
+
+def test_a_stop_answers_writes_that_wait_and_those_that_are_committed_later() -> None:
+    subject = cluster()
+    write(subject, 2)
+    [late] = requests(ask(subject, 2))
+    assert outcome(replies(subject.handle(StopRequested()))) == (1, False)
+    assert outcome(replies(subject.commit(late))) == (1, False)
+
+
+def test_a_large_batch_is_cut_into_frames_and_needs_an_answer_to_each() -> None:
+    subject = cluster(1)
+    writes = [KeyWrite(f"k{n}", b'"%b"' % (b"x" * 1_000)) for n in range(1_000)]
+    asked = write(subject, 2, *writes)
+    assert kept_keys(asked, 1) == [each.key for each in writes]
+    *first, last = (exchange("", "kept", n=it["n"], stored=True) for it in said(asked, 1, "keep"))
+    assert len(first) > 3
+    for frame in first * 2:
+        assert not replies(subject.receive(1, frame))
+    assert outcome(replies(subject.receive(1, last))) == (2, True)
+
+
+def test_a_blocked_link_is_asked_when_it_drains() -> None:
+    subject = cluster(1)
+    subject.handle(LinkBlocked(LinkId(1)))
+    waiting = write(subject, 2)
+    assert not sent(waiting, 1)
+    assert not replies(waiting)
+    asked = subject.handle(LinkWritable(LinkId(1)))
+    assert (kept_keys(asked, 1), pushed(asked, 1)) == (["k"], [])
+    assert outcome(answer(subject, 1, asked)) == (2, True)
+
+
+def test_a_link_that_stays_blocked_gets_the_entry_after_the_answer() -> None:
+    subject = cluster(2)
+    subject.handle(LinkBlocked(LinkId(1)))
+    assert outcome(answer(subject, 2, write(subject, 2))) == (2, True)
+    assert pushed(subject.handle(LinkWritable(LinkId(1))), 1) == ["k"]
+
+
+def test_a_link_that_replaces_another_is_asked_again() -> None:
+    subject = cluster(1)
+    write(subject, 2)
+    subject.joined(2, "a", anew=True, capabilities=CURRENT)
+    assert outcome(answer(subject, 2, subject.lose(1))) == (2, True)
+
+
+def test_a_peer_that_was_not_asked_cannot_confirm() -> None:
+    subject = cluster(1)
+    subject.joined(2, "older")
+    [keep] = said(write(subject, 2), 1, "keep")
+    assert not replies(subject.receive(2, exchange("", "kept", n=keep["n"], stored=True)))
+
+
+def test_waiting_writes_are_bounded_and_each_end_makes_room() -> None:
+    subject = cluster(1, limits=Limits(copies_bytes=2_500))
+    [failing] = requests(ask(subject, 2))
+    asked = write(subject, 2)
+    assert refusal(subject, 2)[0] == "overloaded"
+    assert outcome(replies(write(subject, 1))) == (1, True)
+    assert [reply.refused for reply in replies(subject.fail(failing))] == ["journal"]
+    answer(subject, 1, asked)
+    assert requests(ask(subject, 2))
+    assert requests(ask(subject, 2))
+
+
+# Writes that change nothing
+
+
+@pytest.mark.parametrize(
+    ("held", "unchanged"),
+    [(entry("k", 5), entry("k", 4)), (entry("k", 5, None), KeyWrite("k", None, skip_absent=True))],
+)
+def test_what_a_write_relies_on_is_stored_and_copied(
+    held: Entry, unchanged: Entry | KeyWrite
+) -> None:
+    subject = cluster(1)
+    subject.receive(1, sync("a", held))
+    begun = ask(subject, 2, unchanged)
+    assert (commits(begun), replies(begun)) == ([held], [])
+    asked = subject.commit(*requests(begun))
+    assert [each["version"] for each in said(asked, 1, "keep")[0]["entries"]] == [5]
+    [reply] = answer(subject, 1, asked)
+    assert (reply.entries, reply.copies, reply.confirmed) == ((), 2, True)
+
+
+def test_a_delete_of_a_key_that_never_was_is_confirmed_like_any_write() -> None:
+    subject = cluster(1)
+    asked = write(subject, 2, KeyWrite("k", None, skip_absent=True))
+    assert outcome(answer(subject, 1, asked)) == (2, True)
+
+
+# All
+
+
+def test_all_waits_for_every_native_member() -> None:
+    subject = cluster(2)
+    subject.plain(3, "legacy")
+    asked = write(subject, "all")
+    assert not answer(subject, 1, asked)
+    assert outcome(answer(subject, 2, asked)) == (3, True)
+
+
+def test_all_of_a_lone_node_is_one() -> None:
+    assert outcome(replies(write(Subject(), "all"))) == (1, True)
+
+
+def test_all_is_refused_in_doubt_and_unless_every_member_can_confirm() -> None:
+    doubtful = bootstrapped(started=False)
+    doubtful.handle(Started(WALL, standing=NEW))
+    mixed, sparse = cluster(1), cluster(1)
+    mixed.joined(2, "older")
+    sparse.receive(1, rows(row(record("far", capabilities=CURRENT))))
+    assert doubtful.node.stale
+    assert [refusal(subject, "all") for subject in (doubtful, mixed, sparse)] == [
+        ("copies", f"this node may not know all members: {doubtful.node.stale}"),
+        ("copies", "older members cannot confirm a copy: older.example:3001"),
+        ("copies", "this node is not connected to all members: far.example:3001"),
+    ]
+
+
+@pytest.mark.parametrize("in_order", [True, False])
+def test_all_does_without_a_member_only_if_it_left_in_order(in_order: bool) -> None:
+    subject = cluster(2)
+    answer(subject, 1, write(subject, "all"))
+    if in_order:
+        left = record("b", capabilities=CURRENT, incarnation=WALL + 1, left=WALL + 60_000)
+        subject.receive(2, rows(row(left)))
+    assert outcome(replies(subject.lose(2))) == (2, in_order)
+
+
+# The peer's end
+
+
+def keep(*entries: Entry, n: int = 7, **fields: Any) -> Frame:
+    return exchange("", "keep", n=n, entries=[wire(each) for each in entries], **fields)
+
+
+def kept(effects: Iterable[Effect]) -> list[tuple[int, bool]]:
+    return [(each["n"], each["stored"]) for each in said(effects, 1, "kept")]
+
+
+def test_a_peer_shows_the_entry_and_confirms_only_after_its_commit() -> None:
+    subject = cluster(1)
+    effects = subject.receive(1, keep(entry()))
+    assert (subject.value("k"), commits(effects), kept(effects)) == (b"1", [entry()], [])
+    done = subject.commit(*requests(effects))
+    assert (kept(done), replies(done)) == ([(7, True)], [])
+
+
+def test_a_peer_commits_a_greater_entry_that_it_has_only_in_memory() -> None:
+    subject = cluster(1)
+    subject.receive(1, sync("a", entry(version=9)))
+    assert commits(subject.receive(1, keep(entry()))) == [entry(version=9)]
+
+
+def test_a_peer_whose_disk_fails_says_so() -> None:
+    subject = cluster(1)
+    failed = subject.fail(*requests(subject.receive(1, keep(entry()))))
+    assert (kept(failed), replies(failed)) == ([(7, False)], [])
+
+
+@pytest.mark.parametrize(
+    "second",
+    [wire(entry("large", value=b'"%b"' % (b"x" * 5_000))), wire(entry("late", 2**53 - 1)), {}],
+    ids=["quota", "version", "malformed"],
+)
+def test_a_peer_that_refuses_one_entry_does_not_confirm(second: Frame) -> None:
+    subject = cluster(1, max_state_bytes=2_000)
+    effects = subject.receive(1, exchange("", "keep", n=7, entries=[wire(entry()), second]))
+    assert (kept(effects), commits(effects)) == ([(7, False)], [])
+
+
+def test_a_peer_forwards_the_entries_while_hops_are_left() -> None:
+    subject = cluster(2)
+    effects = subject.receive(1, keep(entry("near"))) + subject.receive(
+        1, keep(entry("far"), hops=2)
+    )
+    assert pushed(effects + subject.wait(0.1), 2) == ["far"]
+
+
+def test_commits_for_peers_are_bounded_but_their_entries_still_arrive() -> None:
+    subject = cluster(1, limits=Limits(copies_bytes=1_300))
+    first = subject.receive(1, keep(entry("first")))
+    assert kept(subject.receive(1, keep(entry("second"), n=8))) == [(8, False)]
+    assert kept(subject.receive(1, keep(n=9))) == [(9, False)]
+    assert subject.value("second") == b"1"
+    subject.commit(*requests(first))
+    assert requests(subject.receive(1, keep(entry("third"))))

@@ -1,0 +1,157 @@
+"""The hand-over at a stop: the node that leaves, then the peer that stays."""
+
+from collections.abc import Iterable
+from typing import Any
+
+import pytest
+
+from gossip.core.effects import Effect, HandedOver, NoticeKind, StoreStanding
+from gossip.core.events import HandOverRequested, StandingStored
+from gossip.core.members.record import CONFIRMS, NATIVE
+from gossip.core.replica.handover import WITHIN
+from tests.support.core import Subject, kinds, notices, sent
+from tests.support.frames import WALL, Frame, entry, exchange, record, root, row, rows
+from tests.support.pair import LINK, Pair
+
+CURRENT, OLDER = (NATIVE, CONFIRMS), (NATIVE,)
+SAME = root(1, entry().hash)
+STORED, RECEIVED = exchange("", "pulled", stored=True), exchange("", "pulled")
+LEAVING = exchange("", "root", root=SAME, answer=True, leaving=True)
+WARNING, UNCONFIRMED = NoticeKind.NOT_HANDED_OVER, NoticeKind.HANDED_OVER_UNCONFIRMED
+
+
+def node(*peers: tuple[str, ...], told: Frame = SAME) -> Subject:
+    """A node with one entry, and peers p1, p2 … with these capabilities and this root."""
+    subject = Subject()
+    subject.hold(entry())
+    for link, capabilities in enumerate(peers, 1):
+        subject.joined(link, f"p{link}", capabilities=capabilities)
+        subject.receive(link, exchange("", "root", root=told))
+    return subject
+
+
+def asked(effects: list[Effect]) -> list[int]:
+    """The links on which the node says that it leaves."""
+    return [n for n in range(1, 9) if any("leaving" in it["data"] for it in sent(effects, n))]
+
+
+def end(effects: list[Effect]) -> list[NoticeKind] | None:
+    """What the operator is told as the hand-over ends; None if it does not end."""
+    told = [kind for kind, _ in notices(effects) if kind in (WARNING, UNCONFIRMED)]
+    return told if told or HandedOver() in effects else None
+
+
+# The node that leaves
+
+
+def test_an_equal_root_is_no_confirmation() -> None:
+    subject = node(CURRENT)
+    begun = subject.handle(HandOverRequested())
+    assert (asked(begun), end(begun)) == ([1], None)
+    assert end(subject.wait(WITHIN)) == [WARNING]
+
+
+def test_the_first_peer_that_has_stored_everything_ends_it() -> None:
+    subject = node(CURRENT, CURRENT)
+    subject.handle(HandOverRequested())
+    assert end(subject.receive(2, STORED)) == []
+    assert end(subject.receive(1, STORED) + subject.wait(WITHIN)) is None
+
+
+def test_an_older_peer_with_the_same_root_causes_no_wait_and_no_warning() -> None:
+    assert end(node(OLDER).handle(HandOverRequested())) == [UNCONFIRMED]
+
+
+def test_the_answer_of_an_older_peer_is_not_taken_for_stored() -> None:
+    subject = node(OLDER, OLDER, told=root(0, 0))
+    subject.handle(HandOverRequested())
+    assert end(subject.receive(1, RECEIVED)) == [UNCONFIRMED]
+
+
+@pytest.mark.parametrize("confirms", [True, False])
+def test_a_peer_that_can_confirm_is_asked_first_and_waited_for(confirms: bool) -> None:
+    subject = node(OLDER, OLDER, OLDER, CURRENT, told=root(0, 0))
+    assert asked(subject.handle(HandOverRequested())) == [1, 2, 4]
+    assert end(subject.receive(1, RECEIVED)) is None
+    effects = subject.receive(4, STORED) if confirms else subject.wait(WITHIN)
+    assert end(effects) == ([] if confirms else [UNCONFIRMED])
+
+
+def test_another_peer_is_asked_for_each_that_goes_away() -> None:
+    subject = node(*[CURRENT] * 5)
+    assert asked(subject.handle(HandOverRequested())) == [1, 2, 3]
+    assert asked(subject.receive(1, LEAVING)) == [4]
+    assert asked(subject.lose(2)) == [5]
+    assert end(subject.receive(5, STORED)) == []
+
+
+@pytest.mark.parametrize("in_order", [True, False])
+def test_peers_that_stop_too_cause_a_warning_only_if_one_breaks_off(in_order: bool) -> None:
+    subject = node(CURRENT, CURRENT)
+    subject.handle(HandOverRequested())
+    if in_order:
+        left = record("p1", capabilities=CURRENT, incarnation=WALL + 1, left=WALL + 60_000)
+        subject.receive(1, rows(row(left)))
+    subject.lose(1)
+    assert end(subject.receive(2, LEAVING)) == ([] if in_order else [WARNING])
+
+
+# The peer that stays
+
+
+def flushes(effects: Iterable[Effect]) -> list[StandingStored]:
+    """The answers that a working store would give."""
+    return [StandingStored(it.standing) for it in effects if isinstance(it, StoreStanding)]
+
+
+def confirmations(effects: list[Effect], link: int = 1) -> list[Frame]:
+    return [frame for frame in sent(effects, link) if frame["data"].get("x") == "pulled"]
+
+
+def test_a_peer_with_the_same_root_confirms_only_once_its_store_has_answered() -> None:
+    subject = node(CURRENT)
+    effects = subject.receive(1, LEAVING)
+    assert kinds(effects) == []
+    [flushed] = flushes(effects)
+    assert confirmations(subject.handle(flushed)) == [STORED]
+
+
+def test_the_answer_to_an_earlier_flush_confirms_no_later_one() -> None:
+    subject = node(CURRENT, CURRENT)
+    [earlier], [later] = (flushes(subject.receive(link, LEAVING)) for link in (1, 2))
+    assert earlier == later
+    assert not confirmations(subject.handle(earlier), 2)
+    effects = subject.handle(later)
+    assert confirmations(effects, 1) == confirmations(effects, 2) == [STORED]
+
+
+def test_a_peer_that_has_begun_to_stop_does_not_confirm() -> None:
+    subject = node(CURRENT)
+    [flushed] = flushes(subject.receive(1, LEAVING))
+    subject.handle(HandOverRequested())
+    assert not confirmations(subject.handle(flushed))
+
+
+@pytest.mark.parametrize(
+    ("only_here", "told"),
+    [
+        ({}, []),
+        ({"value": b'"%b"' % (b"x" * 5_000)}, [WARNING]),
+        ({"version": 2**53 - 1}, [WARNING]),
+    ],
+    ids=["taken", "quota", "version"],
+)
+def test_a_peer_confirms_a_pull_only_if_it_has_taken_every_entry(
+    only_here: dict[str, Any], told: list[NoticeKind]
+) -> None:
+    pair = Pair(entry("common"), max_state_bytes=2_000)
+    pair.differ([entry("only here", **only_here)], [])
+    ours, theirs = pair.ours, pair.theirs
+    effects = everything = ours.handle(HandOverRequested())
+    while frames := sent(effects, LINK):
+        answers = [effect for frame in frames for effect in theirs.receive(LINK, frame)]
+        answers += [effect for flushed in flushes(answers) for effect in theirs.handle(flushed)]
+        effects = [effect for frame in sent(answers, LINK) for effect in ours.receive(LINK, frame)]
+        everything += effects
+    assert end(everything + ours.wait(WITHIN)) == told
+    assert (theirs.value("only here") is None) == bool(told)

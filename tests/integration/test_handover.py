@@ -1,0 +1,29 @@
+"""A node stops, and the disk of its only peer has room or is full."""
+
+import resource
+from pathlib import Path
+
+import pytest
+
+from tests.integration.conftest import SETTINGS
+from tests.support.cluster import Cluster
+
+
+@pytest.mark.parametrize("full", [False, True], ids=["room", "full"])
+def test_a_stop_warns_unless_the_peer_has_the_writes_on_its_disk(
+    tmp_path: Path, full: bool
+) -> None:
+    written = {f"key{number}": number for number in range(20)}
+    with Cluster(tmp_path, 2, settings=SETTINGS) as cluster:
+        stays, leaves = cluster.nodes
+        if full:
+            _, hard = resource.prlimit(stays.pid, resource.RLIMIT_FSIZE)
+            resource.prlimit(stays.pid, resource.RLIMIT_FSIZE, (1, hard))
+        for key, value in written.items():
+            leaves.client.set(key, value)
+        cluster.wait_equal()
+        assert leaves.stop() == 0
+        stays.kill()
+        stays.bring_up()
+        assert len(stays.client.data()) == (0 if full else len(written))
+        assert ("not_handed_over" in leaves.output.read_text()) == full

@@ -7,6 +7,7 @@ import random
 from collections.abc import Collection, Iterable, Mapping
 from itertools import count
 
+from gossip.core.events import Copies, KeyWrite
 from gossip.core.replica.conditions import Absent
 from gossip.sim.history import Health, Read, Watching
 from gossip.sim.host import Host
@@ -17,6 +18,7 @@ _LOOK_EVERY = 2.0
 _ERA = 60.0
 """Seconds after which writers turn to other keys, so that no later write covers up a loss."""
 _TTLS = (10, 60, 60, 3_600, 30 * 86_400)
+_COPIES: tuple[Copies, ...] = (1, 2, 2, 3, "all")
 _SETTINGS = tuple(f"setting/{number}" for number in range(3))
 """Keys that clients write only if they are absent, as programs do with their defaults."""
 
@@ -30,6 +32,8 @@ class Clients:
         self._rng = random.Random(f"{world.seed}/clients")  # noqa: S311  # to repeat
         self._numbers = count(1_000)
         self._begun = False
+        self.copies = False
+        """Whether writers ask for copies."""
         self._rate = 0.0
         self._load = 0
         """The number of the latest call of `load`; the writers of earlier ones end."""
@@ -49,7 +53,7 @@ class Clients:
         """Use a node at once after its start and often, because it catches up in milliseconds."""
         if self._begun and pause < _LOOK_EVERY:
             host = self._hosts[name]
-            self._look(host)
+            self.look(host)
             if self._rate and self._answers(host):
                 host.write(self._rng.choice(_SETTINGS), self._value(), only_if=Absent())
             self._world.scheduler.after(pause, self.greet, name, 5 * pause)
@@ -59,6 +63,10 @@ class Clients:
         for _ in range(keys):
             value = b'"%s"' % self._value().ljust(size - 2, b"x")
             self._hosts[name].write(f"ballast/{next(self._numbers)}", value)
+
+    def batch(self, name: str, keys: Iterable[str], copies: Copies) -> None:
+        """Write new values of these keys in one batch."""
+        self._send(self._hosts[name], [KeyWrite(key, self._value()) for key in keys], copies)
 
     def clear(self, names: Collection[str]) -> None:
         """Delete the keys of `fill`, each at the first of these nodes that shows it."""
@@ -70,7 +78,7 @@ class Clients:
 
     def look_at_all(self) -> bool:
         """Read all keys at all nodes; return whether all gave the same answers."""
-        answers = [seen for host in self._hosts.values() if (seen := self._look(host)) is not None]
+        answers = [seen for host in self._hosts.values() if (seen := self.look(host)) is not None]
         return all(seen.values == answers[0].values for seen in answers)
 
     def _look_again(self) -> None:
@@ -82,13 +90,15 @@ class Clients:
     def _answers(host: Host) -> bool:
         return host.up and host.process is not None and not host.process.stalled
 
-    def _look(self, host: Host) -> Read | None:
+    def look(self, host: Host) -> Read | None:
+        """Ask this node for its health and all keys, if it answers."""
         if host.process is None or not self._begun or not self._answers(host):
             return None
         node, now, history = host.node, self._world.scheduler.now, self._world.history
         seen = node.overview(host.clock())
         healthy = not seen.reasons and seen.active > 0 and seen.suspected <= seen.active
-        history.add(Health(now, host.name, not node.catching_up, healthy, seen.reasons))
+        alone = not seen.listed
+        history.add(Health(now, host.name, host.ready, healthy, seen.reasons, node.stale, alone))
         read = self._read(host, self._world.ledger.asked)
         if not host.process.watched and node.unsure() is None:
             host.process.watched = True
@@ -106,7 +116,7 @@ class Clients:
                 values[key] = None
             else:
                 unsure.append(key)
-        read = Read(self._world.scheduler.now, host.name, values, tuple(unsure))
+        read = Read(self._world.scheduler.now, host.name, values, tuple(unsure), node.stale)
         self._world.history.add(read)
         return read
 
@@ -118,8 +128,17 @@ class Clients:
 
     def _write(self, host: Host) -> None:
         rng = self._rng
-        kind = rng.choice(("plain", "deleted", "deleted", "renewed", "lease", "setting"))
+        kind = rng.choice(("plain", "deleted", "deleted", "renewed", "lease", "setting", "batch"))
         era = int(self._world.scheduler.now / _ERA)
+        copies = rng.choice(_COPIES) if self.copies else 1
+        if kind == "batch":
+            batch = [self._set_or_delete(f"deleted/{era}/{number}") for number in range(3)]
+            if rng.random() < 0.3:
+                # A condition that fails refuses the writes before it too.
+                batch.append(KeyWrite(rng.choice(_SETTINGS), self._value(), Absent()))
+            self._read(host, [write.key for write in batch])
+            self._send(host, batch, copies)
+            return
         key = rng.choice(_SETTINGS) if kind == "setting" else f"{kind}/{era}/{rng.randrange(3)}"
         self._read(host, [key])
         if kind == "lease":
@@ -129,9 +148,23 @@ class Clients:
         elif kind == "setting":
             host.write(key, self._value(), only_if=Absent())
         elif kind == "renewed":
-            host.write(key, self._value(), 1_000 * rng.choice(_TTLS))
+            self._send(
+                host, [KeyWrite(key, self._value(), None, 1_000 * rng.choice(_TTLS))], copies
+            )
+        elif kind == "deleted":
+            self._send(host, [self._set_or_delete(key)], copies)
         else:
-            host.write(key, None if kind == "deleted" and rng.random() < 0.5 else self._value())
+            self._send(host, [KeyWrite(key, self._value())], copies)
+
+    def _set_or_delete(self, key: str) -> KeyWrite:
+        return KeyWrite(key, None if self._rng.random() < 0.5 else self._value())
+
+    def _send(self, host: Host, batch: list[KeyWrite], copies: Copies) -> None:
+        def read_everywhere() -> None:
+            for each in filter(self._answers, self._hosts.values()):
+                self._read(each, [write.key for write in batch])
+
+        host.batch(*batch, copies=copies, then=read_everywhere if copies == "all" else None)
 
     def _value(self) -> bytes:
         return b"%d" % next(self._numbers)

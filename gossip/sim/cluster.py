@@ -120,6 +120,7 @@ class Cluster:
 
     def stop(self, name: str) -> None:
         """Ask a node to shut down, as by SIGTERM."""
+        self.clients.look(self.hosts[name])
         self.hosts[name].stop()
 
     def restart(self, name: str, *, keep_disk: bool = True) -> None:
@@ -247,7 +248,11 @@ class Cluster:
                 break
             self.run(0.1)
         history = self.world.history
-        if findings := judge(history, grace=config.tombstone_grace, quota=config.max_state_bytes):
+        settings = {
+            "grace": config.tombstone_grace,
+            "found_after": getattr(config, "found_after", 60.0),
+        }
+        if findings := judge(history, quota=config.max_state_bytes, **settings):
             first = {finding.kind: finding for finding in reversed(findings)}
             lines = [str(finding) for finding in findings if first[finding.kind] is finding]
             lines += history.about(findings[0].key)

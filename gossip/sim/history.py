@@ -10,6 +10,9 @@ from math import inf
 
 import msgspec
 
+from gossip.core.effects import NoticeKind
+from gossip.core.events import Copies
+
 
 class Record(msgspec.Struct, eq=False, repr_omit_defaults=True):
     """Something that happened at a node."""
@@ -26,6 +29,11 @@ class Asked(Record):
     """None deletes. No two writes of a key may have the same value."""
     ttl: float | None = None
     if_absent: bool = False
+    copies: Copies = 1
+    batch: int | None = None
+    """The writes of one request have the same number."""
+    stale: str | None = None
+    """The node's mark for doubtful answers, when it was asked."""
 
 
 class Answered(Record):
@@ -33,6 +41,11 @@ class Answered(Record):
 
     write: Asked
     refused: str | None = None
+    copies: int = 1
+    confirmed: bool = True
+    """False: the write is made, but has fewer copies than the client asked for."""
+    members: tuple[str, ...] = ()
+    """For `all`: the members that the node listed as active, both when asked and now."""
 
 
 class Read(Record):
@@ -42,6 +55,8 @@ class Read(Record):
     """None: the node said that the key is absent."""
     unsure: tuple[str, ...] = ()
     """Keys for which the node answered 503."""
+    stale: str | None = None
+    """The mark of these answers."""
 
 
 class Watching(Record):
@@ -63,6 +78,16 @@ class Health(Record):
     ready: bool = True
     healthy: bool = True
     reasons: tuple[str, ...] = ()
+    stale: str | None = None
+    alone: bool = False
+    """The node lists no other member."""
+
+
+class Logged(Record):
+    """A node told its operator that data is at risk."""
+
+    kind: NoticeKind
+    text: str = ""
 
 
 class Started(Record):
@@ -90,6 +115,8 @@ class Kind(StrEnum):
     """The disk was replaced by a backup that is `amount` seconds old."""
     DAMAGED = "damaged"
     """The stored row of `key` was damaged."""
+    WRONG_KEY = "wrong key"
+    """The node has another cluster key than its cluster."""
     CUT = "cut"
     """No frame passes between the two `sides`."""
     LOSS = "loss"
@@ -147,14 +174,19 @@ def _describe(record: Record, key: str) -> str:  # noqa: PLR0911  # one for each
             return f"reads {record.values.get(key, 503)!r:.30}"
         case Asked() if record.key == key:
             condition = ", if absent" if record.if_absent else ""
-            return f"is asked for {record.value!r:.30}, ttl {record.ttl}{condition}"
+            options = f"ttl {record.ttl}, copies {record.copies}{condition}"
+            return f"is asked for {record.value!r:.30}, {options}"
         case Answered() if record.write.key == key:
-            return f"refuses ({record.refused})" if record.refused else "acknowledges"
+            copies = f"acknowledges, copies {record.copies}"
+            return f"refuses ({record.refused})" if record.refused else copies
         case Heard() if record.key == key:
             return f"tells its watcher {record.value!r:.30}"
         case Health():
             reasons = [reason.partition(":")[0] for reason in record.reasons]
-            return f"is {'ready' if record.ready else 'not ready'}, reasons {reasons}"
+            ready = "ready" if record.ready else "not ready"
+            return f"is {ready}, mark {record.stale}, reasons {reasons}"
+        case Logged():
+            return f"logs {record.kind}" + f" for {key!r}" * (repr(key) in record.text)
         case Started():
             return "starts"
         case Fault():

@@ -4,12 +4,16 @@ import random
 from collections.abc import Callable
 from math import inf
 
+from msgspec.structs import replace
+
 from gossip.core.config import Config
-from gossip.core.events import Instant, KeyWrite, RequestId, Restored, Started
+from gossip.core.events import Copies, Instant, KeyWrite, RequestId, Restored, Started
+from gossip.core.members.rules import Admission, ClusterKey, Rules
 from gossip.core.replica.conditions import Condition
 from gossip.sim import history
 from gossip.sim.disk import Disk
 from gossip.sim.history import Fault, Kind
+from gossip.sim.ledger import Request
 from gossip.sim.process import Machine, Process
 from gossip.sim.world import World
 
@@ -48,6 +52,11 @@ class Host:
         if self.process is None:
             raise RuntimeError(f"{self.name} never started")
         return self.process.node
+
+    @property
+    def ready(self) -> bool:
+        """What `/readyz` says."""
+        return getattr(self.node, "ready", not self.node.catching_up)
 
     @property
     def skew(self) -> int:
@@ -91,10 +100,17 @@ class Host:
         only_if: Condition | None = None,
     ) -> RequestId | None:
         """Write or delete as a client of this node. Returns None if no node is up."""
+        return self.batch(KeyWrite(key, value, only_if, lifetime))
+
+    def batch(
+        self, *writes: KeyWrite, copies: Copies = 1, then: Callable[[], None] | None = None
+    ) -> RequestId | None:
+        """The same for different keys, all or none. Calls `then` after the answer."""
         if self.process is None or not self.up:
             return None
-        request = self._world.ledger.ask(self.name, key, value, self.node.get(key))
-        self.process.write(request, KeyWrite(key, value, only_if, lifetime))
+        batch = (Request(write.key, write.value, self.node.get(write.key)) for write in writes)
+        request = self._world.ledger.ask(self.name, *batch)
+        self.process.write(request, writes, copies, then)
         return request
 
     def stall(self, seconds: float) -> None:
@@ -114,6 +130,14 @@ class Host:
         if self.process is not None and self.up:
             self._record(Kind.STOPPED)
             self.process.stop()
+
+    def set_key(self, *, right: bool) -> None:
+        """Require a cluster key from the next process on: that of the cluster, or another."""
+        key = ClusterKey(32 * (b"r" if right else b"w"))
+        self.config = replace(self.config, admission=Rules(mode=Admission.REQUIRE, keys=(key,)))
+        self._world.history.end(self._world.scheduler.now, self.name, Kind.WRONG_KEY)
+        if not right:
+            self._record(Kind.WRONG_KEY)
 
     def lose_disk(self) -> None:
         """Replace the disk by an empty one, for the next process."""

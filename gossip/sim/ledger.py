@@ -23,9 +23,8 @@ class InvariantBroken(AssertionError):
 
 
 class Request(msgspec.Struct, frozen=True):
-    """One write that a client waits for."""
+    """One write of a batch that a client waits for."""
 
-    host: str
     key: str
     value: bytes | None
     before: Entry | None
@@ -42,7 +41,7 @@ class Ledger:
         """For each key, every value that a client wanted to write; None for a delete."""
         self.answers = 0
         self.refused: Counter[str] = Counter()
-        self._open: dict[RequestId, Request] = {}
+        self._open: dict[RequestId, tuple[str, tuple[Request, ...]]] = {}
         self._last = 0
 
     @property
@@ -50,18 +49,18 @@ class Ledger:
         """The number of requests without an answer; a process that died never answers."""
         return len(self._open)
 
-    def ask(self, host: str, key: str, value: bytes | None, before: Entry | None) -> RequestId:
-        """Record a request and return its number."""
+    def ask(self, host: str, *batch: Request) -> RequestId:
+        """Record a batch and return its number."""
         self._last += 1
-        request = RequestId(self._last)
-        self._open[request] = Request(host, key, value, before)
-        self.asked.setdefault(key, set()).add(value)
-        return request
+        self._open[RequestId(self._last)] = host, batch
+        for request in batch:
+            self.asked.setdefault(request.key, set()).add(request.value)
+        return RequestId(self._last)
 
     def answer(self, host: str, reply: Reply, read: Lookup, disk: Disk) -> None:
         """Check an answer against the promises and record it. Raises `InvariantBroken`."""
-        request = self._open.pop(reply.request, None)
-        if request is None or request.host != host:
+        asked, batch = self._open.pop(reply.request, (None, ()))
+        if asked != host:
             raise InvariantBroken(f"{host} answered twice, or what it was not asked: {reply!r}")
         one = bool(reply.entries) == (reply.refused is None)
         _require(one, "neither or both of two answers", reply)
@@ -69,10 +68,11 @@ class Ledger:
         if reply.refused is not None:
             self.refused[reply.refused] += 1
             return
-        [entry] = reply.entries
-        self._check(request, entry, read, disk)
-        if entry.supersedes(self.acknowledged.get(entry.key)):
-            self.acknowledged[entry.key] = entry
+        _require(len(reply.entries) == len(batch), "a part of a batch answered", reply)
+        for request, entry in zip(batch, reply.entries, strict=True):
+            self._check(request, entry, read, disk)
+            if entry.supersedes(self.acknowledged.get(entry.key)):
+                self.acknowledged[entry.key] = entry
 
     def _check(self, request: Request, entry: Entry, read: Lookup, disk: Disk) -> None:
         same = (entry.key, entry.value) == (request.key, request.value)

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from gossip.core.events import Copies
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
@@ -50,6 +51,17 @@ class Write(Operation, frozen=True):
 
     def apply(self, cluster: Cluster) -> None:
         cluster.write(self.host, self.key, self.value, self.lifetime)
+
+
+class Batch(Operation, frozen=True):
+    """Write new values of these keys at this host, all or none."""
+
+    host: str
+    keys: tuple[str, ...]
+    copies: Copies = 1
+
+    def apply(self, cluster: Cluster) -> None:
+        cluster.clients.batch(self.host, self.keys, self.copies)
 
 
 class Kill(Operation, frozen=True):
@@ -119,6 +131,16 @@ class SetClock(Operation, frozen=True):
         cluster.hosts[self.host].skew = self.ahead
 
 
+class SetKey(Operation, frozen=True):
+    """Give the next process of a host the key of the cluster, or a wrong one."""
+
+    host: str
+    right: bool = True
+
+    def apply(self, cluster: Cluster) -> None:
+        cluster.hosts[self.host].set_key(right=self.right)
+
+
 class FailDisk(Operation, frozen=True):
     """Make a host's disk fail, or work again."""
 
@@ -176,12 +198,12 @@ class Replace(Operation, frozen=True):
     def apply(self, cluster: Cluster) -> None:
         host = cluster.hosts[self.host]
         if self.orderly:
-            host.stop()
+            cluster.stop(self.host)
         else:
             host.kill(dark=False)
         cluster.wait_for(lambda: host.process is None or not host.process.alive, within=self.within)
         cluster.restart(self.host, keep_disk=False)
-        cluster.wait_for(lambda: not host.node.catching_up, within=self.within)
+        cluster.wait_for(lambda: host.ready, within=self.within)
         cluster.clients.look_at_all()
 
 
@@ -192,6 +214,13 @@ class Load(Operation, frozen=True):
 
     def apply(self, cluster: Cluster) -> None:
         cluster.clients.load(self.rate)
+
+
+class AskForCopies(Operation, frozen=True):
+    """Let most writes of the load ask for two copies, three or all, from now on."""
+
+    def apply(self, cluster: Cluster) -> None:
+        cluster.clients.copies = True
 
 
 class Fill(Operation, frozen=True):

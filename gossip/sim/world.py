@@ -7,11 +7,13 @@ import msgspec
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.conditions import Conditions
-from gossip.sim.history import Fault, History, Kind
+from gossip.sim.history import Fault, History, Kind, Logged
 from gossip.sim.ledger import Ledger
 from gossip.sim.network import Network
 from gossip.sim.scheduler import Scheduler
 from gossip.sim.trace import Trace
+
+_JUDGED = (NoticeKind.KEYS_WITHHELD, NoticeKind.NOT_HANDED_OVER)
 
 
 class Noticed(msgspec.Struct, frozen=True):
@@ -55,6 +57,8 @@ class World:
 
     def note(self, host: str, notice: Notice) -> None:
         """Record a notice that a node gives its operator, if its kind is kept."""
+        if notice.kind in _JUDGED:
+            self.history.add(Logged(self.scheduler.now, host, notice.kind, notice.detail))
         if notice.kind in self._keep_notices:
             self.notices.append(Noticed(self.scheduler.now, host, notice))
 

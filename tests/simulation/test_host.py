@@ -28,6 +28,8 @@ class Script:
             events.HandOverRequested: [effects.HandedOver()]
         }
         self.catching_up = False
+        self.ready = True
+        self.stale = None
         self.held: dict[str, Entry] = {}
 
     def handle(self, event: events.Event, now: events.Instant) -> list[effects.Effect]:

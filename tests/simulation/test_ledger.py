@@ -4,7 +4,7 @@ from gossip.core.effects import Reply
 from gossip.core.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.sim.disk import Disk
-from gossip.sim.ledger import InvariantBroken, Ledger
+from gossip.sim.ledger import InvariantBroken, Ledger, Request
 
 OLD, NEW = Entry("key", 1, b"1"), Entry("key", 2, b"2")
 
@@ -23,7 +23,7 @@ def acknowledge(
     visible: Entry | None = NEW,
     disk: Disk | None = None,
 ) -> None:
-    request = ledger.ask("a", "key", value, before)
+    request = ledger.ask("a", Request("key", value, before))
     ledger.answer(host, Reply(request, (entry,)), lambda _: visible, disk or disk_with(NEW))
 
 
@@ -43,7 +43,7 @@ def test_a_later_entry_satisfies_the_promise_of_a_write() -> None:
 
 def test_a_refusal_promises_nothing() -> None:
     ledger = Ledger()
-    request = ledger.ask("a", "key", b"2", None)
+    request = ledger.ask("a", Request("key", b"2", None))
     ledger.answer("a", Reply(request, (), refused="journal"), lambda _: None, Disk())
     assert (ledger.acknowledged, ledger.refused["journal"]) == ({}, 1)
 
@@ -82,9 +82,16 @@ def test_a_second_answer_breaks_the_promise() -> None:
 
 def test_an_answer_without_entry_or_refusal_breaks_the_promise() -> None:
     ledger = Ledger()
-    request = ledger.ask("a", "key", b"2", None)
+    request = ledger.ask("a", Request("key", b"2", None))
     with pytest.raises(InvariantBroken, match="neither"):
         ledger.answer("a", Reply(request, ()), lambda _: None, Disk())
+
+
+def test_an_answer_for_a_part_of_a_batch_breaks_the_promise() -> None:
+    ledger = Ledger()
+    request = ledger.ask("a", Request("key", b"2", None), Request("other", b"3", None))
+    with pytest.raises(InvariantBroken, match="a part"):
+        ledger.answer("a", Reply(request, (NEW,)), lambda _: NEW, disk_with(NEW))
 
 
 def test_missing_returns_acknowledged_entries_that_a_node_lacks() -> None:

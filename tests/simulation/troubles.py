@@ -5,15 +5,20 @@ of faults that chance would hardly produce. Clients read, watch and write at all
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from math import inf
 from random import Random
 from typing import Any
 
+from gossip.core.config import Config
 from gossip.core.limits import Limits
 from gossip.sim.cluster import name_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH
 from gossip.sim.scenario import (
+    AskForCopies,
     BackUp,
+    Batch,
     Clear,
     Damage,
     FailDisk,
@@ -30,6 +35,7 @@ from gossip.sim.scenario import (
     Scenario,
     SetClock,
     SetConditions,
+    SetKey,
     Stall,
     Start,
     Stop,
@@ -45,7 +51,7 @@ STEPS = (
     1_000 - EPOCH,
 )
 """Milliseconds by which a clock is wrong; the last one puts it back to 1970."""
-STORM = 150.0
+STORM = 120.0
 CALM = 60.0
 """Seconds from the last fault until all nodes must agree."""
 GRACE = 90.0
@@ -66,12 +72,17 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
     names = [name_of(index) for index in range(SIZES[seed % len(SIZES)])]
     story = story or STORIES[seed % len(STORIES)]
     faults = faults or [*rng.choice([(), ("clock",), ("clocks",)]), *rng.sample(sorted(FAULTS), 3)]
-    if story is absence:
+    settings = dict(SETTINGS.get(story, {}))
+    if rng.random() < 0.3 and "found_after" in Config.__struct_fields__:
+        settings["found_after"] = inf
+    if "limits" in settings:
         # A majority of fast clocks may forget deletes early.
         faults = ["clock" if fault == "clocks" else fault for fault in faults]
     if "clocks" in faults:
         faults = [fault for fault in faults if fault != "clock"]
     operations = (
+        *(map(SetKey, names) if story is wrong_key else ()),
+        *([AskForCopies()] if rng.random() < 0.3 else ()),
         *(Start((name,), rng.choice([0.0, 0.05, 2.0])) for name in rng.sample(names, len(names))),
         Load(1.0),
         Run(rng.choice([5.0, 35.0])),
@@ -84,7 +95,7 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
     return Scenario(
         seed=seed,
         size=len(names),
-        settings=SETTINGS.get(story, {}),
+        settings=settings,
         bootstraps=1 if story is blackout else min(len(names), 2),
         judged=True,
         operations=operations,
@@ -226,16 +237,108 @@ def blackout(rng: Random, names: list[str]) -> Iterator[Operation]:
     yield from (Run(30.0), Heal())
 
 
+def restart_of_all(rng: Random, names: list[str]) -> Iterator[Operation]:
+    """All nodes end at once. The first to return has lost its volume."""
+    first, *others = rng.sample(names, len(names))
+    yield Run(35.0)
+    yield from map(rng.choice([Stop, Kill, partial(Kill, dark=True)]), names)
+    yield from (Run(rng.choice([6.0, GRACE + 40])), Restart(first, keep_disk=False))
+    yield Run(rng.choice([1.0, 15.0, 45.0, 80.0]))
+    if rng.random() < 0.5:
+        yield from (Kill(first), Restart(first), Run(5.0))
+    for name in others:
+        yield from (Restart(name), Run(rng.choice([0.0, 3.0])))
+
+
+def wrong_key(rng: Random, names: list[str]) -> Iterator[Operation]:
+    """One or two empty nodes with a wrong cluster key replace others, until somebody notices."""
+    refused = rng.sample(names, min(rng.choice([1, 2]), len(names) - 1))
+    yield Run(35.0)
+    for name in refused:
+        yield from (Stop(name), Run(6.0), SetKey(name, right=False))
+        yield Restart(name, keep_disk=False)
+    for right in (False, True):
+        yield Run(rng.choice([5.0, 75.0]))
+        for name in refused:
+            yield from (Kill(name), SetKey(name, right), Restart(name))
+
+
 def absence(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """A node is off, cut off or in a backup while the others delete keys and forget that."""
-    away, way = rng.choice(names), rng.choice(["off", "cut", "backup"])
+    """A node is off, paused, cut off or in a backup while keys are deleted and that is forgotten.
+
+    If it is cut off, it deletes keys too. An empty node may be the first that it meets.
+    """
+    away, *others = rng.sample(names, len(names))
+    way = rng.choice(["off", "paused", "cut", "backup"])
+    # A paused process still gets what was sent before its links were closed.
+    before, after = 40.0 if way == "paused" else 1.0, GRACE + 40
     yield from (Run(35.0), Fill(rng.choice(names), keys=15, size=10), Run(5.0))
-    yield {"off": Kill(away), "cut": Partition((away,)), "backup": BackUp(away)}[way]
-    others = [name for name in names if name != away] or names
-    yield from (Run(1.0), Clear(tuple(others)), Load(0.3), Run(GRACE + 40))
+    yield {
+        "off": Kill(away),
+        "paused": Stall(away, before + after),
+        "cut": Partition((away,)),
+        "backup": BackUp(away),
+    }[way]
+    deleting = [away] if way == "cut" and rng.random() < 0.6 else others or names
+    yield from (Run(before), Clear(tuple(deleting)), Load(0.3), Run(after))
     if way == "backup":
         yield from (Kill(away), Restore(away))
-    yield Heal() if way == "cut" else Restart(away)
+    yield Heal()
+    if len(others) > 1 and rng.random() < 0.5:
+        empty = others[0]
+        yield from (Kill(empty), Partition((away, empty)), Restart(empty, keep_disk=False))
+    if way in ("off", "backup"):
+        yield Restart(away)
+    yield from (Run(20.0), Heal())
+
+
+def lone_node(rng: Random, names: list[str]) -> Iterator[Operation]:
+    """One node goes on alone beyond the grace. Empty ones join it, and restart as they catch up."""
+    lone, *others = rng.sample(names, len(names))
+    yield from (Run(35.0), Fill(lone, keys=15, size=10), Run(5.0))
+    yield from map(rng.choice([Stop, Kill]), others)
+    yield from (Run(6.0), Clear((lone,)), Fill(lone, keys=10, size=10_000))
+    yield from (Load(0.3), Run(GRACE + 40))
+    yield SetConditions(Conditions(latency=0.05, bandwidth=16_000))
+    for name in others[:2]:
+        yield Restart(name, keep_disk=rng.random() < 0.3)
+        for _ in range(rng.randrange(3)):
+            yield from (Run(round(rng.uniform(0.5, 8), 3)), Kill(name), Restart(name))
+    yield from (Run(20.0), SetConditions(Conditions()))
+    yield from map(Restart, others[2:])
+
+
+def full_disks(rng: Random, names: list[str]) -> Iterator[Operation]:
+    """A node stops for good while the disks of its peers fail, or just before their power does."""
+    leaving, *others = rng.sample(names, len(names))
+    failing = rng.choice([others, others, others[1:], []])
+    yield Run(35.0)
+    yield from (FailDisk(name, failing=True, in_doubt=rng.random() < 0.5) for name in failing)
+    yield from (Fill(leaving, keys=5, size=10), Run(rng.choice([0.002, 0.1, 6.0])))
+    yield from (Stop(leaving), Run(rng.choice([0.05, 2.0])))
+    yield from _power_failure(others, lost=[])
+    yield from (Run(6.0), Restart(leaving, keep_disk=False))
+
+
+def lost_disks(rng: Random, names: list[str]) -> Iterator[Operation]:
+    """The power fails just after a batch with copies, and all but one of so many disks are lost."""
+    for number in range(2):
+        writer, *others = rng.sample(names, len(names))
+        copies = rng.randint(min(2, len(names)), min(len(names), 4))
+        yield Run(35.0)
+        for name in others[: rng.randrange(2)]:
+            yield FailDisk(name, failing=True, in_doubt=rng.random() < 0.5)
+        keys = tuple(f"precious/{number}/{each}" for each in range(3))
+        yield Batch(writer, keys, "all" if copies == len(names) else copies)
+        yield Run(rng.choice([0.0002, 0.02, 0.02, 0.1, 6.0]))
+        yield from _power_failure(names, lost=[writer, *reversed(others)][: copies - 1])
+
+
+def _power_failure(names: list[str], lost: list[str]) -> Iterator[Operation]:
+    yield from (Kill(name, dark=True) for name in names)
+    yield from (FailDisk(name, failing=False) for name in names)
+    yield Run(1.0)
+    yield from (Restart(name, keep_disk=name not in lost) for name in names)
 
 
 def runaway(rng: Random, names: list[str]) -> Iterator[Operation]:
@@ -252,10 +355,11 @@ def runaway(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 STORIES: tuple[Story, ...] = (
-    *(nothing, replacement, absence, nothing, blackout),
-    *(nothing, replacement, runaway, nothing, slow_newcomer),
+    *(nothing, replacement, absence, wrong_key, blackout, lone_node, full_disks),
+    *(nothing, runaway, absence, restart_of_all, slow_newcomer, lost_disks),
 )
+FORGETFUL = {"tombstone_grace": GRACE, "tombstone_look": 10.0, "limits": Limits(tombstones=4)}
 SETTINGS: dict[Story, dict[str, Any]] = {
-    absence: {"tombstone_grace": GRACE, "tombstone_look": 10.0, "limits": Limits(tombstones=4)},
+    **dict.fromkeys((absence, lone_node, restart_of_all), FORGETFUL),
     runaway: {"max_state_bytes": QUOTA, "max_state_is_default": False},
 }

@@ -8,8 +8,8 @@ if it knew all that any running node knows.
 
     faults ──▶ writes ──▶ memory ──▶ reads       lost, back, early, late, denied, …
                                      watchers    unheard, twice
-                                     handovers   dropped
-                                     agreement   apart, healthy, unready
+                                     copies      dropped, copies
+                                     agreement   apart, healthy, unready, withheld
 
 Each excuse is a limit that `docs/state.md` names, and needs an injected fault that explains it.
 """
@@ -17,7 +17,7 @@ Each excuse is a limit that `docs/state.md` names, and needs an injected fault t
 from gossip.sim.history import History
 from gossip.sim.judge.agreement import Agreement
 from gossip.sim.judge.case import Case, Finding
-from gossip.sim.judge.handovers import Handovers
+from gossip.sim.judge.copies import Copies
 from gossip.sim.judge.reads import Reads
 from gossip.sim.judge.watchers import Watchers
 
@@ -25,21 +25,27 @@ __all__ = ["Finding", "judge"]
 
 
 def judge(
-    history: History, *, grace: float = 86_400.0, quota: int = 2**31, slack: float = 1.1
+    history: History,
+    *,
+    grace: float = 86_400.0,
+    found_after: float = 60.0,
+    quota: int = 2**31,
+    slack: float = 1.1,
 ) -> list[Finding]:
     """Return the broken promises: the first of each kind for each key.
 
     The history must end with reads of all keys at all running nodes, after the faults and the
-    writes have ended and the nodes have had time to agree. `grace` and `quota` are the settings
-    `tombstone_grace` and `max_state_bytes`. `slack`: seconds by which times may be inexact; nodes
-    take clocks within a second for equal.
+    writes have ended and the nodes have had time to agree. `grace`, `found_after` and `quota` are
+    the settings `tombstone_grace`, `found_after` and `max_state_bytes`. `slack`: seconds by which
+    times may be inexact; nodes take clocks within a second for equal.
     """
     case = Case(history, grace=grace, quota=quota, slack=slack)
-    reads, agreement = Reads(case), Agreement(case)
-    parts = (case, reads, Watchers(case), Handovers(case), agreement)
+    reads, copies, agreement = Reads(case, found_after), Copies(case), Agreement(case)
+    parts = (case, reads, Watchers(case), copies, agreement)
     for record in history.records:
         for part in parts:
             part.take(record)
     reads.finish()
+    copies.finish()
     agreement.finish()
     return list(case.findings.values())

@@ -3,10 +3,12 @@
 healthy    a node says so for long, while it differs from all peers that it can reach
 apart      nodes differ at the end
 unready    a node is not ready at the end
+withheld   a node withholds keys although it was not away beyond the grace
 """
 
-from gossip.sim.history import Health, Record, Started
-from gossip.sim.judge.case import Case
+from gossip.core.effects import NoticeKind
+from gossip.sim.history import Health, Kind, Logged, Record, Started
+from gossip.sim.judge.case import Case, is_complete
 
 _LONG = 150.0
 """Seconds for which a node may call itself healthy while it differs from its peers: two minutes,
@@ -33,12 +35,14 @@ class Agreement:
             case Health() if record.at >= self._compared.get(node, 0.0) + _EVERY:
                 self._compared[node] = record.at
                 self._compare(node)
+            case Logged(kind=NoticeKind.KEYS_WITHHELD) if not self._was_away(node):
+                self._case.find("withheld", node, "", f"it was not away: {record.text:.80}")
 
     def finish(self) -> None:
         """Require that all running nodes are ready and give the same answers."""
         case = self._case
         for node in case.running:
-            if (health := case.health.get(node)) is not None and not health.ready:
+            if (health := case.health.get(node)) is not None and not is_complete(health):
                 case.find("unready", node, "", f"its health says {health.reasons}")
         for key in case.writes:
             nodes = [node for node in case.running if not case.keeps_to_itself(node, key)]
@@ -47,6 +51,12 @@ class Agreement:
             if len(set(answers.values())) > 1:
                 text = ", ".join(f"{node} {value!r:.30}" for node, value in answers.items())
                 case.find("apart", nodes[0], key, text)
+
+    def _was_away(self, node: str) -> bool:
+        """Return whether the node was away beyond the grace, or may have copied one that was."""
+        case, faults = self._case, self._case.faults
+        copied = faults.nodes if faults.during(node, 0.0, case.now, Kind.WIPED) else (node,)
+        return any(faults.away(each, case.now, case.grace) for each in copied)
 
     def _compare(self, node: str) -> None:
         case, now = self._case, self._case.now

@@ -4,7 +4,19 @@ from collections import defaultdict
 from math import inf
 from typing import NamedTuple
 
-from gossip.sim.history import Answered, Asked, Fault, Health, History, Kind, Read, Record, Started
+from gossip.core.effects import NoticeKind
+from gossip.sim.history import (
+    Answered,
+    Asked,
+    Fault,
+    Health,
+    History,
+    Kind,
+    Logged,
+    Read,
+    Record,
+    Started,
+)
 from gossip.sim.judge.faults import STOPS_WITHIN, Faults
 from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import Write, Writes
@@ -25,6 +37,11 @@ class Finding(NamedTuple):
         return f"{self.kind}: {self.key!r} at {self.node}, {self.at:.3f} s: {self.text}"
 
 
+def is_complete(health: Health) -> bool:
+    """Return whether the node claims to have the state of its cluster."""
+    return health.ready and health.stale not in ("provisional", "behind")
+
+
 class Case:
     """The state of a history up to the record that is being judged."""
 
@@ -41,6 +58,8 @@ class Case:
         """By node and key: the latest answer of the running process, unless that was 503."""
         self.health: dict[str, Health] = {}
         """The latest of each running process."""
+        self._withheld: dict[str, str] = defaultdict(str)
+        """By node: the lines of its log that name withheld keys."""
         self.findings: dict[tuple[str, str], Finding] = {}
         self._answers = {r.write: r for r in history.records if isinstance(r, Answered)}
 
@@ -53,15 +72,15 @@ class Case:
         health = self.health.get(node)
         return health is not None and any(each.startswith(beginning) for each in health.reasons)
 
-    def withholds(self, node: str) -> bool:
-        """Return whether the node says that it keeps keys to itself, and has cause to."""
-        return self.says(node, "withheld") and self.faults.away(node, self.now, self.grace)
+    def withholds(self, node: str, key: str) -> bool:
+        """Return whether the node's health says that it withholds keys, and its log names this."""
+        return repr(key) in self._withheld[node] and self.says(node, "withheld")
 
     def keeps_to_itself(self, node: str, key: str) -> bool:
-        """Return whether the node rightly withholds a value that only such nodes show."""
-        if self.values[node].get(key) is None or not self.withholds(node):
+        """Return whether the node withholds a value that only such nodes show."""
+        if self.values[node].get(key) is None or not self.withholds(node, key):
             return False
-        others = (other for other in self.running if not self.withholds(other))
+        others = (other for other in self.running if not self.withholds(other, key))
         return all(self.values[other].get(key) is None for other in others)
 
     def take(self, record: Record) -> None:
@@ -74,6 +93,8 @@ class Case:
                     self.values[node].pop(key, None)
             case Health():
                 self.health[node] = record
+            case Logged(kind=NoticeKind.KEYS_WITHHELD):
+                self._withheld[node] += record.text
             case Asked():
                 writes = self.writes[record.key]
                 bit = 1 << len(writes.all)

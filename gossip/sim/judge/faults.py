@@ -7,6 +7,7 @@ from math import inf
 from gossip.sim.history import Fault, Kind, Record, Started
 
 DOWN = (Kind.KILLED, Kind.STOPPED)
+_AWAY = (*DOWN, Kind.STALLED, Kind.WRONG_KEY, Kind.RESTORED, Kind.CUT)
 STOPS_WITHIN = 5.0
 """Seconds from the request to stop until the process has ended."""
 _BLIP = 1.0
@@ -66,6 +67,7 @@ class Faults:
             self.runs(one, before, until)
             and self.runs(other, before, until)
             and not self.during("", before, until, Kind.LOSS, Kind.SLOW)
+            and not any(self.during(node, before, until, Kind.WRONG_KEY) for node in (one, other))
             and not self.cuts(one, other, since, until)
             and all(cut.until - cut.at <= _BLIP for cut in self.cuts(one, other, before, since))
         )
@@ -75,7 +77,7 @@ class Faults:
         spans = [
             (fault.at - fault.amount, fault.until)
             for name in (node, "")
-            for fault in self.during(name, -inf, until, *DOWN, Kind.RESTORED, Kind.CUT)
+            for fault in self.during(name, -inf, until, *_AWAY)
         ]
         begun = ended = -inf
         for since, to in sorted(spans):
@@ -83,6 +85,11 @@ class Faults:
             if min(ended, until) + _LINKED - begun >= seconds:
                 return True
         return False
+
+    def lost_disk(self, node: str, key: str, since: float, until: float) -> bool:
+        """Return whether the node may have lost its stored row of this key in this time."""
+        kinds = Kind.WIPED, Kind.RESTORED, Kind.DAMAGED
+        return any(fault.key in ("", key) for fault in self.during(node, since, until, *kinds))
 
     def stored_until(self, node: str, at: float) -> float:
         """Return the time up to which the node's disk has worked without a backlog."""

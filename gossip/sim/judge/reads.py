@@ -7,16 +7,17 @@ back       the same value after a delete, or after the node had replaced it
 early      a key is absent while its ttl runs
 late       a key is present after its ttl
 lease      "only if absent" succeeded although the key had a value
-denied     a new node calls a key absent that its cluster had
-unsure     a ready node answers 503 for a key whose row is sound
+denied     a new node calls a key absent that its cluster had, without a mark
+unsure     a ready node without a mark answers 503 for a key whose row is sound
 quota      a node holds far more than its quota, or refuses to delete
 """
 
+from collections import defaultdict
 from functools import reduce
 from math import inf
 
 from gossip.sim.history import Answered, Asked, Fault, Health, Heard, Kind, Read, Record, Started
-from gossip.sim.judge.case import Case
+from gossip.sim.judge.case import Case, is_complete
 from gossip.sim.judge.faults import DOWN, STOPS_WITHIN
 from gossip.sim.judge.writes import Knowledge, Write
 
@@ -33,19 +34,21 @@ _OF_PEERS = 1.5
 class Reads:
     """Judges reads and conditional writes, and lets nodes learn from them."""
 
-    def __init__(self, case: Case) -> None:
+    def __init__(self, case: Case, found_after: float) -> None:
         self._case = case
+        self._found_after = found_after
         self._faults = case.faults
         self._settled: dict[str, dict[str, bytes | None]] = {}
         """By node and key: an answer that stays right until the node learns or forgets."""
         self._since: dict[tuple[str, Write], float] = {}
         """When a node first showed a write."""
         self._new = set(case.faults.nodes)
-        """Nodes that have not been ready on their present disk."""
+        """Nodes that have not been complete on their present disk."""
         self._began: dict[str, Started] = {}
         """The first start of each node on its present disk."""
         self._claims: dict[Asked, Knowledge] = {}
         """What the node knows for each conditional write that waits for its answer."""
+        self._batches: dict[int | None, list[Write]] = defaultdict(list)
 
     def take(self, record: Record) -> None:
         """Judge this record."""
@@ -56,7 +59,7 @@ class Reads:
             case Heard(key=key, value=bytes(value)):
                 if (write := self._written(node, key, value)) is not None:
                     self._learn(node, write)
-            case Health(ready=True) if node in self._new:
+            case Health() if node in self._new and is_complete(record):
                 for key in list(self._case.writes):
                     memory = self._case.memories[node][key]
                     owed = self._owed(node, key)
@@ -64,8 +67,8 @@ class Reads:
                     memory.gain(record.at, owed, durable=True)
                 self._new.discard(node)
                 self._settled[node] = {}
-            case Asked(if_absent=True):
-                self._claims[record] = self._case.memories[node][record.key].now
+            case Asked():
+                self._asked(record)
             case Answered():
                 self._answered(record)
             case Started():
@@ -93,12 +96,16 @@ class Reads:
         return self._faults.ahead(node, self._case.now - self._case.slack, self._case.now)[1]
 
     def _learn(self, node: str, write: Write, *, durable: bool = False) -> None:
-        case, key = self._case, write.asked.key
-        memory = case.memories[node][key]
-        memory.gain(case.now, write.knowledge, durable=durable)
-        memory.damaged = memory.inherited = False
-        write.made_by = min(write.made_by, case.now)
-        self._settled[node].pop(key, None)
+        """Let the node know this write, and all of its batch if it has committed that itself."""
+        case, asked = self._case, write.asked
+        for each in self._batches.get(asked.batch, [write]) if node == asked.node else [write]:
+            key = each.asked.key
+            if each is write or not self._faults.lost_disk(node, key, asked.at, case.now):
+                memory = case.memories[node][key]
+                memory.gain(case.now, each.knowledge, durable=durable)
+                memory.damaged = memory.inherited = False
+                each.made_by = min(each.made_by, case.now)
+                self._settled[node].pop(key, None)
 
     # Reads
 
@@ -110,14 +117,15 @@ class Reads:
                 continue
             settled.pop(key, None)
             if value is None:
-                self._read_absent(node, key, ahead)
+                self._read_absent(read, key, ahead)
                 if not ahead and node not in self._new:
                     settled[key] = None
             elif (write := self._written(node, key, value)) is not None:
                 self._read_present(node, write)
                 if write.asked.ttl is None:
                     settled[key] = value
-        if (health := case.health.get(node)) and health.ready and health.at == read.at:
+        health = case.health.get(node)
+        if health and is_complete(health) and health.at == read.at:
             for key in read.unsure:
                 if not any(each.key == key for each in self._damages(node)):
                     case.find("unsure", node, key, "the node is ready, but answers 503")
@@ -148,11 +156,11 @@ class Reads:
         if write.asked.ttl is not None and self._overdue(node, write, write.asked.ttl):
             case.find("late", node, write.asked.key, f"it still shows {write}")
 
-    def _read_absent(self, node: str, key: str, ahead: float) -> None:
-        case = self._case
+    def _read_absent(self, read: Read, key: str, ahead: float) -> None:
+        case, node = self._case, read.node
         memory = case.memories[node][key]
         causes = self._absent(node, key, memory.now, ahead)
-        if node in self._new:
+        if node in self._new and read.stale is None:
             self._absent(node, key, self._owed(node, key), ahead, "denied")
         if memory.shown is not None and causes and memory.shown not in causes:
             memory.gain(case.now, Knowledge(replaced=memory.shown.bit))
@@ -207,6 +215,12 @@ class Reads:
 
     # Writes
 
+    def _asked(self, asked: Asked) -> None:
+        if asked.if_absent:
+            self._claims[asked] = self._case.memories[asked.node][asked.key].now
+        if asked.batch is not None:
+            self._batches[asked.batch].append(self._case.write_of[asked])
+
     def _answered(self, answer: Answered) -> None:
         case, node, asked = self._case, answer.node, answer.write
         write, knowledge = case.write_of[asked], self._claims.pop(asked, None)
@@ -220,40 +234,44 @@ class Reads:
             ahead = min(self._faults.ahead(*span)[1], self._faults.most_ahead(*span)[1])
             others = Knowledge(followed=write.bit)
             self._absent(node, asked.key, knowledge.plus(others), ahead, "lease")
-            if node in self._new:
+            if node in self._new and asked.stale is None:
                 owed = self._owed(node, asked.key)
                 self._absent(node, asked.key, owed.plus(others), ahead, "denied")
             for rival, known in self._claims.items():
                 if (rival.node, rival.key) == (node, asked.key):
                     self._claims[rival] = known.plus(write.knowledge)
         self._learn(node, write, durable=True)
+        for member in answer.members if answer.confirmed else ():
+            if not self._faults.lost_disk(member, asked.key, asked.at, answer.at):
+                self._learn(member, write, durable=True)
 
     # New nodes
 
     def _owed(self, node: str, key: str) -> Knowledge:
-        """Return what a new node must have fetched: all that each of its possible sources knew.
-
-        It owes nothing if it may be a founder, or may have given up.
-        """
-        case, faults = self._case, self._faults
-        started = self._began[node]
-        found = any(
-            seed not in self._new and faults.reach(node, seed, started.at, case.now)
-            for seed in started.seeds
-        )
-        if not found or faults.during("", started.at, case.now, Kind.LOSS):
+        """Return what a new node must have fetched: all that each of its possible sources knew."""
+        case, began = self._case, self._began[node].at
+        if self._may_found(node):
             return Knowledge()
+        peers = [peer for peer in self._faults.nodes if peer not in self._new]
         sources = [
             peer
-            for peer in faults.nodes
-            if peer != node
-            and peer not in self._new
-            and not any(
-                fault.at < started.at - STOPS_WITHIN and fault.until > case.now
-                for fault in faults.during(peer, started.at, case.now, *DOWN)
+            for peer in peers
+            if not any(
+                fault.at < began - STOPS_WITHIN and fault.until > case.now
+                for fault in self._faults.during(peer, began, case.now, *DOWN)
             )
-        ]
-        if any(case.withholds(peer) or case.says(peer, "quota") for peer in (*sources, node)):
+        ] or peers
+        if any(case.withholds(peer, key) or case.says(peer, "quota") for peer in (*sources, node)):
             return Knowledge()
-        known = (case.memories[peer][key].as_of(started.at) for peer in sources)
+        known = (case.memories[peer][key].as_of(began) for peer in sources)
         return reduce(Knowledge.shared, known)._replace(replaced=0)
+
+    def _may_found(self, node: str) -> bool:
+        """Return whether no bootstrap peer has the state, or all that do were silent for long."""
+        case, faults, started = self._case, self._faults, self._began[node]
+        seeds = [seed for seed in started.seeds if seed not in self._new]
+        if case.now + case.slack < started.at + self._found_after:
+            return not seeds
+        span = started.at, case.now
+        heard = (faults.runs(seed, *span) and not faults.cuts(node, seed, *span) for seed in seeds)
+        return not any(heard) or bool(faults.during("", *span, Kind.LOSS))

@@ -9,7 +9,7 @@ if it knew all that any running node knows.
     faults ──▶ writes ──▶ memory ──▶ reads       lost, back, early, late, denied, …
                                      watchers    unheard, twice
                                      copies      dropped, copies
-                                     agreement   apart, healthy, unready, withheld
+                                     agreement   apart, healthy, unmarked, unready, withheld
 
 Each excuse is a limit that `docs/state.md` names, and needs an injected fault that explains it.
 """

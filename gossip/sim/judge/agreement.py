@@ -1,18 +1,21 @@
 """Judges whether nodes agree, and whether they admit it if they do not.
 
 healthy    a node says so for long, while it differs from all peers that it can reach
+unmarked   a node denies without a mark what most of its cluster has shown for a minute
 apart      nodes differ at the end
-unready    a node is not ready at the end
+unready    a node is not ready at the end, or newcomers make the only complete one unready
 withheld   a node withholds keys although it was not away beyond the grace
 """
 
 from gossip.core.effects import NoticeKind
 from gossip.sim.history import Health, Kind, Logged, Record, Started
-from gossip.sim.judge.case import Case, is_complete
+from gossip.sim.judge.case import INCOMPLETE, Case, is_complete
 
 _LONG = 150.0
 """Seconds for which a node may call itself healthy while it differs from its peers: two minutes,
 and some rounds to notice."""
+_UNMARKED = 60.0
+"""Seconds in which a node gets a key that most nodes show, or notices that it is cut off."""
 _EVERY = 10.0
 """Seconds between two comparisons of one node with its peers."""
 
@@ -25,16 +28,25 @@ class Agreement:
         self._compared: dict[str, float] = {}
         self._odd: dict[str, dict[tuple[str, bytes | None], float]] = {}
         """By node, key and value: since when the healthy node has been alone with it."""
+        self._lacking: dict[str, dict[str, float]] = {}
+        """By node and key: since when it has denied without a mark what most nodes show."""
+        self._met: set[str] = set()
+        """Nodes that have listed a member since their start."""
+        self._complete: set[str] = set()
+        """By their latest health."""
 
     def take(self, record: Record) -> None:
         """Judge this record."""
         node = record.node
         match record:
-            case Health(healthy=False) | Started():
+            case Started():
                 self._odd.pop(node, None)
-            case Health() if record.at >= self._compared.get(node, 0.0) + _EVERY:
-                self._compared[node] = record.at
-                self._compare(node)
+                self._lacking.pop(node, None)
+                self._met.discard(node)
+                self._complete.discard(node)
+            case Health():
+                self._check_readiness(record)
+                self._check(record)
             case Logged(kind=NoticeKind.KEYS_WITHHELD) if not self._was_away(node):
                 self._case.find("withheld", node, "", f"it was not away: {record.text:.80}")
 
@@ -42,7 +54,9 @@ class Agreement:
         """Require that all running nodes are ready and give the same answers."""
         case = self._case
         for node in case.running:
-            if (health := case.health.get(node)) is not None and not is_complete(health):
+            # A node calls itself behind for two minutes after its quota has refused an entry.
+            health = case.health.get(node)
+            if health and not (health.ready if case.says(node, "quota") else is_complete(health)):
                 case.find("unready", node, "", f"its health says {health.reasons}")
         for key in case.writes:
             nodes = [node for node in case.running if not case.keeps_to_itself(node, key)]
@@ -51,6 +65,53 @@ class Agreement:
             if len(set(answers.values())) > 1:
                 text = ", ".join(f"{node} {value!r:.30}" for node, value in answers.items())
                 case.find("apart", nodes[0], key, text)
+
+    def _check_readiness(self, health: Health) -> None:
+        case, node = self._case, health.node
+        if is_complete(health):
+            self._complete.add(node)
+        elif node in self._complete:
+            self._complete.remove(node)
+            peers = (case.health.get(peer) for peer in case.running)
+            only = all(each and each.stale in INCOMPLETE for each in peers)
+            if only and not (case.says(node, "quota") or self._was_away(node)):
+                case.find("unready", node, "", f"no peer has the state: {health.reasons}")
+
+    def _check(self, health: Health) -> None:
+        node = health.node
+        if not health.alone:
+            self._met.add(node)
+        if not health.healthy:
+            self._odd.pop(node, None)
+        if health.stale is not None or node not in self._met:
+            self._lacking.pop(node, None)
+        if health.at >= self._compared.get(node, 0.0) + _EVERY:
+            self._compared[node] = health.at
+            self._miss(node)
+            if health.healthy:
+                self._compare(node)
+
+    def _miss(self, node: str) -> None:
+        """Note the keys that the node denies, and that most nodes show with one lasting value."""
+        case, faults, now = self._case, self._case.faults, self._case.now
+        before, self._lacking[node] = self._lacking.get(node, {}), {}
+        span = now - _EVERY, now
+        if faults.during("", *span, Kind.LOSS, Kind.SLOW) or not faults.runs(node, *span):
+            return
+        peers = [
+            case.values[peer]
+            for peer in case.running
+            if faults.runs(peer, *span) and not case.says(peer, "withheld")
+        ]
+        for key in [key for key, value in case.values[node].items() if value is None]:
+            shown = [value for values in peers if (value := values.get(key)) is not None]
+            if 2 * len(shown) <= len(faults.nodes) or len(set(shown)) > 1:
+                continue
+            write = case.writes[key].by_value.get(shown[0])
+            if write and write.asked.ttl is None:
+                since = self._lacking[node][key] = before.get(key, now)
+                if now - since >= _UNMARKED:
+                    case.find("unmarked", node, key, f"it denies {write}, since {since:.3f} s")
 
     def _was_away(self, node: str) -> bool:
         """Return whether the node was away beyond the grace, or may have copied one that was."""

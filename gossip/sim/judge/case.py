@@ -21,6 +21,8 @@ from gossip.sim.judge.faults import STOPS_WITHIN, Faults
 from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import Write, Writes
 
+INCOMPLETE = ("provisional", "behind")
+"""The marks of a node that lacks the state."""
 _HELD_UP = (Kind.DISK, Kind.STALLED)
 
 
@@ -39,7 +41,7 @@ class Finding(NamedTuple):
 
 def is_complete(health: Health) -> bool:
     """Return whether the node claims to have the state of its cluster."""
-    return health.ready and health.stale not in ("provisional", "behind")
+    return health.ready and health.stale not in INCOMPLETE
 
 
 class Case:

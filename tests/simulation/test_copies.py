@@ -1,0 +1,76 @@
+"""Writes that wait for copies, and hand-overs, among nodes whose disks fail or go."""
+
+import pytest
+
+from gossip.core.effects import NoticeKind
+from gossip.core.events import Copies, KeyWrite
+from gossip.sim.cluster import Cluster
+from gossip.sim.history import Answered
+
+
+def started(size: int) -> Cluster:
+    cluster = Cluster(1, size)
+    cluster.start(apart=1.0)
+    cluster.run(10.0)
+    return cluster
+
+
+def write(cluster: Cluster, copies: Copies) -> tuple[Answered, list[str]]:
+    """Write `k` at the first node. Returns the answer, and whose disks have it at that moment."""
+    disks: list[str] = []
+
+    def look() -> None:
+        disks.extend(name for name, host in cluster.hosts.items() if "k" in host.disk.entries)
+
+    cluster.hosts["n000"].batch(KeyWrite("k", b"1"), copies=copies, then=look)
+    cluster.wait_for(lambda: bool(disks), within=6.0)
+    [answer] = [each for each in cluster.world.history.records if isinstance(each, Answered)]
+    return answer, disks
+
+
+@pytest.mark.parametrize(("copies", "least"), [(2, 2), (3, 3), ("all", 5)])
+def test_an_acknowledged_write_is_on_so_many_disks(copies: Copies, least: int) -> None:
+    answer, disks = write(started(5), copies)
+    assert (answer.confirmed, answer.copies) == (True, least)
+    assert len(disks) >= least
+
+
+def test_other_peers_stand_in_for_a_failing_and_a_frozen_one() -> None:
+    cluster = started(5)
+    cluster.hosts["n001"].fail_disk(failing=True)
+    cluster.stall("n002", 3.0)
+    answer, disks = write(cluster, 3)
+    assert (answer.confirmed, disks) == (True, ["n000", "n003", "n004"])
+
+
+@pytest.mark.parametrize("fault", ["failing", "unsynced"])
+def test_a_write_with_too_few_copies_says_how_many_and_still_spreads(fault: str) -> None:
+    cluster = started(3)
+    cluster.hosts["n002"].fail_disk(**{fault: True})
+    answer, disks = write(cluster, "all")
+    assert (answer.refused, answer.confirmed, answer.copies) == (None, False, 2)
+    assert disks == ["n000", "n001"]
+    assert cluster.visible("k", b"1")
+
+
+@pytest.mark.parametrize(("failing", "warned"), [(["n001"], False), (["n001", "n002"], True)])
+def test_a_hand_over_needs_one_peer_with_a_working_disk(failing: list[str], warned: bool) -> None:
+    cluster = started(3)
+    for name in failing:
+        cluster.hosts[name].fail_disk(failing=True)
+    cluster.write("n000", "k", b"1")
+    cluster.run(20.0)
+    cluster.stop("n000")
+    cluster.run(1.1)
+    assert bool(cluster.notices(NoticeKind.NOT_HANDED_OVER)) == warned
+
+
+@pytest.mark.parametrize("size", [2, 3, 8])
+def test_a_cluster_that_stops_as_a_whole_ends_at_once_and_without_a_warning(size: int) -> None:
+    cluster = started(size)
+    write(cluster, "all")
+    for name in cluster.hosts:
+        cluster.stop(name)
+    cluster.run(0.5)
+    assert not cluster.up
+    assert not cluster.notices(NoticeKind.NOT_HANDED_OVER)

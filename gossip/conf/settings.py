@@ -8,6 +8,7 @@ import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
+from math import inf
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -71,6 +72,15 @@ class NodeSettings:
         unset="none: others dial this node",
     )
     """Without this node's own URL."""
+    found_after: int | None = variable(
+        "GOSSIP_FOUND_AFTER",
+        # The lower bound refuses a number that was meant as seconds.
+        parsers.either("never", parsers.integer(1_000, 7 * _DAY)),
+        "Time after which a new node founds a cluster although a bootstrap peer is silent, or"
+        " `never`.",
+        default="60000",
+        unit="ms",
+    )
     interval: int = variable(
         "GOSSIP_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
@@ -148,8 +158,7 @@ class NodeSettings:
         "GOSSIP_MAX_STATE_BYTES",
         # The lower bound refuses a number that was meant as megabytes.
         parsers.optional(parsers.integer(10_000, 2**50)),
-        "Estimated memory of the entries and tombstones beyond which writes that grow the state"
-        " get 507.",
+        "Estimated memory of the keys and values beyond which writes that grow the state get 507.",
         unset="2 GiB, or half of the memory if that is less",
     )
     """None: see `default_quota`."""
@@ -493,6 +502,7 @@ class NodeSettings:
             tags=dict(self.tags),
             software=__version__,
             bootstrap=self.bootstrap_peers,
+            found_after=inf if self.found_after is None else self.found_after / 1000,
             admission=rules,
             interval=self.interval / 1000,
             fanout=self.fanout,

@@ -31,6 +31,9 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """The key that signs our record. None: a new one for each process."""
     bootstrap: tuple[str, ...] = ()
     """URLs to dial first; retried for ever."""
+    found_after: float = 60.0
+    """`GOSSIP_FOUND_AFTER`: silence of a bootstrap peer after which a node without the state founds
+    a cluster; `inf`: never. Scripts start new clusters node by node, so there is a time-out."""
     admission: Rules = Rules()
     """Who may take part, until `RulesChanged`."""
 
@@ -65,8 +68,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """Time between checks for too many old tombstones. Long, because a check reads all entries."""
 
     max_state_bytes: int = 2**31
-    """`GOSSIP_MAX_STATE_BYTES`: estimated memory of the entries, tombstones included, beyond which
-    writes that grow the state are refused."""
+    """`GOSSIP_MAX_STATE_BYTES`: estimated memory of the keys with a value beyond which writes that
+    grow the state are refused. Tombstones have half as much beside it."""
     max_state_is_default: bool = True
     """Whether the operator set no quota. It then leaves room above an upgraded state."""
 

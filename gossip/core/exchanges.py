@@ -79,4 +79,4 @@ class Exchanges:
         self._table.beat(link, told.timestamp)
         for about, root in ("data", told.root), ("members", told.mroot):
             if root is not None:
-                self._sets[about].told(link, root)
+                self._sets[about].round_came(link, root, told.timestamp)

@@ -39,6 +39,10 @@ class SyncState(msgspec.Struct, kw_only=True):
     """Monotonic seconds since when no pull has brought all that the peer has."""
     was_complete: bool = False
     """Whether one of its roots said that it has the whole state."""
+    agreed: bool = False
+    """Whether we have had all its entries once, while it was complete."""
+    lacked_delete_at: float = -inf
+    """When it last sent a value that we have long deleted."""
     gained_at: float = -inf
     """When a page last brought entries that we took."""
     pull_due: float = -inf

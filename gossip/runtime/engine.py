@@ -35,8 +35,6 @@ _log = get_logger()
 
 LEAVE_WITHIN = 1.0
 """Seconds that a stop waits for the node to leave; it first handles the events that wait."""
-CATCHING_UP = "catching-up"
-"""Why a node is not ready. Only the event loop may ask the core how far it is."""
 
 
 class Past(Protocol):
@@ -122,15 +120,16 @@ class Engine:
             and self._ending is None
             and self.error is None
             and self._prepared.journal.error is None
-            and not self._parts.node.catching_up
+            and self._parts.node.unready is None
         )
 
     @property
     def reasons(self) -> tuple[str, ...]:
         """Human-readable problems around the node."""
         reasons = [*self._conditions, *self._wrong()]
-        if self._parts.node.catching_up:
-            reasons.append(CATCHING_UP)
+        if unready := self._parts.node.unready:
+            # Only the word: no other thread may ask the core how far it is.
+            reasons.append(unready)
         if self._parts.shows:
             reasons.append(f"offline: this is what {self._parts.shows} holds")
         if self._parts.rules is not None:

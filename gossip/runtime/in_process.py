@@ -12,6 +12,7 @@ import msgspec
 
 from gossip.core.errors import WriteRefused
 from gossip.core.events import ForgetRequested, KeyWrite, LinksWanted, TagRequested
+from gossip.core.members.contacts import STARTS_WITHIN
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
@@ -118,7 +119,13 @@ class InProcessPort:
         async for step in _steps(self._node.entries(prefix, after)):
             yield step
 
+    async def _wait_for_first_dials(self) -> None:
+        ends = self._loop.time() + STARTS_WITHIN + _POLL
+        while self._node.starting and self._loop.time() < ends:  # noqa: ASYNC110  # no event says so
+            await asyncio.sleep(_POLL)
+
     async def members(self) -> list[MemberView]:
+        await self._wait_for_first_dials()
         return self._node.members()
 
     async def absent(self) -> list[MemberView]:
@@ -201,6 +208,7 @@ class InProcessPort:
     async def send(self, messages: list[Outgoing]) -> None:
         if self._shows:
             raise SendRefused("offline", f"this is what {self._shows} holds, to be read")
+        await self._wait_for_first_dials()
         await self._driver.senders.send(messages)
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:

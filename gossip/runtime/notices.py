@@ -13,6 +13,7 @@ _WARNINGS = frozenset(
         NoticeKind.FETCH_FAILED,
         NoticeKind.NOT_ADMITTED,
         NoticeKind.KEYS_WITHHELD,
+        NoticeKind.DELETES_FORGOTTEN,
         NoticeKind.NOT_HANDED_OVER,
     }
 )

@@ -108,6 +108,14 @@ class ResettableNode:
     def catching_up(self) -> bool:
         return self._core.catching_up
 
+    @property
+    def starting(self) -> bool:
+        return self._core.starting
+
+    @property
+    def unready(self) -> str | None:
+        return self._core.unready
+
 
 def counting(seen: Overview, members: Iterable[MemberView]) -> Overview:
     """Return the overview with the numbers of these members."""

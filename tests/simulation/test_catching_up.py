@@ -6,8 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
-from gossip.core.replica.catching_up import LONGEST_SEARCH, PATIENCE
+from gossip.core.replica.catching_up import PATIENCE
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.founding import LONGEST_SEARCH
 from gossip.core.replica.standing import ESTABLISHED, Standing
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions

@@ -8,6 +8,7 @@ Each is dialed until a node joins there. One that only a peer named is dropped a
 a stored one after a few: its member is listed as lost, and `Degree` goes on dialing those.
 """
 
+from collections.abc import Iterable
 from enum import IntEnum
 from math import inf
 
@@ -29,7 +30,7 @@ _CAUSES = 8
 _STORED_TRIES = 5
 """Dials of a stored address, within a few seconds: nodes that start together find each other."""
 _OWN_URLS = 100
-"""URLs remembered at which this node itself answers."""
+"""URLs remembered at which this node itself answers, and as many that refuse it."""
 
 
 class Kind(IntEnum):
@@ -73,6 +74,8 @@ class Dials:
         self._links = context.links
         self._table = table
         self.own_urls = BoundedDict[str, None](_OWN_URLS)
+        self.refused = BoundedDict[str, str](_OWN_URLS)
+        """URLs at which one end refused the other, and no node has joined since; with the cause."""
         self._under_way: dict[str, bool] = {}
         """URLs that are being dialed, each with whether the new link replaces older ones."""
         self._members: dict[str, float] = {}
@@ -218,6 +221,7 @@ class Dials:
 
     def joined(self, url: str, node_id: str) -> None:
         """Note that a node joined there. A bootstrap URL is dialed again later, to find others."""
+        self.refused.pop(url, None)
         entrance = self._entrances.get(url)
         if entrance is None:
             return
@@ -254,6 +258,27 @@ class Dials:
         stored = [url for url, held in self._entrances.items() if held.kind is Kind.STORED]
         for url in stored:
             del self._entrances[url]
+
+    def untried(self) -> bool:
+        """Whether the first dial of an entrance has neither failed nor led to a `join` yet."""
+        return any(
+            not each.failures and (each.kind is not Kind.BOOTSTRAP or each.node_id is None)
+            for each in self._entrances.values()
+        )
+
+    def silent_bootstrap(self) -> list[str]:
+        """The bootstrap URLs that are the public URL of neither this node nor a peer."""
+        return self._without_peers(self._config.bootstrap)
+
+    def refusals(self) -> list[tuple[str, str]]:
+        """The URLs at which a node and this one do not admit each other, each with the cause."""
+        return [(url, self.refused[url]) for url in self._without_peers(self.refused)]
+
+    def _without_peers(self, urls: Iterable[str]) -> list[str]:
+        peers = filter(None, (self._table.get(link.peer or "") for link in self._links.best()))
+        public = (self._config.gossip_endpoint, *(peer.record.gossip_endpoint for peer in peers))
+        linked = {addresses.node_place(url) for url in public if url is not None}
+        return [url for url in urls if addresses.node_place(url) not in linked]
 
     def unanswered(self) -> list[tuple[str, str]]:
         """The bootstrap URLs whose last dial failed, each with the cause."""

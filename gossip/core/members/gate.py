@@ -115,6 +115,7 @@ class Gate:
                     greeting=join.greeting,
                     node_id=join.record.node_id,
                     node_key=join.greeting.node_key,
+                    record=join.record,
                     waiting=None if join.row is None else (message, join),
                 )
                 self._challenge(link)

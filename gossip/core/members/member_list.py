@@ -11,6 +11,9 @@ from gossip.core.members.tags import tell_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
+_LOST_LATELY = 600.0
+"""Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
+
 
 class MemberList:
     """All other members. `Table` changes it."""
@@ -50,6 +53,18 @@ class MemberList:
         if self._native is None:
             self._native = [member for member in self.active() if member.record.native]
         return self._native
+
+    def silent(self) -> list[Member]:
+        """The members that are suspected or lost."""
+        return self.being(Status.SUSPECTED) + self.being(Status.LOST)
+
+    def in_minority(self) -> bool:
+        """Whether half of the cluster has fallen silent lately, or all members but this node."""
+        if not (silent := self.silent()):
+            return False
+        since = self._context.now.wall - (self._config.cleanup_timeout + _LOST_LATELY) * 1000
+        lately = sum(member.silent_since >= since for member in silent)
+        return lately > len(self.active()) or not self._context.links.best()
 
     # How far an update travels
 

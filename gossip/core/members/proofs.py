@@ -29,13 +29,15 @@ class Handshake(msgspec.Struct, kw_only=True):
     """The frame as it was sent; empty unless we wait for a proof."""
     node_id: str = ""
     node_key: str = ""
+    record: PeerRecord | None = None
+    """What the dialer said of itself, for the log of the other end."""
     waiting: tuple[Message, Join] | None = None
     """The full `join` to accept once there is a proof."""
 
     @property
     def who(self) -> PeerRecord | str:
         """The record of the other end; its id, if that is all we have."""
-        return self.waiting[1].record if self.waiting else self.node_id
+        return self.record or self.node_id
 
     def _text(self, role: bytes) -> bytes:
         """The text that the end with this role signs."""

@@ -6,7 +6,8 @@
     replica, writes                the data: entries from peers, and local writes
     expiry, tombstones, owners     entries that expire, are deleted, or belong to a node
     quota                          how large the data may grow
-    catching_up, handover          a node that is new, and one that stops
+    catching_up, founding          a node that is new
+    handover                       a node that stops
     absence, standing              a node that was away, and what its store remembers
     agreement                      whether the peers have the same data, for health
 

@@ -1,32 +1,40 @@
 """Keeps a node that was away from reviving keys whose deletes are forgotten.
 
-Theory of operation. A node remembers its *contact*: the time up to which it heard the deletes of
-its cluster. If a peer's floor is later, the peer has dropped tombstones that this node never saw.
-The node then takes all entries up to that floor out of the shared set, and catches up. Each key
-that a peer has returns to the set. The rest was deleted, or was acknowledged here and never
-spread. Nobody can tell which, so these keys stay *withheld*: a client of this node can read them,
-and no peer gets them until somebody writes them again.
+Theory of operation. A store's *contact* is the time up to which it has heard the deletes of its
+cluster, and the cluster has heard its own. The contact belongs to the data, not to the clock:
 
-A node with the highest floor never withholds. So one node always serves the old entries, even if
-the whole cluster was off.
+- It advances by a finished comparison with a complete peer: to the time of the comparison if either
+  store was up to date, else to the peer's contact.
+- A new store takes the earliest contact among its peers, since it copies what they hold.
+- Stores that were all away go on from the present after a while, and so does a store that never
+  had a peer.
+
+A store drops tombstones only up to its contact (`tombstones`). If a complete peer's floor is later
+than our contact, the peer has dropped tombstones that we never saw. We then take all values up to
+that floor out of the shared set, and catch up. Each key that a peer has returns to the set. The
+rest was deleted, or was acknowledged here and never spread. Nobody can tell which, so these keys
+stay *withheld*: a client of this node can read them, and no peer gets them until somebody writes
+them again.
+
+The store with the latest contact never withholds. So one node always serves the old entries, even
+if the whole cluster was off.
 """
 
 from collections.abc import Iterator
-from math import inf
 
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
 from gossip.core.members.clocks import Clocks
 from gossip.core.naming import some
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.roots import Root
+from gossip.core.replica.roots import Root, Stage
 from gossip.core.replica.standing import ESTABLISHED
 from gossip.core.replica.state import StateMap
 
 _STORE_EVERY = 60.0
 """Seconds between two stores of the contact."""
-_UNNOTICED = 60_000
-"""Milliseconds of deletes that we may have missed before we noticed that the peers are silent."""
+_MARGIN = 60_000
+"""Milliseconds that a delete may need to reach all nodes. A contact of this age is up to date."""
 _A_LINE = 20
 """Withheld keys in one line of the log."""
 
@@ -39,38 +47,144 @@ class Absence:
         self._state = state
         self._clocks = clocks
         self._grace = int(context.config.tombstone_grace * 1000)
+        self._margin = min(_MARGIN, self._grace // 4)
         self.withheld: dict[str, Entry] = {}
         self.checking = False
         """Whether the withheld keys still include those that the peers have."""
-        self._contact: int | None = None
         self.together = 0
         """See `Standing`."""
         self._checked = 0
         """The highest floor that began a check."""
-        self._back_since = inf
-        """Monotonic seconds since when we are in touch again after a long absence."""
+        self._back_for = 0
+        """Ticks among peers since the contact is out of date. A process that stands still has
+        none."""
+        self._goes_on = False
+        """Whether we have waited long enough for a peer that is up to date."""
         self._next_store = 0.0
 
     def start(self) -> None:
         """Continue with what the last run stored."""
         standing = self._context.standing
-        self._state.floor, self._contact = standing.floor, standing.contact
+        self._state.floor, self._state.contact = standing.floor, standing.contact or 0
+        if standing.floor:
+            # Earlier releases dropped tombstones beyond their contact.
+            self.cover(standing.floor)
         self.together = standing.together
         self._checked = standing.floor if standing.withheld else 0
         for entry in filter(None, map(self._state.get, standing.withheld)):
             # A later one was written just before the last run ended.
-            if entry.version <= (standing.contact or 0):
+            if entry.version <= self._state.contact:
                 self._withhold(entry)
 
-    def missed(self, floor: int) -> bool:
-        """Begin a check if a peer with this floor forgot deletes that we never saw.
+    # The contact
+
+    @property
+    def heard_until(self) -> int:
+        """The time up to which this store and its cluster certainly have each other's deletes."""
+        return self._state.contact - self._margin
+
+    @property
+    def highest_floor(self) -> int:
+        """The highest floor that makes no peer withhold whose contact is about ours."""
+        return self.heard_until - self._margin
+
+    def is_overdue(self, entry: Entry) -> bool:
+        """Whether this is a tombstone that every peer should have by now."""
+        return entry.value is None and entry.deleted_at < self._context.now.wall - self._margin
+
+    def cover(self, floor: int) -> None:
+        """Move the contact beyond a floor that this store has to have."""
+        self._state.contact = max(self._state.contact, floor + 2 * self._margin)
+
+    def begin_contact(self) -> None:
+        """Note that this store has met its cluster or founded one, unless it did so before."""
+        if not self._state.contact:
+            self._state.contact = self._clocks.of_most()
+            self.store()
+
+    def met(self, theirs: Root) -> bool:
+        """Note a peer whose entries we may pull. Returns whether our contact has gone back."""
+        new = self.together < ESTABLISHED or not self._context.standing.complete
+        self.together = self.together or 1
+        ours = self._state.contact
+        if not (new and theirs.contact) or self.was_away(theirs):
+            return False
+        if ours and theirs.contact >= self.heard_until:
+            return False
+        self._state.contact = theirs.contact
+        self.store()
+        return True
+
+    def compared(self, theirs: Root, at: int) -> None:
+        """Advance the contact by a comparison with a complete peer, which began at that time."""
+        # Earlier releases state no contact.
+        self._advance(theirs.contact or at, at)
+
+    def _advance(self, theirs: int, at: int) -> None:
+        contact = max(self._state.contact, theirs)
+        if self._goes_on or contact >= at - self._margin:
+            contact = max(self._state.contact, at)
+        self._state.contact = min(contact, self._clocks.of_most())
+
+    def tick(self, *, in_touch: bool, expects_others: bool) -> None:
+        """Count a second.
+
+        `in_touch`: a peer that has the state answers. `expects_others`: a known node is silent, and
+        may have been running while we were away.
+        """
+        context, time = self._context, self._clocks.of_most()
+        if self.checking or not self._state.contact:
+            return
+        self.together = min(self.together + in_touch, ESTABLISHED)
+        alone = context.standing.complete and not self.together
+        outdated = self._state.contact < time - self._margin
+        self._back_for = self._back_for + 1 if outdated and (in_touch or alone) else 0
+        wait = max(ESTABLISHED, context.config.lost_for) if expects_others else ESTABLISHED
+        self._goes_on = self._back_for >= wait
+        # Legacy nodes compare nothing, and forward the deletes that they get.
+        if alone or (in_touch and context.links.legacy()):
+            self._advance(0, time)
+        stored = context.standing
+        held = self._state.floor, len(self.withheld), bool(self.together)
+        if context.now.monotonic >= self._next_store or held != (
+            stored.floor,
+            len(stored.withheld),
+            bool(stored.together),
+        ):
+            self.store()
+
+    # The check
+
+    def was_away(self, theirs: Root | None) -> bool:
+        """Whether this peer may hold values whose deletes we know to be forgotten."""
+        floor = max(self._state.floor, self._checked)
+        if theirs is None or not theirs.contact:
+            return False
+        return max(theirs.contact - self._margin, theirs.floor) < floor
+
+    def revives(self, entry: Entry, theirs: Root | None) -> bool:
+        """Whether a peer's value of a key that we lack may be a deleted one."""
+        if entry.key in self.withheld and not self.is_vouched_by(theirs):
+            return True
+        old = entry.version <= max(self._state.floor, self._checked)
+        return old and not entry.deleted and self.was_away(theirs)
+
+    def is_vouched_by(self, root: Root | None) -> bool:
+        """Whether the old entries of the peer with this root are not deleted ones.
+
+        A peer that has not taken over the floor may have been away as well.
+        """
+        return root is None or root.floor >= self._checked
+
+    def missed(self, theirs: Root) -> bool:
+        """Begin a check if this peer forgot deletes that we never saw.
 
         Returns whether it did. The caller then has to catch up, and to call `checked`.
         """
-        if self._contact is None:
+        floor = theirs.floor
+        if theirs.stage is not Stage.COMPLETE or not self._state.contact:
             return False
-        heard_until = self._contact - min(_UNNOTICED, self._grace // 2)
-        if floor <= max(heard_until, self._state.floor, self._checked):
+        if floor <= max(self.heard_until, self._state.floor, self._checked):
             return False
         if floor > max(self._context.now.wall, self._clocks.of_peers()) - self._grace:
             # No sound node has such a floor.
@@ -86,51 +200,15 @@ class Absence:
         self._state.forget(entry)
         self.withheld[entry.key] = entry
 
-    def is_vouched_by(self, root: Root | None) -> bool:
-        """Whether the old entries of the peer with this root are not deleted ones.
-
-        A peer that has not taken over the floor may have been away as well.
-        """
-        return root is None or root.floor >= self._checked
-
     def checked(self) -> None:
         """Note that we have caught up: tell the operator which keys no peer has."""
-        if not self.checking:
-            return
-        self.checking = False
-        self._contact = max(self._checked, self._clocks.of_most())
-        keys = list(self.withheld)
-        for first in range(0, len(keys), _A_LINE):
-            named = ", ".join(map(repr, keys[first : first + _A_LINE]))
-            self._context.notice(NoticeKind.KEYS_WITHHELD, f"{len(keys)} keys", named)
-        self.store()
-
-    def tick(self, *, in_touch: bool) -> None:
-        """Count a second. `in_touch`: a peer that has the state answers."""
         if self.checking:
-            return
-        now, time = self._context.now.monotonic, self._clocks.of_most()
-        self.together = min(self.together + in_touch, ESTABLISHED)
-        self._back_since = min(self._back_since, now) if in_touch else inf
-        recent = self._contact is not None and time - self._contact < self._grace
-        # A store that never had a peer hears all deletes there are. After a long absence the
-        # contact stands still at first, since the first peers may have been away too.
-        if (recent and (in_touch or not self.together)) or now - self._back_since >= ESTABLISHED:
-            self._contact = time
-        stored = self._context.standing
-        held = self._state.floor, len(self.withheld), bool(self.together)
-        if now >= self._next_store or held != (
-            stored.floor,
-            len(stored.withheld),
-            bool(stored.together),
-        ):
-            self.store()
-
-    def begin_contact(self) -> None:
-        """Note that this store has met its cluster or founded one, unless it did so before."""
-        if self._contact is None:
-            self._contact = self._clocks.of_most()
-            self.store()
+            self.checking = False
+            keys = list(self.withheld)
+            for first in range(0, len(keys), _A_LINE):
+                named = ", ".join(map(repr, keys[first : first + _A_LINE]))
+                self._context.notice(NoticeKind.KEYS_WITHHELD, f"{len(keys)} keys", named)
+        self.store()
 
     def store(self) -> None:
         """Store the contact, the floor and the withheld keys. A check cut short begins anew."""
@@ -141,7 +219,7 @@ class Absence:
         self.withheld = {key: each for key, each in self.withheld.items() if each.lasts(certain)}
         self._context.remember(
             together=self.together,
-            contact=self._contact,
+            contact=self._state.contact or None,
             floor=self._state.floor,
             withheld=tuple(self.withheld),
         )
@@ -156,5 +234,5 @@ class Absence:
         if keys := self.kept():
             yield (
                 f"withheld: {some(keys)}: the cluster may have deleted them while this node was"
-                " away; write each again or delete it, or start with an empty directory"
+                " away, and no peer has them; write each again to keep it, or delete it"
             )

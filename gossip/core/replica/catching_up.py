@@ -5,14 +5,14 @@ that is durable. It remembers this. Every root says whether its store is complet
 releases and legacy nodes count as complete.
 
     SEARCHING ── meets a complete peer ──▶ FETCHING ── has pulled and stored ──▶ COMPLETE
-        └─────── finds none: it founds a cluster ────────────────────────────────▶   │
+        └─────── founds a cluster (`founding`) ──────────────────────────────────▶   │
                                               ▲─── is young, meets a fuller store ───┘
 
 A founder may be wrong: the cluster may only be out of reach. So a young store catches up again when
 it meets a far fuller one. No clock says which is older. An established store stays ready whatever
 joins it.
 
-A node that makes no progress for a minute serves what it has, says so, and keeps trying.
+A node whose fetch makes no progress for a minute serves what it has, says so, and keeps trying.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,21 +24,18 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.events import LinkId
 from gossip.core.links import Link
+from gossip.core.members.contacts import Contacts
 from gossip.core.members.dials import Dials
 from gossip.core.members.member_list import MemberList
+from gossip.core.replica.founding import STEP, Founding, Outcome
 from gossip.core.replica.repair import Repair, Then
 from gossip.core.replica.replica import Replica
-from gossip.core.replica.roots import Root, Stage
+from gossip.core.replica.roots import SILENT, Root, Stage
 from gossip.core.replica.standing import ESTABLISHED, Standing
+from gossip.core.wire.messages import RootExchange
 
-SEARCH = 2.0
-"""Seconds that a new node looks for a complete peer. Reads wait a little longer than this."""
-LONGEST_SEARCH = 10.0
-"""The same while dials are under way: one may take five seconds."""
 PATIENCE = 60.0
 """Seconds without progress after which a node serves what it has."""
-_LOOK_EVERY = 0.2
-"""Seconds between two dials of a bootstrap URL that may lead to another node each time."""
 _READ_AGAIN = 10.0
 """Seconds before we try again to read the state of a legacy node."""
 _PULLS = 2
@@ -69,6 +66,7 @@ class CatchUp:
         context: Context,
         table: MemberList,
         dials: Dials,
+        contacts: Contacts,
         replica: Replica,
         repair: Repair,
         read_legacy: Callable[[Link, Then], None],
@@ -81,6 +79,9 @@ class CatchUp:
         self._state = replica.share.state
         self._repair = repair
         self._read_legacy = read_legacy
+        self._founding = Founding(context, table, dials, contacts)
+        self._outcome = Outcome.SEARCHING
+        """How far the search is, while that is the stage."""
         self._stage = Stage.COMPLETE
         self._since = 0.0
         """Monotonic seconds when this stage began, or when it last made progress."""
@@ -92,13 +93,14 @@ class CatchUp:
         self._storing = False
         """Whether we have everything, and wait for the store."""
 
-    def start(self, *, knows_addresses: bool) -> None:
+    def start(self, *, knows_members: bool) -> None:
         """Search, unless the store is complete or there is nowhere to search."""
-        if self._context.standing.complete:
+        standing = self._context.standing
+        if standing.complete:
             self._enter(Stage.COMPLETE)
-        elif knows_addresses:
+        elif self._context.config.bootstrap or (knows_members and standing.contact is not None):
             self._enter(Stage.SEARCHING)
-            self._look()
+            self._search()
         else:
             self._found()
 
@@ -106,6 +108,22 @@ class CatchUp:
     def complete(self) -> bool:
         """Whether this node has the state of its cluster, as far as it knows."""
         return self._state.stage is Stage.COMPLETE
+
+    @property
+    def stale(self) -> str | None:
+        """`provisional` or `behind`, unless this node has the state."""
+        if self.complete:
+            return None
+        return "provisional" if self._stage is Stage.SEARCHING else "behind"
+
+    @property
+    def unready(self) -> str | None:
+        """The first word of the health reason that keeps this node from being ready, if any."""
+        if self._stage is Stage.SEARCHING and self._outcome is Outcome.PROVISIONAL:
+            return "provisional"
+        if self._stage is Stage.SEARCHING and self._outcome is Outcome.REFUSED:
+            return "refused"
+        return "catching-up" if self._context.catching_up else None
 
     def _enter(self, stage: Stage) -> None:
         self._stage, self._since = stage, self._context.now.monotonic
@@ -117,51 +135,46 @@ class CatchUp:
 
     def _announce(self) -> None:
         """Set what clients and peers are told."""
-        context, short, before = self._context, self._replica.quota.short, self._state.stage
-        stalled = self._is_stalled()
-        context.catching_up = self._stage is not Stage.COMPLETE and not stalled
-        if short:
-            self._state.stage = Stage.FETCHING
-        elif self._stage is Stage.FETCHING and stalled:
-            # Nobody should wait for us.
-            self._state.stage = Stage.SEARCHING
+        state, searching = self._state, self._stage is Stage.SEARCHING
+        before = state.stage, state.waits
+        if searching:
+            self._context.catching_up = self._outcome is not Outcome.PROVISIONAL
         else:
-            self._state.stage = self._stage
-        if self._state.stage is not before:
-            for link in context.links.native():
-                self._repair.ask(link)
+            self._context.catching_up = self._stage is Stage.FETCHING and not self._is_stalled()
+        state.waits = self._founding.waits_for() if searching else ""
+        if self._replica.quota.short:
+            state.stage = Stage.FETCHING
+        elif self._stage is Stage.FETCHING and self._is_stalled():
+            # Nobody should wait for our pull, but the cluster is there.
+            state.stage, state.waits = Stage.SEARCHING, SILENT
+        else:
+            state.stage = self._stage
+        if (state.stage, state.waits) != before:
+            self._tell_peers()
+
+    def _tell_peers(self) -> None:
+        for link in self._context.links.native():
+            self._repair.share.say(link, RootExchange(self._state.root))
 
     def _is_stalled(self) -> bool:
         return self._context.now.monotonic - self._since >= PATIENCE
 
     # Searching
 
-    def _look(self) -> None:
-        """Take the next step soon, however long the ticks are."""
-        if self._stage is Stage.SEARCHING and self._context.links.legacy():
+    def _search(self) -> None:
+        """Take the next step of the search, however long the ticks are."""
+        if self._stage is not Stage.SEARCHING:
+            return
+        if self._context.links.legacy():
             self._enter(Stage.FETCHING)
             self._fetch()
-        elif self._stage is Stage.SEARCHING and self._has_searched():
+            return
+        self._outcome = self._founding.step()
+        if self._outcome is Outcome.FOUND:
             self._found()
-        elif self._stage is Stage.SEARCHING:
-            if self._context.now.monotonic - self._since < SEARCH:
-                self._dials.try_others()
-            self._context.set_timer("search", _LOOK_EVERY, self._look)
-
-    def _has_searched(self) -> bool:
-        """Whether to give up the search for a complete peer."""
-        context = self._context
-        searched = context.now.monotonic - self._since
-        roots = (link.sync("data").root for link in context.links.native())
-        if any(root is not None and root.stage is Stage.FETCHING for root in roots):
-            # That peer has found one.
-            return False
-        if context.standing.contact is not None:
-            # An earlier run had found one.
-            return searched >= PATIENCE
-        joining = any(link.dialed is not None and not link.joined for link in context.links)
-        under_way = joining or len(self._dials) > 0 or not self._table.linked_to_all()
-        return searched >= (LONGEST_SEARCH if under_way else SEARCH)
+        else:
+            self._announce()
+            self._context.set_timer("search", STEP, self._search)
 
     def _found(self) -> None:
         self._context.remember(complete=True)
@@ -172,13 +185,16 @@ class CatchUp:
     def heard(self, link: Link, theirs: Root) -> None:
         """Take the root of a peer's data."""
         absence = self._replica.absence
-        missed = absence.missed(theirs.floor)
-        self._replica.tombstones.heard(theirs.floor)
-        if missed:
+        if absence.met(theirs):
+            # Before we forward any of this peer's entries.
+            self._tell_peers()
+        if absence.missed(theirs):
             self._begin()
         if theirs.stage is not Stage.COMPLETE:
             return
         sync = link.sync("data")
+        if sync.agreed:
+            self._replica.tombstones.heard(theirs.floor)
         met, sync.was_complete = not sync.was_complete, True
         if theirs.equals(self._state.root):
             self._replica.quota.made_up()
@@ -191,6 +207,13 @@ class CatchUp:
         ):
             self._sources.setdefault(link.id, _Source(0)).entries = theirs.n
             self._fetch()
+
+    def compared(self, link: Link, theirs: Root, at: int) -> None:
+        """Note that we have all that a peer had at that time, and that it has our deletes."""
+        if theirs.stage is Stage.COMPLETE:
+            link.sync("data").agreed = True
+            self._replica.absence.compared(theirs, at)
+            self._replica.tombstones.heard(theirs.floor)
 
     def _is_far_behind(self, theirs: Root) -> bool:
         """Whether this store is young, and lacks most of what a peer has."""
@@ -236,20 +259,21 @@ class CatchUp:
         self._repair.pull_from(link, partial(self._fetched, link, source))
 
     def _read(self, links: list[Link]) -> None:
-        """Read every legacy node, since each may have keys that the others lack."""
+        """Read every legacy node that we know of, since each may have keys of its own."""
         sources = [(link, self._sources.setdefault(link.id, _Source(0))) for link in links]
         before = self._context.now.monotonic - _READ_AGAIN
         due = [(link, it) for link, it in sources if not it.pulls and it.failed_at <= before]
         if due:
             self._waits = True
             self._read_legacy(due[0][0], partial(self._fetched, *due[0]))
-        elif any(source.pulls for _, source in sources):
+        elif sources and all(it.pulls for _, it in sources) and not self._dials.untried():
             self._end()
 
     def _fetched(self, link: Link, source: _Source, whole: bool) -> None:
         self._waits = False
         if whole and not self._replica.quota.short:
             source.pulls += 1
+            self._since = self._context.now.monotonic
             self._fetch()
             return
         # A pull on a slow line may run out of time although it makes progress.
@@ -278,7 +302,8 @@ class CatchUp:
                 self._found()
             self._fetch()
         self._announce()
-        self._replica.absence.tick(in_touch=self._is_in_touch())
+        expects_others = bool(self._table.silent() or self._dials.unanswered())
+        self._replica.absence.tick(in_touch=self._is_in_touch(), expects_others=expects_others)
 
     def _is_in_touch(self) -> bool:
         """Whether a complete peer answers."""
@@ -290,14 +315,14 @@ class CatchUp:
 
     def reasons(self) -> Iterator[str]:
         """The health reason of a node that has not caught up."""
-        if self._stage is Stage.COMPLETE:
+        if self._stage is Stage.SEARCHING:
+            yield from self._founding.reasons(self._outcome)
+        if self._stage is not Stage.FETCHING:
             return
         most = max((source.entries for source in self._sources.values()), default=0)
         held = len(self._state)
         has = f"{held} of {max(most, held)} entries" if most else f"{held} entries"
         if not self._context.catching_up:
             yield f"behind: this node cannot finish catching up, and serves the {has} that it has"
-        elif self._stage is Stage.SEARCHING:
-            yield "catching-up: this node looks for a peer that has the state"
         else:
             yield f"catching-up: this node has {has}"

@@ -1,9 +1,10 @@
 """Bounds the memory of the state.
 
-Theory of operation. Clients' writes may grow the state up to the quota. Entries of peers are taken
-up to half as much again: nodes accept writes at the same time, and must still become equal. What
-does not grow the state always passes. Nothing is evicted to make room, since a dropped tombstone
-would revive its key.
+Theory of operation. Clients' writes may grow the values up to the quota. Tombstones have room of
+their own beside it, and may also take what the values leave free. So an operator who deletes keys
+can write others at once. Entries of peers pass beyond both bounds: nodes accept writes at the same
+time, and must still become equal. What does not grow the state always passes. Nothing is evicted to
+make room, since a dropped tombstone would revive its key.
 """
 
 from collections.abc import Iterator
@@ -13,7 +14,12 @@ from gossip.core.context import Context
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.state import StateMap
 
-_FOR_PEERS = 1.5
+_WITH_TOMBSTONES = 1.5
+"""The bound of values and tombstones together, as a multiple of the quota."""
+_FOR_PEERS, _FOR_PEERS_WITH_TOMBSTONES = 1.5, 1.75
+"""Both bounds for entries of peers."""
+_OLD_TOMBSTONES = 0.25
+"""Share of the quota that tombstones past their grace may take."""
 _WARNING = 0.8
 """Share of the quota from which health warns."""
 _ABOVE_INHERITED = 1.5
@@ -41,19 +47,46 @@ class Quota:
         if self._context.config.max_state_is_default:
             self.limit = max(self.limit, int(inherited * _ABOVE_INHERITED))
 
+    @property
+    def _values(self) -> int:
+        return self._state.size - self._state.tombstone_size
+
+    @property
+    def for_old_tombstones(self) -> int:
+        """Bytes that tombstones past their grace may take."""
+        return int(self.limit * _OLD_TOMBSTONES)
+
     def check_write(self, key: str, growth: int, pending: int) -> None:
         """Raise `WriteRefused` unless a write fits, beside `pending` uncommitted bytes."""
-        if growth > 0 and self._state.size + pending + growth > self.limit:
-            raise WriteRefused(
-                "quota",
-                f"the state would grow beyond GOSSIP_MAX_STATE_BYTES ({self.limit} bytes);"
-                " delete large values, or raise the setting on all nodes",
-                key,
-            )
+        if growth <= 0:
+            return
+        if self._values + pending + growth > self.limit:
+            advice = "delete keys"
+        elif self._state.size + pending + growth > self.limit * _WITH_TOMBSTONES:
+            hours = self._context.config.tombstone_grace / 3600
+            advice = f"wait until the deletes are {hours:.3g} h old (GOSSIP_TOMBSTONE_GRACE)"
+        else:
+            return
+        raise WriteRefused(
+            "quota",
+            f"the state would grow beyond GOSSIP_MAX_STATE_BYTES ({self.limit} bytes):"
+            f" {self._holders()}; {advice}, or raise the setting on all nodes",
+            key,
+        )
+
+    def _holders(self) -> str:
+        state = self._state
+        return (
+            f"{state.live} keys take {self._values} bytes, and"
+            f" {len(state) - state.live} remembered deletes {state.tombstone_size}"
+        )
 
     def admits(self, growth: int) -> bool:
         """Whether a peer's entry fits."""
-        if growth <= 0 or self._state.size + growth <= self.limit * _FOR_PEERS:
+        if growth <= 0 or (
+            self._values + growth <= self.limit * _FOR_PEERS
+            and self._state.size + growth <= self.limit * _FOR_PEERS_WITH_TOMBSTONES
+        ):
             return True
         self._refused_at = self._context.now.monotonic
         return False
@@ -69,9 +102,9 @@ class Quota:
 
     def reasons(self) -> Iterator[str]:
         """The health reason about a state that is nearly too large, or too large."""
-        size = self._state.size
-        used = f"the state takes {size / self.limit:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
+        share = max(self._values, self._state.size / _WITH_TOMBSTONES) / self.limit
+        used = f"the state takes {share:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
         if self.short:
             yield f"quota: {used}; this node lacks entries of peers that did not fit"
-        elif size >= self.limit * _WARNING:
-            yield f"quota: {used}; at 100% writes that grow it are refused"
+        elif share >= _WARNING:
+            yield f"quota: {used}: {self._holders()}; at 100% writes that grow it are refused"

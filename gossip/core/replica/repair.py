@@ -74,6 +74,8 @@ class _Pull(msgspec.Struct):
     requests: Generator[Request, Any, bool]
     then: list[Then]
     began: float
+    root: Root | None = None
+    """The peer's root when it first answered."""
     refused: int = 0
     """Entries that the peer sent, and that we did not take although ours are older."""
     asked: Request | None = None
@@ -94,6 +96,8 @@ class Repair:
         self._state = share.state
         self.heard: Callable[[Link, Root], None] = lambda *_: None
         """Called with every root that a peer sends."""
+        self.compared: Callable[[Link, Root, int], None] = lambda *_: None
+        """Called when we have all that a peer had at a wall time, with its root of that time."""
         self._pull: _Pull | None = None
         self._waiting: dict[LinkId, list[Then]] = {}
         """Links to pull from, the next one first, each with the callers of `pull_from`."""
@@ -113,6 +117,12 @@ class Repair:
             self.told(link, theirs)
         else:
             self._note(link, theirs)
+
+    def round_came(self, link: Link, theirs: Root, sent_at: int | None) -> None:
+        """Take the root of a peer's round. It may be old, if this process stood still."""
+        self.told(link, theirs)
+        if sent_at is not None and theirs.equals(self._state.root):
+            self.compared(link, theirs, sent_at)
 
     def told(self, link: Link, theirs: Root, *, answer: bool = False) -> None:
         """Compare a peer's root with ours. `answer`: it is our turn to pull, whatever the sizes."""
@@ -252,6 +262,7 @@ class Repair:
         pull = self._pull if self._pull is not None and self._pull.link is link else None
         match pull, answer:
             case _Pull(asked=SketchRequest(parts)), Cells(cells) if len(cells) == _width(parts):
+                pull.root = pull.root or answer.root
                 self._note(link, answer.root)
                 self._advance(pull, answer)
             case _Pull(asked=PageRequest() as request), Page():
@@ -307,6 +318,9 @@ class Repair:
             sync.failing_since = sync.failing_since or now
         else:
             sync.failing_since = None
+        if whole and pull.root is not None and sync.lacked_delete_at < pull.began:
+            began = self._context.now.wall - round((now - pull.began) * 1000)
+            self.compared(pull.link, pull.root, began)
         if self._differs(pull.link):
             self.share.say(pull.link, RootExchange(self._state.root, answer=True))
         _call(pull.then, whole=whole)

@@ -13,7 +13,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     complete: bool = True
     """Whether the store has caught up with its cluster once, or founded it."""
     together: int = ESTABLISHED
-    """Seconds for which it has been in touch with complete peers, up to `ESTABLISHED`."""
+    """Seconds in touch with complete peers, up to `ESTABLISHED`; 0: it never had a peer."""
     floor: int = 0
     """See `Root`."""
     contact: int | None = None

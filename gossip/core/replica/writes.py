@@ -19,6 +19,7 @@ from gossip.core.members.clocks import Clocks
 from gossip.core.replica.conditions import Absent, All, Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import Replica, unsure_text
+from gossip.core.replica.roots import Stage
 from gossip.core.replica.state import size_of
 
 _NEW_ONLY = (Absent(), All((Absent(),)))
@@ -166,6 +167,8 @@ class Writes:
             raise WriteRefused(reason, unsure_text(reason, key), key)
         if self._replica.quota.short:
             raise WriteRefused("behind", "this node lacks entries of peers that did not fit", key)
+        if self._state.stage is not Stage.COMPLETE:
+            raise WriteRefused("behind", "this node may lack the state of its cluster", key)
         if not only_if.holds(held, wall):
             why = "has a value" if only_if in _NEW_ONLY else "does not have the expected version"
             raise WriteRefused("condition", f"{key!r} {why}", key)
@@ -177,8 +180,9 @@ class Writes:
         reason = self._replica.unsure(key)
         if reason == "behind":
             raise WriteRefused(reason, unsure_text(reason, key), key)
-        # A delete is how an operator gets rid of a damaged key that no peer has.
-        return reason is None
+        # A delete is how an operator gets rid of a damaged key that no peer has. And it must reach
+        # a key that only this node lacks.
+        return reason is None and self._state.stage is Stage.COMPLETE
 
     def _version_above(self, held: Entry | None) -> int:
         """The least version that beats this entry, and all that nodes may make of it.

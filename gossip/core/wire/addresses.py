@@ -64,6 +64,12 @@ def place(url: str) -> Place:
     return Place(parts.scheme, host, parts.port or _DEFAULT_PORTS[parts.scheme], parts.path)
 
 
+def node_place(url: str) -> Place:
+    """Like `place`, but the usual names of this machine are equal."""
+    found = place(url)
+    return found._replace(host="localhost") if found.host in ("127.0.0.1", "::1") else found
+
+
 def without_final_dot(url: str) -> str:
     """The URL without its host's final dot, which no certificate has and few servers expect."""
     netloc = urlsplit(url).netloc

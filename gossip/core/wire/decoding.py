@@ -144,6 +144,8 @@ def _join(data: WireJoin, timestamp: int | None, limits: Limits) -> Join | PeerL
     record = peer_record(data, data.node_id, limits)
     if record is None:
         raise EnvelopeFault("record")
+    if record.native:
+        record = msgspec.structs.replace(record, name=fields.text(data.name, limits.text))
     said = (fields.text(each, limits.text) for each in (data.cluster, data.node_key, data.nonce))
     greeting = messages.Greeting(*said)
     row, roots = bytes(data.row) or None, Roots(data.root, data.mroot)

@@ -47,8 +47,14 @@ class Encoder:
         return envelope % said
 
     def greeting(self, me: PeerRecord, greeting: Greeting) -> bytes:
-        """The `join` before a proof: only what strangers may know of us."""
-        said = WireJoin(node_id=me.node_id, capabilities=me.capabilities, **asdict(greeting))
+        """The `join` before a proof: only what a node that refuses us needs for its log."""
+        said = WireJoin(
+            node_id=me.node_id,
+            gossip_endpoint=me.gossip_endpoint,
+            capabilities=me.capabilities,
+            name=me.name,
+            **asdict(greeting),
+        )
         return self._frame(b"join", to_json(said))
 
     def join(
@@ -58,6 +64,7 @@ class Encoder:
         said = WireJoin(
             node_id=me.node_id,
             **_description(me),
+            name=me.name,
             status="active",
             row=Raw(encode_entry(row)),
             anew=anew,

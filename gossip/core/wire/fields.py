@@ -46,6 +46,7 @@ class WireRecord(msgspec.Struct, omit_defaults=True, rename="camel"):
 class WireJoin(WireRecord, omit_defaults=True, rename="camel"):
     """All fields that the data of a `join` may have."""
 
+    name: Any = ""
     status: Any = None
     row: Raw = Raw()
     anew: Any = False

@@ -2,8 +2,9 @@
 
 from gossip.core.effects import Effect, StoreStanding
 from gossip.core.events import StandingStored, Started
-from gossip.core.replica.catching_up import PATIENCE, SEARCH
+from gossip.core.replica.catching_up import PATIENCE
 from gossip.core.replica.conditions import Absent
+from gossip.core.replica.founding import SEARCH
 from gossip.core.replica.standing import NEW
 from tests.support.core import BOOTSTRAP, Subject, commits, dials, replies
 from tests.support.frames import WALL, exchange, join, root

@@ -116,6 +116,14 @@ class ResettableNode:
     def partial(self) -> bool:
         return self._core.partial
 
+    @property
+    def starting(self) -> bool:
+        return self._core.starting
+
+    @property
+    def unready(self) -> str | None:
+        return self._core.unready
+
 
 def counting(seen: Overview, members: Iterable[MemberView]) -> Overview:
     """Return the overview with the numbers of these members."""

@@ -210,7 +210,7 @@ class RpcClient:
         try:
             async with patience(SILENT):
                 for method, lasts in KEPT.items():
-                    if monotonic() - self.kept_at(method) >= lasts:
+                    if monotonic() - self.kept_at(method) >= lasts and not self._waits(method):
                         asked_at = monotonic()
                         self._kept[method] = asked_at, self._result(await session.ask(method, ()))
         except (TimeoutError, GossipError):
@@ -220,6 +220,12 @@ class RpcClient:
         if not self.connected and self._session is session:
             self._found.set()
             self._outage.end()
+
+    def _waits(self, method: Callable[..., object]) -> bool:
+        """Whether the node holds this answer back until its first dials have settled."""
+        if method is not RemotePort.members:
+            return False
+        return any(it.startswith("starting") for it in self.last(RemotePort.overview).reasons)
 
     def _note_lost(self, session: "_Session") -> None:
         if self._session is not session:

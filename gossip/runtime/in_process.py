@@ -61,6 +61,7 @@ class InProcessPort:
         self._owner = owner
         self._shows = shows
         self._loop = asyncio.get_running_loop()
+        self._stale: tuple[int, str | None] = -1, None
         self.complete: Callable[[Vitals], Vitals] = lambda vitals: vitals
         """Adds the metrics of the processes that share the node."""
 
@@ -78,7 +79,10 @@ class InProcessPort:
 
     @property
     def stale(self) -> str | None:
-        return self._node.stale
+        # The node looks at each silent member, and only an event changes the result.
+        if (sequence := self._driver.sequence) != self._stale[0]:
+            self._stale = sequence, self._node.stale
+        return self._stale[1]
 
     @property
     def partial(self) -> bool:
@@ -107,11 +111,14 @@ class InProcessPort:
         # In the middle of an event, an entry may be on its way from one map to another.
         return sure and sequence % 2 == 0 and sequence == self._driver.sequence, None
 
-    async def _wait_for_catch_up(self) -> None:
-        ends = self._loop.time() + CATCH_UP_WITHIN
-        # A node that stops will not catch up, and its server will not wait for the answer.
-        while self._node.catching_up and self._driver.accepting and self._loop.time() < ends:  # noqa: ASYNC110  # no event says so
+    async def _wait_while(self, lasts: Callable[[], bool], within: float) -> None:
+        ends = self._loop.time() + within
+        # At a stop, the server will not wait for the answer.
+        while lasts() and self._driver.accepting and self._loop.time() < ends:  # noqa: ASYNC110  # no event says so
             await asyncio.sleep(_POLL)
+
+    async def _wait_for_catch_up(self) -> None:
+        await self._wait_while(lambda: self._node.catching_up, CATCH_UP_WITHIN)
 
     async def _wait_until_sure(self, key: str | None = None) -> None:
         await self._wait_for_catch_up()
@@ -130,9 +137,7 @@ class InProcessPort:
             yield step
 
     async def _wait_for_first_dials(self) -> None:
-        ends = self._loop.time() + STARTS_WITHIN + _POLL
-        while self._node.starting and self._loop.time() < ends:  # noqa: ASYNC110  # no event says so
-            await asyncio.sleep(_POLL)
+        await self._wait_while(lambda: self._node.starting, STARTS_WITHIN + _POLL)
 
     async def members(self) -> list[MemberView]:
         await self._wait_for_first_dials()

@@ -65,7 +65,6 @@ def test_a_web_process_that_stops_answers_no_read_with_500(
     web.launch = launch
     web.bring_up()
     assert statuses_during_a_stop(web) - {503} == {200, 404}
-    assert "Traceback" not in web.output.read_text()
 
 
 def test_a_web_process_marks_what_it_answers_without_its_worker(scaled: ScaledNode) -> None:

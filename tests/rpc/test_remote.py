@@ -261,3 +261,15 @@ async def test_reads_are_refused_and_not_cancelled_when_this_process_stops(alias
     stored.close()
     results = await asyncio.gather(*reads, stored.get("k0001"), return_exceptions=True)
     assert set(map(type, results)) - {Entry} == {Unavailable}
+
+
+async def test_a_node_is_found_before_its_first_dials_have_settled(
+    alias: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = World(alias, tmp_path_factory.mktemp("node"))
+    world.node.tell(reasons=("starting",))
+    monkeypatch.setattr(world.node, "members", asyncio.Event().wait)
+    await world.start()
+    assert world.remote.client.connected
+    await world.stop()
+    await world.remote.close()

@@ -1,10 +1,12 @@
 """A node returns after the others have forgotten deletes that it never saw."""
 
 import pytest
+from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
-from gossip.sim.cluster import Cluster
+from gossip.sim.cluster import Cluster, url_of
+from gossip.sim.conditions import Conditions
 from tests.simulation.asking import denied, reasons, value, words
 
 GRACE = 120.0
@@ -125,7 +127,103 @@ def test_a_cluster_that_was_off_for_a_week_withholds_nothing() -> None:
         host.skew = WEEK
     cluster.heal()
     cluster.start(apart=20.0)
-    cluster.run(60)
-    assert cluster.get("n000", "access") is None
+    cluster.wait_for(lambda: cluster.get("n000", "access") is None, within=700, every=20)
     kept = ["stays", "never spread"]
     assert [(denied(host, kept), words(host)) for host in cluster.up] == [([], [])] * 3
+
+
+def test_a_node_that_stood_still_beyond_the_grace_revives_nothing() -> None:
+    cluster = together(3)
+    cluster.run(700)
+    cluster.stall("n002", 2 * GRACE)
+    cluster.partition(["n002"])
+    forget_deletes(cluster)
+    cluster.run(GRACE)
+    cluster.heal()
+    cluster.run(60)
+    assert [value(host, "access") for host in cluster.up] == [None, None, b"1"]
+    assert words(cluster.up[2]) == ["withheld"]
+
+
+@pytest.mark.parametrize("founds", [False, True])
+def test_no_deleted_key_returns_through_an_empty_node(founds: bool) -> None:
+    cluster = together(3, running=2)
+    away, new = cluster.hosts["n001"], cluster.hosts["n002"]
+    cluster.kill("n001")
+    cluster.start("n002")
+    forget_deletes(cluster)
+    # The third node loses its disk, and meets only the one that was away.
+    cluster.kill("n002")
+    new.config = replace(new.config, bootstrap=() if founds else (url_of("n001"),))
+    away.config = replace(away.config, bootstrap=(url_of("n000"), url_of("n002")))
+    cluster.partition(["n000"], reset=True)
+    cluster.restart("n002", keep_disk=False)
+    cluster.restart("n001")
+    cluster.run(1_000)
+    assert value(new, "stays") == b"1"
+    cluster.heal()
+    cluster.run(90)
+    assert value(cluster.up[0], "access") is None
+    assert [words(host) for host in cluster.up] == [[], ["withheld"], ["withheld"]]
+
+
+def test_a_delete_at_a_node_that_is_cut_off_reaches_all_nodes() -> None:
+    cluster = together(4)
+    cluster.partition(["n003"], reset=True)
+    cluster.write("n003", "stays", None)
+    forget_deletes(cluster)
+    # This node is away when the late delete arrives, and for half of a grace.
+    cluster.kill("n002")
+    cluster.heal()
+    cluster.run(GRACE / 2)
+    cluster.restart("n002")
+    cluster.run(2 * GRACE)
+    assert [value(host, "stays") for host in cluster.up] == [None] * 4
+
+
+def test_a_lone_node_keeps_its_deletes_for_a_partner_that_returns() -> None:
+    cluster = Cluster(1, 2, settings=SETTINGS | {"lost_for": 100.0})
+    cluster.start(apart=1.0)
+    cluster.write("n000", "access", b"1")
+    cluster.run(10)
+    cluster.kill("n001")
+    forget_deletes(cluster, wait=False)
+    cluster.run(10 * GRACE)
+    cluster.restart("n001")
+    cluster.run(20)
+    assert [(value(host, "access"), words(host)) for host in cluster.up] == [(None, [])] * 2
+
+
+def test_a_lone_node_says_that_it_forgets_deletes_that_fill_its_quota() -> None:
+    cluster = Cluster(1, 2, settings=SETTINGS | {"lost_for": 100.0, "max_state_bytes": 40_000})
+    cluster.start(apart=1.0)
+    cluster.write("n000", "access", b"1")
+    cluster.run(10)
+    cluster.kill("n001")
+    cluster.run(60)
+    forget_deletes(cluster)
+    assert cluster.notices(NoticeKind.DELETES_FORGOTTEN)
+    cluster.restart("n001")
+    cluster.run(20)
+    assert [value(host, "access") for host in cluster.up] == [None, b"1"]
+    assert words(cluster.up[1]) == ["withheld"]
+
+
+def test_a_newcomer_that_restarts_makes_the_only_full_node_withhold_nothing() -> None:
+    cluster = together(3, running=2)
+    cluster.kill("n001")
+    forget_deletes(cluster, wait=False)
+    kept = [f"kept {number}" for number in range(2_000)]
+    for key in kept:
+        cluster.write("n000", key, b"1")
+    cluster.run(3 * GRACE)
+    live, new = cluster.hosts["n000"], cluster.hosts["n002"]
+    cluster.world.network.conditions = Conditions(latency=0.2)
+    new.start()
+    cluster.wait_for(lambda: len(new.disk.entries) > 1_000, within=10)
+    cluster.kill("n002")
+    cluster.restart("n002")
+    for _ in range(300):
+        cluster.run(0.1)
+        assert live.node.ready
+    assert [(denied(host, kept), words(host)) for host in cluster.up] == [([], ["lost"])] * 2

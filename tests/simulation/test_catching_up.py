@@ -95,7 +95,7 @@ def test_a_founder_catches_up_when_it_meets_the_older_cluster(skew: int) -> None
     cluster.kill("n000")
     first.skew = skew
     cluster.restart("n000", keep_disk=False)
-    assert not first.node.catching_up
+    assert first.node.ready
     cluster.wait_for(lambda: first.node.catching_up, within=10)
     never_denies(cluster, first)
 
@@ -157,7 +157,7 @@ def test_a_source_that_returns_without_its_disk_completes_nobody() -> None:
     never_denies(cluster, new)
 
 
-@pytest.mark.parametrize("apart", [0.0, 1.9, 2.1, 30.0])
+@pytest.mark.parametrize("apart", [0.0, 1.9, 2.1, 30.0, 61.0])
 @pytest.mark.parametrize("bootstraps", [1, 3])
 def test_a_new_cluster_begins_in_every_order_of_start(bootstraps: int, apart: float) -> None:
     for seed, order in enumerate(permutations(["n000", "n001", "n002"])):
@@ -166,9 +166,9 @@ def test_a_new_cluster_begins_in_every_order_of_start(bootstraps: int, apart: fl
             cluster.start(name)
             cluster.write(name, name, b"1")
             cluster.run(apart)
-            # A StatefulSet starts the next pod only once this one is ready.
-            assert apart < LONGEST_SEARCH or not cluster.hosts[name].node.catching_up
-        cluster.run(LONGEST_SEARCH + 10)
+            # A script may start the next node only once this one is ready.
+            assert apart < 60 or cluster.hosts[name].node.ready
+        cluster.run(10)
         assert [(denied(host, order), words(host)) for host in cluster.up] == [([], [])] * 3
 
 

@@ -9,7 +9,7 @@ from gossip.core.replica.standing import Standing
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH
-from tests.simulation.asking import denied, value, words
+from tests.simulation.asking import denied, reasons, value, words
 
 LARGE = b'"%b"' % (b"x" * 9_000)
 QUOTA = 100_000
@@ -116,3 +116,27 @@ def test_writes_that_are_always_under_way_are_no_difference() -> None:
         cluster.write(f"n00{step % 3}", f"key {step % 50}", b"%d" % step)
         cluster.run(0.1)
     assert [words(host) for host in cluster.up] == [[]] * 3
+
+
+def test_deleting_the_keys_that_filled_the_quota_makes_room_and_drops_no_tombstone() -> None:
+    grace = 600.0
+    settings = {"max_state_bytes": QUOTA, "tombstone_grace": grace, "tombstone_look": 10.0}
+    cluster = Cluster(1, 2, settings=settings)
+    cluster.start(apart=5.0)
+    host = cluster.up[0]
+
+    def fill(prefix: str) -> list[str]:
+        keys = [f"{prefix} {number}" for number in range(200)]
+        write_all(cluster, "n000", keys, b"1")
+        return [key for key in keys if value(host, key)]
+
+    first = fill("first")
+    write_all(cluster, "n000", first, None)
+    assert (len(first), words(host)) == (164, [])
+    second = fill("second")
+    assert len(second) == 81
+    assert "164 remembered deletes" in reasons(host)[0]
+    assert all(each.node.get(key) for key in first for each in cluster.up)
+    cluster.run(grace + 20)
+    assert len(second + fill("third")) == 163
+    assert cluster.equal()

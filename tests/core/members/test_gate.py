@@ -145,7 +145,7 @@ def test_both_ends_tell_their_operators_that_they_stay_apart() -> None:
     ]
     assert [(notice.subject, notice.detail) for notice in told if isinstance(notice, Notice)] == [
         (ACCEPTOR, "it has no cluster key that this node accepts"),
-        (DIALER, "it does not let this node in; its log says why"),
+        (DIALER, "it does not let this node in; its log says why (ws://dialer.example:3001/ws)"),
     ]
 
 

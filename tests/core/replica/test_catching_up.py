@@ -1,7 +1,7 @@
 """A new node among peers that a simulated cluster does not have: legacy nodes, and a balancer."""
 
 from gossip.core.effects import Effect, StoreStanding
-from gossip.core.events import StandingStored, Started
+from gossip.core.events import DialFailed, StandingStored, Started
 from gossip.core.replica.catching_up import PATIENCE
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.founding import SEARCH
@@ -41,6 +41,7 @@ def test_a_new_node_takes_plain_writes_and_judges_no_condition() -> None:
 
 def test_a_new_node_is_complete_once_it_has_stored_the_state_of_a_legacy_node() -> None:
     subject = new()
+    subject.handle(DialFailed(BOOTSTRAP, refused=True))
     subject.plain(1, "p")
     assert fetches(subject.wait(0.3)) == [STATE]
     effects = answer(subject, state(*keys(3), count=3))
@@ -49,8 +50,26 @@ def test_a_new_node_is_complete_once_it_has_stored_the_state_of_a_legacy_node() 
     assert (subject.node.catching_up, subject.reasons()) == (False, ())
 
 
+def test_a_new_node_reads_every_legacy_node_that_it_knows_of() -> None:
+    subject = new()
+    subject.plain(1, "p")
+    subject.wait(0.3)
+    store(subject, answer(subject, state(*keys(3), count=3)))
+    assert not subject.node.ready
+    subject.plain(2, "q")
+    subject.handle(DialFailed(BOOTSTRAP, refused=True))
+    url = STATE.replace("//p.", "//q.")
+    assert url in fetches(subject.wait(1.0))
+    store(subject, answer(subject, None, url=url) + subject.wait(1.0))
+    assert not subject.node.ready
+    assert url in fetches(subject.wait(11.0))
+    store(subject, answer(subject, state(*keys(1, "other"), count=1, node_id="q"), url=url))
+    assert (subject.node.ready, subject.value("k0"), subject.value("other0")) == (True, b"1", b"1")
+
+
 def test_an_unreadable_legacy_node_holds_a_new_node_up_for_a_minute() -> None:
     subject = new()
+    subject.handle(DialFailed(BOOTSTRAP, refused=True))
     subject.plain(1, "p")
     for _ in range(0, int(PATIENCE) + 5, 5):
         assert subject.node.catching_up

@@ -73,6 +73,7 @@ def test_the_root_omits_dropped_tombstones_and_names_the_floor() -> None:
         "n": 9,
         "sum": f"{sum(entry.hash for entry in kept):x}",
         "floor": deleted(3).version,
+        "contact": answer["root"]["contact"],
     }
 
 
@@ -84,27 +85,41 @@ def test_tombstones_are_checked_once_an_hour() -> None:
     assert len(dropped(subject.wait(700.0))) == 4
 
 
-def test_a_node_adopts_the_higher_floor_of_a_peer() -> None:
-    subject = holding(*map(deleted, range(8)))
+def agreeing(*entries: Entry) -> Subject:
+    """A node that has found its entries equal to those of the peer `a`."""
+    subject = holding(*entries)
     subject.joined(1, "a")
+    equal = root(len(entries), sum(entry.hash for entry in entries))
+    subject.receive(1, exchange("a", "round", root=equal, timestamp=subject.wall))
+    return subject
+
+
+def test_a_node_adopts_the_higher_floor_of_a_peer() -> None:
+    subject = agreeing(*map(deleted, range(8)))
     theirs = root(0) | {"floor": deleted(2).version}
     subject.receive(1, exchange("a", "round", root=theirs))
     subject.wait(2.0)
     assert held(subject) == [f"key {number:03}" for number in range(3, 8)]
 
 
+def test_the_floor_of_an_incomplete_peer_is_ignored() -> None:
+    subject = agreeing(*map(deleted, range(8)))
+    theirs = root(0) | {"floor": deleted(2).version, "stage": "fetching"}
+    subject.receive(1, exchange("a", "round", root=theirs))
+    subject.wait(2.0)
+    assert len(held(subject)) == 8
+
+
 @pytest.mark.parametrize("floor", [WALL, WALL - DAY // 2, 2**53 - 1, -1, True, "9", None])
 def test_an_invalid_floor_or_one_within_the_grace_period_is_ignored(floor: object) -> None:
-    subject = holding(*map(deleted, range(8)))
-    subject.joined(1, "a")
+    subject = agreeing(*map(deleted, range(8)))
     subject.receive(1, exchange("a", "round", root=root(0) | {"floor": floor}))
     subject.wait(2.0)
     assert len(held(subject)) == 8
 
 
 def test_the_floor_of_a_peer_does_not_drop_young_tombstones() -> None:
-    subject = holding(*(deleted(number, days=0.9) for number in range(8)))
-    subject.joined(1, "a")
+    subject = agreeing(*(deleted(number, days=0.9) for number in range(8)))
     subject.receive(1, exchange("a", "round", root=root(0) | {"floor": WALL - DAY - 3_600_000}))
     subject.wait(2.0)
     assert len(held(subject)) == 8

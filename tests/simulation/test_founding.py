@@ -1,0 +1,189 @@
+"""A node without the state founds no cluster on a guess, and says what it does not know."""
+
+from math import inf
+
+import pytest
+from msgspec.structs import replace
+
+from gossip.core.effects import NoticeKind
+from gossip.core.members.rules import Admission, Rules
+from gossip.core.replica.conditions import Absent
+from gossip.sim.cluster import Cluster, url_of
+from gossip.sim.conditions import Conditions
+from tests.simulation.asking import denied, value, words
+from tests.support.meeting import KEY, OTHER_KEY, rules
+
+
+def running(size: int = 3, **settings) -> Cluster:
+    """A cluster whose nodes all name each other, and have the key `setting`."""
+    cluster = Cluster(1, size, bootstraps=size, settings=settings)
+    cluster.start()
+    cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=1.5)
+    cluster.write("n000", "setting", b'"chosen"')
+    cluster.run(5)
+    return cluster
+
+
+def replaced(cluster: Cluster, name: str, /, **changes):
+    host = cluster.hosts[name]
+    cluster.kill(name)
+    host.config = replace(host.config, **changes)
+    cluster.restart(name, keep_disk=False)
+    return host
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"admission": rules(Admission.REQUIRE, OTHER_KEY)},
+        {"admission": Rules()},
+        {"admission": replace(rules(Admission.REQUIRE, KEY), cluster="another")},
+        {"node_id": "n000", "bootstrap": (url_of("n000"),)},
+    ],
+    ids=["key", "no key", "cluster", "id"],
+)
+def test_a_refused_newcomer_never_founds_even_if_the_cluster_falls_silent(changes) -> None:
+    cluster = running(2, admission=rules(Admission.REQUIRE, KEY))
+    new = replaced(cluster, "n001", **changes)
+    cluster.run(10)
+    cluster.kill("n000")
+    cluster.run(200)
+    assert (new.node.ready, denied(new, ["setting"]), words(new)[0]) == (False, [], "refused")
+
+
+def test_the_node_that_refuses_a_newcomer_logs_its_name_and_address() -> None:
+    cluster = running(2, admission=rules(Admission.REQUIRE, KEY))
+    replaced(cluster, "n001", admission=rules(Admission.REQUIRE, OTHER_KEY), name="shop-2")
+    cluster.run(30)
+    told = [it.notice for it in cluster.notices(NoticeKind.NOT_ADMITTED) if it.host == "n000"]
+    assert any(it.name == "shop-2" and url_of("n001") in it.detail for it in told)
+
+
+def test_a_newcomer_behind_a_refused_one_does_not_found_either() -> None:
+    cluster = running(admission=rules(Admission.REQUIRE, KEY))
+    wrong = rules(Admission.REQUIRE, OTHER_KEY)
+    replaced(cluster, "n001", admission=wrong, bootstrap=(url_of("n000"),))
+    last = replaced(cluster, "n002", admission=wrong, bootstrap=(url_of("n001"),))
+    cluster.run(200)
+    assert (last.node.ready, words(last)[0]) == (False, "refused")
+
+
+def all_down_and_one_empty(**changes):
+    cluster = running()
+    cluster.kill("n000")
+    cluster.kill("n001")
+    return cluster, replaced(cluster, "n002", **changes)
+
+
+def test_a_node_among_silent_peers_serves_with_a_mark_and_judges_no_condition() -> None:
+    cluster, new = all_down_and_one_empty()
+    cluster.run(2.5)
+    new.write("own", b"1")
+    new.write("setting", b'"default"', only_if=Absent())
+    cluster.run(50)
+    assert (new.node.ready, new.node.stale, words(new)[0]) == (False, "provisional", "provisional")
+    assert (denied(new, ["own", "setting"]), cluster.world.ledger.refused) == (
+        ["setting"],
+        {"behind": 1},
+    )
+    cluster.restart("n000")
+    cluster.restart("n001")
+    cluster.run(10)
+    assert cluster.visible("setting", b'"chosen"')
+    assert cluster.visible("own", b"1")
+    assert [(host.node.ready, host.node.stale) for host in cluster.up] == [(True, None)] * 3
+
+
+def test_provisional_writes_are_not_the_state_after_a_restart() -> None:
+    cluster, new = all_down_and_one_empty()
+    cluster.run(30)
+    new.write("own", b"1")
+    cluster.run(1)
+    cluster.kill("n002")
+    cluster.restart("n002")
+    cluster.run(55)
+    assert (new.node.ready, value(new, "own")) == (False, b"1")
+    cluster.run(10)
+    assert (new.node.ready, new.node.stale) == (True, None)
+
+
+def test_never_turns_off_only_the_time_out() -> None:
+    cluster, new = all_down_and_one_empty(found_after=inf)
+    cluster.run(3_600)
+    assert (new.node.ready, words(new)[0]) == (False, "provisional")
+    for name in "n000", "n001":
+        cluster.hosts[name].config = replace(cluster.hosts[name].config, found_after=inf)
+        cluster.restart(name, keep_disk=False)
+    cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=2)
+
+
+def test_time_in_which_a_node_stood_still_is_no_silence_of_its_peers() -> None:
+    cluster, new = all_down_and_one_empty()
+    cluster.stall("n002", 100)
+    cluster.run(110)
+    assert not new.node.ready
+
+
+def test_nobody_founds_while_a_peer_waits_for_a_silent_node() -> None:
+    cluster = Cluster(1, 4)
+    for before, name in ("n001", "n002"), ("n002", "n003"):
+        host = cluster.hosts[name]
+        host.config = replace(host.config, bootstrap=(url_of(before),))
+    cluster.start("n001", "n002", "n003", apart=1.0)
+    cluster.run(50)
+    assert [host.node.stale for host in cluster.up] == ["provisional"] * 3
+    cluster.run(10)
+    assert all(host.node.ready for host in cluster.up)
+
+
+def test_a_name_that_may_stand_for_several_nodes_counts_as_silent() -> None:
+    shared = "ws://cluster.example/ws"
+    cluster = Cluster(1, 2, settings={"bootstrap": (shared,)})
+    cluster.world.network.register(shared, "n000")
+    cluster.start()
+    cluster.run(50)
+    assert [host.node.stale for host in cluster.up] == ["provisional"] * 2
+
+
+def test_a_restarted_node_lists_all_members_as_soon_as_it_is_ready() -> None:
+    cluster = running(5)
+    cluster.world.network.conditions = Conditions(latency=0.05)
+    cluster.stop("n000")
+    cluster.run(3)
+    cluster.restart("n000")
+    assert cluster.wait_for(lambda: cluster.hosts["n000"].node.ready, within=2) < 1
+    assert list(cluster.statuses("n000").values()) == ["active"] * 4
+
+
+def test_a_restarted_node_waits_two_seconds_for_silent_members() -> None:
+    cluster = running()
+    cluster.kill("n000")
+    cluster.partition(["n000"])
+    cluster.restart("n000")
+    node = cluster.hosts["n000"].node
+    assert cluster.wait_for(lambda: node.ready, within=2.1) > 1.9
+    assert node.stale == "minority"
+
+
+def test_a_node_is_marked_while_half_of_the_cluster_has_lately_fallen_silent() -> None:
+    cluster = running(4)
+    node = cluster.hosts["n000"].node
+    cluster.kill("n003")
+    cluster.run(10)
+    assert node.stale is None
+    cluster.kill("n002")
+    cluster.run(600)
+    assert node.stale == "minority"
+    cluster.run(70)
+    assert node.stale is None
+    cluster.kill("n001")
+    cluster.run(1_000)
+    assert node.stale == "minority"
+
+
+def test_members_that_left_in_order_leave_no_doubt() -> None:
+    cluster = running()
+    cluster.stop("n001")
+    cluster.stop("n002")
+    cluster.run(5)
+    assert cluster.hosts["n000"].node.stale is None

@@ -82,13 +82,15 @@ class HttpProtocol(HttpToolsProtocol):
         super().connection_made(transport)
         self._feed()
 
-    def connection_lost(self, exc: Exception | None) -> None:
-        """Free the socket's place."""
+    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
+        """Free the socket's place and the connection, however it has ended."""
         self.sockets.remove(self.socket)
         # Without this cycle, the buffers are freed at once and not by the garbage collector.
         self._state.clear()
         if self._serving:
-            super().connection_lost(exc)
+            # After an error, such as a reset, uvicorn would leave its keep-alive timer running,
+            # which holds the connection for ten minutes.
+            super().connection_lost(None)
 
     def data_received(self, data: bytes) -> None:
         """Pass on what belongs to the current request, and keep the rest."""

@@ -1,9 +1,11 @@
 """The deadlines, the cap and TLS of `rungossip`'s server: in this process, with small limits."""
 
 import asyncio
+import gc
 import json
 import socket
 import ssl
+import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
@@ -333,3 +335,36 @@ async def test_a_bad_tls_file_is_an_error_that_names_it(
         await served.start(tls_cert_file=files[certificate], tls_key_file=files.get(key))
     file = files[certificate if blamed == "CERT" else key]
     assert str(error.value) == f"GOSSIP_TLS_{blamed}_FILE={file}: {fault}"
+
+
+@pytest.mark.parametrize("secure", [False, True], ids=["plain", "TLS"])
+@pytest.mark.parametrize(
+    ("sent", "awaited"),
+    [
+        (get(b"/"), b"\r\n0\r\n\r\n"),
+        (get(b"/") + b"GET / HT", b"\r\n0\r\n\r\n"),
+        (get(b"/slow"), b"\r\n\r\n"),
+        (HANDSHAKE, b"\r\n\r\n"),
+    ],
+    ids=["idle", "within a request", "within a response", "WebSocket"],
+)
+async def test_a_connection_that_ends_with_a_reset_is_freed(
+    served: Served, files: dict[str, Path], sent: bytes, awaited: bytes, secure: bool
+) -> None:
+    def connections() -> list[Any]:
+        kinds = uvicorn_protocols.HttpProtocol, uvicorn_protocols.WebSocketProtocol
+        return [each for each in gc.get_objects() if type(each) in kinds]
+
+    async def is_freed() -> bool:
+        gc.collect()
+        return all(each in earlier for each in connections())
+
+    earlier = connections()
+    await served.start(**({"tls_cert_file": files["both"]} if secure else {}))
+    client = await served.connect(**(trusting(files["cert"]) if secure else {}))
+    assert await client.ask(sent, awaited)
+    assert len(connections()) > len(earlier)
+    at_once = struct.pack("ii", 1, 0)
+    client.writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, at_once)
+    client.writer.transport.abort()
+    await until(is_freed)

@@ -27,6 +27,7 @@ from gossipnode.client import (
     ConditionFailed,
     Refused,
     StateFull,
+    Unavailable,
     UnexpectedAnswer,
     Unsupported,
     Write,
@@ -37,6 +38,8 @@ FEW: Final = 100
 """Up to so many keys are read one by one: a listing may have a million others between them."""
 _LONGEST_TTL: Final = 3_155_760_000
 """Seconds that a node takes at most."""
+_DAMAGED: Final = "is damaged, and no peer has replaced it yet"
+"""Tells the 503 for one damaged key from that of a node that cannot answer at all."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -78,16 +81,16 @@ def _import(client: Client, plan: Plan) -> str:
     elif plan.merges and plan.options.dry_run:
         _compare_versions(client, plan)
     elif not plan.merges and (plan.options.dry_run or not plan.options.overwrite):
-        for key in _keys_with_values(client, plan):
-            plan.has_value(key)
+        _compare_values(client, plan)
     if plan.options.dry_run:
         return plan.print_dry_run()
     sender = _Sender(client, plan)
     try:
-        return plan.finish(sender.send_all())
+        changed = sender.send_all()
     except BaseException as error:
         tell(sender.account(is_sure=_wrote_nothing(error)))
         raise
+    return plan.finish(changed)
 
 
 def _compare_versions(client: Client, plan: Plan) -> None:
@@ -99,14 +102,27 @@ def _compare_versions(client: Client, plan: Plan) -> None:
                 plan.compare(entry, held)
 
 
-def _keys_with_values(client: Client, plan: Plan) -> Iterator[str]:
-    """Yield the keys of the plan that have a value at the node."""
+def _compare_values(client: Client, plan: Plan) -> None:
+    """Tell the plan which of its keys have a value at the node."""
     if len(plan.spool) <= FEW:
-        return (entry.key for entry in plan.spool if client.get(entry.key) is not None)
+        for entry in plan.spool:
+            _compare_value(client, plan, entry.key)
+        return
     first, last = plan.spool.span()
     listed = (entry.key for entry in client.entries(_common_prefix(first, last)))
-    keys = Progress("compared").through(takewhile(lambda key: key <= last, listed))
-    return (key for key in keys if plan.spool.get(key) is not None)
+    for key in Progress("compared").through(takewhile(lambda key: key <= last, listed)):
+        if plan.spool.get(key) is not None:
+            plan.has_value(key)
+
+
+def _compare_value(client: Client, plan: Plan, key: str) -> None:
+    try:
+        if client.get(key) is not None:
+            plan.has_value(key)
+    except Unavailable as error:
+        if _DAMAGED not in str(error):
+            raise
+        plan.is_damaged(key)
 
 
 def _common_prefix(first: str, last: str) -> str:
@@ -177,12 +193,18 @@ class _Sender:
             self._open = len(batch)
             try:
                 self._client.batch(batch)
-            except ConditionFailed as error:
-                # Somebody has written the key since the comparison.
+            except (ConditionFailed, Unavailable) as error:
                 rest = [write for write in batch if write.key != error.key]
                 if len(rest) == len(batch):
                     raise
-                self._plan.keep(cast("str", error.key))
+                if isinstance(error, ConditionFailed):
+                    # Somebody has written the key since the comparison.
+                    self._plan.keep(cast("str", error.key))
+                elif _DAMAGED in str(error):
+                    # A listing omits a damaged key, so the comparison may have missed it.
+                    self._plan.is_damaged(cast("str", error.key))
+                else:
+                    raise
                 batch, self._open = rest, 0
             else:
                 self._acknowledge(batch[-1].key)

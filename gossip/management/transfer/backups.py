@@ -3,21 +3,35 @@
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing
+from itertools import chain
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from gossip.core.replica.entries import Entry
 from gossip.formats.scanning import ArchiveFault
-from gossip.stores.checking import RowDamaged, entry_from_row, key_of
+from gossip.stores.checking import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.location import SQLITE_FILE
 from gossip.stores.sqlite import uri_to_read
 
 _MAGIC: Final = b"SQLite format 3\0"
-# The first release has no column for signatures, and a restore needs none.
-_QUERY: Final = """
+# The first release has no column for signatures, and a restore needs none. All rows are read,
+# whatever the prefix: the damage may be in a key, or in the index.
+_ROWS: Final = """
     SELECT key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, NULL
-    FROM gossip_entry WHERE key >= ? ORDER BY key
+    FROM gossip_entry NOT INDEXED
 """
+_MOVED_ASIDE: Final = """
+    SELECT DISTINCT key FROM gossip_damaged
+    WHERE NOT repaired AND key IS NOT NULL
+    AND NOT EXISTS (SELECT 1 FROM gossip_entry WHERE gossip_entry.key = gossip_damaged.key)
+"""
+
+
+class Damaged(NamedTuple):
+    """A key whose value the backup has lost."""
+
+    key: str | None
+    """None if the key itself is unreadable."""
 
 
 def database_of(path: Path) -> Path | None:
@@ -33,21 +47,27 @@ def database_of(path: Path) -> Path | None:
         return path if file.read(len(_MAGIC)) == _MAGIC else None
 
 
-def backup_entries(file: Path, prefix: str) -> Iterator[Entry]:
-    """Yield the entries whose keys begin with `prefix`. Raises `ArchiveFault`."""
+def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
+    """Yield the entries and the damaged keys that begin with `prefix`. Raises `ArchiveFault`."""
     try:
         with closing(sqlite3.connect(uri_to_read(file), uri=True)) as database:
             database.text_factory = lambda text: text.decode(errors="surrogateescape")
-            for row in database.execute(_QUERY, (prefix,)):
-                # The keys are in order, so those with the prefix come first.
-                if not str(row[0]).startswith(prefix):
-                    return
-                try:
-                    yield entry_from_row(row)
-                except RowDamaged as damage:
-                    raise ArchiveFault(
-                        f"the row of key {key_of(row)!r} is damaged ({damage}); other keys can be"
-                        " restored with --prefix"
-                    ) from damage
+            for found in chain(map(_checked, database.execute(_ROWS)), _moved_aside(database)):
+                if found.key is None or found.key.startswith(prefix):
+                    yield found
     except sqlite3.Error as error:
         raise ArchiveFault(f"its entries cannot be read ({error})") from error
+
+
+def _checked(row: Row) -> Entry | Damaged:
+    try:
+        return entry_from_row(row)
+    except RowDamaged:
+        return Damaged(key_of(row))
+
+
+def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
+    """Yield the keys that the node had found damaged, and still lacked at the backup."""
+    # Earlier releases have no such table.
+    if database.execute("SELECT 1 FROM sqlite_master WHERE name = 'gossip_damaged'").fetchone():
+        yield from (Damaged(str(key)) for [key] in database.execute(_MOVED_ASIDE))

@@ -6,6 +6,7 @@ import time
 from collections import Counter
 from typing import Final
 
+from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 from gossip.formats.spool import Spool
 from gossip.management.transfer.options import Options
@@ -14,12 +15,32 @@ from gossip.utils.escaping import in_line
 _owned = re.compile("@0x[0-9a-f]{64}/").match
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
+_NAMED: Final = 100
+"""Damaged keys that a message names."""
 
 
 def owner_of(key: str) -> str | None:
     """Return the prefix of a key that belongs to a node; None for any other key."""
     found = _owned(key)
     return found[0] if found else None
+
+
+class DamagedKeys:
+    """Counts damaged keys, and keeps the first for a message."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self._names: list[str] = []
+
+    def add(self, key: str | None) -> None:
+        """Count a key; None is one that cannot be read."""
+        self.count += 1
+        if self.count <= _NAMED:
+            self._names.append("an unreadable key" if key is None else repr(key))
+
+    def __str__(self) -> str:
+        more = f" and {self.count - _NAMED:,} more" if self.count > _NAMED else ""
+        return f"{_keys(self.count)} ({', '.join(self._names)}{more})"
 
 
 class Plan:
@@ -33,6 +54,8 @@ class Plan:
         """Whether the entries keep their versions. Otherwise their values are written anew."""
         self.left_out = Counter[str]()
         """What the source holds and the import does not write, counted by kind."""
+        self.damaged_in_source = DamagedKeys()
+        self._damaged_at_node = DamagedKeys()
         self._source = source
         self._began = int(time.time() * 1_000)
         self._kept = 0
@@ -60,6 +83,12 @@ class Plan:
         else:
             self.keep(key)
 
+    def is_damaged(self, key: str) -> None:
+        """Note that the node's row of a key is damaged: a peer may still have a value."""
+        if not self.options.overwrite:
+            self.spool.drop(key)
+            self._damaged_at_node.add(key)
+
     def keep(self, key: str) -> None:
         """Drop an entry in favour of the node's."""
         self.spool.drop(key)
@@ -78,7 +107,7 @@ class Plan:
                 self.left_out[_OWNED] += 1
 
     def print_dry_run(self) -> str:
-        """Print the keys that would change, and return the message for the operator."""
+        """Print the keys that would change, and return the message as `finish` does."""
         sys.stdout.writelines(f"{in_line(entry.key)}\n" for entry in self.spool)
         sys.stdout.flush()
         count = len(self.spool)
@@ -88,16 +117,32 @@ class Plan:
             told = f"would write {_keys(count)} from {self._source}"
             told += f", {self._replaced:,} of which have a value" if self._replaced else ""
             parts = [told, *self._notes()]
-        return "; ".join([*parts, "this dry run wrote nothing"])
+        return self._result(*parts, "this dry run wrote nothing")
 
     def finish(self, changed: int) -> str:
-        """Return the message for the operator after an import that changed so many keys."""
+        """Return the message for the operator after an import that changed so many keys.
+
+        Raises it as a `GossipError` if damaged keys were left out: a script must notice that.
+        """
         if not self.merges:
-            return "; ".join([f"wrote {_keys(changed)} from {self._source}", *self._notes()])
+            return self._result(f"wrote {_keys(changed)} from {self._source}", *self._notes())
         if changed < len(self.spool):
             # A line of its own: scripts read the result of a merge from the last one.
             sys.stderr.write("gossipnode: a merge undoes no later write or delete: see --restore\n")
         return f"imported {len(self.spool):,} entries: {changed:,} were newer than what was here"
+
+    def _result(self, *parts: str) -> str:
+        damage = []
+        if self.damaged_in_source.count:
+            damage.append(f"left out as damaged in the backup: {self.damaged_in_source}")
+        if self._damaged_at_node.count:
+            damage.append(
+                f"left out as damaged at the node: {self._damaged_at_node}; if no peer has such a"
+                " key, delete it and import again, or use --overwrite"
+            )
+        if damage:
+            raise GossipError("; ".join([*parts, *damage]))
+        return "; ".join(parts)
 
     def _notes(self) -> list[str]:
         notes = [f"left out {count:,} {kind}" for kind, count in self.left_out.items()]

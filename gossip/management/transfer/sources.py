@@ -12,11 +12,11 @@ from typing import Final
 from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MOST_AHEAD
-from gossip.formats.reading import Placed, Reader
+from gossip.formats.reading import Reader
 from gossip.formats.recognizing import Format
 from gossip.formats.scanning import ArchiveFault
 from gossip.formats.spool import Spool
-from gossip.management.transfer.backups import backup_entries, database_of
+from gossip.management.transfer.backups import Damaged, backup_entries, database_of
 from gossip.management.transfer.options import STANDARD, Options
 from gossip.management.transfer.plan import Plan
 from gossip.management.transfer.progress import Progress
@@ -55,7 +55,7 @@ def _plan(file: str, options: Options, spool: Spool) -> Plan:
                 plan = _of_text(parts, options, spool)
     except (ArchiveFault, Undecodable) as fault:
         raise GossipError(f"{file}: {fault}; nothing was imported") from fault
-    if options.prefix and not (spool or plan.left_out):
+    if options.prefix and not (spool or plan.left_out or plan.damaged_in_source.count):
         raise GossipError(f"{file}: no key begins with {options.prefix!r}; nothing was imported")
     return plan
 
@@ -64,7 +64,11 @@ def _of_backup(database: Path, options: Options, spool: Spool) -> Plan:
     if options.format:
         raise ArchiveFault("it is a backup, which has no --format")
     plan = Plan(spool, options, "a backup", merges=False)
-    _fill(plan, ((0, entry) for entry in backup_entries(database, options.prefix)))
+    for found in Progress("read").through(backup_entries(database, options.prefix)):
+        if isinstance(found, Damaged):
+            plan.damaged_in_source.add(found.key)
+        else:
+            plan.add(found, 0)
     return plan
 
 
@@ -73,14 +77,10 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> Plan:
     reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
     merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
     plan = Plan(spool, options, _NAMES[reader.format], merges=merges)
-    _fill(plan, reader)
+    for line, entry in Progress("read").through(reader):
+        plan.add(entry, line)
     plan.left_out.update(reader.left_out)
     return plan
-
-
-def _fill(plan: Plan, entries: Iterable[Placed]) -> None:
-    for line, entry in Progress("read").through(entries):
-        plan.add(entry, line)
 
 
 @contextmanager

@@ -1,0 +1,88 @@
+"""A restore goes on past damaged keys, and names them."""
+
+import shutil
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from gossipnode.cli.transfer import FEW
+from gossipnode.client import Client, Write
+from tests.support.asked_node import url
+from tests.support.command import Script
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+
+SOUND = {f"k/{number}": number for number in range(FEW + 1)} | {"k/few/sound": 1}
+BAD = "k/few/bad"
+
+
+@pytest.fixture(scope="module")
+def backup(node: NodeProcess, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("backup")
+    with Client(url(node)) as client:
+        client.batch(Write(key, value) for key, value in (SOUND | {BAD: "saved"}).items())
+    assert Script("", directory, GOSSIP_DATA_DIR=str(node.data_dir))("backup", "sound").code == 0
+    return directory / "sound"
+
+
+def damaged(backup: Path, copy: Path, change: str = "value = '0'") -> Path:
+    shutil.copytree(backup, copy)
+    with closing(sqlite3.connect(copy / "gossip.sqlite3")) as database, database:
+        database.execute(f"UPDATE gossip_entry SET {change} WHERE key = ?", (BAD,))  # noqa: S608
+    return copy
+
+
+@pytest.mark.parametrize(
+    ("change", "named"),
+    [
+        ("value = '0'", repr(BAD)),
+        # One bit moves the key out of the prefix.
+        ("key = 'j/few/bad'", repr(BAD)),
+        ("key = CAST(x'ffff' AS TEXT)", "an unreadable key"),
+    ],
+)
+def test_a_key_that_is_damaged_in_the_backup_is_named_and_the_others_are_restored(
+    backup: Path, node: NodeProcess, script: Script, change: str, named: str
+) -> None:
+    damaged(backup, script.directory / "copy", change)
+    with Client(url(node)) as client:
+        client.delete_prefix("k/")
+    done = script("import", "copy", "--prefix", "k/", "--url", url(node))
+    assert (done.code, node.client.data("k/")) == (1, SOUND)
+    assert f"damaged in the backup: 1 key ({named})" in done.errors
+
+
+def test_a_local_restore_and_a_dry_run_name_it_too_unless_it_is_outside_the_prefix(
+    backup: Path, tmp_path: Path
+) -> None:
+    damaged(backup, tmp_path / "copy")
+    local = Script("", tmp_path, GOSSIP_DATA_DIR=str(tmp_path / "new"))
+    for options in (["--dry-run"], ["--prefix", BAD], []):
+        done = local("import", "copy", *options)
+        assert (done.code, repr(BAD) in done.errors) == (1, True)
+    assert f"exported {len(SOUND)} entries" in local("export", "-").errors
+    assert local("import", "copy", "--prefix", "k/1").code == 0
+
+
+def test_a_key_that_is_damaged_at_the_node_is_named_and_written_only_on_request(
+    backup: Path, tmp_path: Path
+) -> None:
+    with NodeProcess(free_port(), damaged(backup, tmp_path / "node")) as node:
+        script = Script("", tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
+        # The node has moved the row aside, so its backup has no damaged row, but lacks the key.
+        assert script("backup", "lacking").code == 0
+        tried = script("import", "lacking", "--dry-run")
+        assert (tried.code, f"in the backup: 1 key ({BAD!r})" in tried.errors) == (1, True)
+
+        restore = "import", str(backup), "--url", url(node), "--prefix"
+        for prefix in ("k/few/", "k/"):
+            with Client(url(node)) as client:
+                client.delete_prefix(prefix)
+            done = script(*restore, prefix)
+            assert (done.code, node.client.data("k/")) == (1, SOUND), done.errors
+            assert f"damaged at the node: 1 key ({BAD!r})" in done.errors
+        assert script(*restore, BAD, "--overwrite", "--dry-run").output == f"{BAD}\n"
+        assert script(*restore, BAD, "--overwrite").code == 0
+        assert node.client.data(BAD) == {BAD: "saved"}

@@ -7,7 +7,7 @@ one line; `--traceback` shows the traceback instead.
 import sys
 from typing import Any, Final
 
-from django.core.management import execute_from_command_line
+from django.core.management import BaseCommand, ManagementUtility
 from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
@@ -18,6 +18,18 @@ SILENT: Final = {"makemigrations", "rungossip"}
 """`makemigrations` writes source files; `rungossip` checks its database itself, and logs it."""
 OF_USERS: Final = {"changepassword", "createsuperuser"}
 """Without tables, these commands would first print advice on migrations."""
+
+
+class _Commands(ManagementUtility):
+    """Django's commands, with our `migrate`."""
+
+    def fetch_command(self, subcommand: str) -> BaseCommand:
+        if subcommand != "migrate":
+            return super().fetch_command(subcommand)
+        # Imported here: every other command would wait for Django's migrations to load.
+        from gossip.management.migrate import Command
+
+        return Command()
 
 
 def run(arguments: list[str]) -> None:
@@ -32,7 +44,7 @@ def run(arguments: list[str]) -> None:
     if name not in SILENT:
         connection_created.connect(look, weak=False)
     try:
-        execute_from_command_line(arguments)
+        _Commands(arguments).execute()
     except (DatabaseFailure, GossipError) as error:
         if "--traceback" in arguments:
             raise

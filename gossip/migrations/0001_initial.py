@@ -2,6 +2,8 @@
 
 from django.db import migrations, models
 
+from gossip.migrations._operations import CreateModelIfMissing
+
 
 class Migration(migrations.Migration):
     initial = True
@@ -9,7 +11,7 @@ class Migration(migrations.Migration):
     dependencies = []
 
     operations = [
-        migrations.CreateModel(
+        CreateModelIfMissing(
             name="EntryRow",
             fields=[
                 ("key", models.TextField(primary_key=True, serialize=False)),
@@ -57,7 +59,7 @@ class Migration(migrations.Migration):
                 "db_table": "gossip_entry",
             },
         ),
-        migrations.CreateModel(
+        CreateModelIfMissing(
             name="NodeRow",
             fields=[
                 (
@@ -85,7 +87,7 @@ class Migration(migrations.Migration):
                 "db_table": "gossip_node",
             },
         ),
-        migrations.CreateModel(
+        CreateModelIfMissing(
             name="PeerRow",
             fields=[
                 (

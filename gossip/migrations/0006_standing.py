@@ -1,5 +1,7 @@
 from django.db import migrations, models
 
+from gossip.migrations._operations import CreateModelIfMissing
+
 
 class Migration(migrations.Migration):
     dependencies = [
@@ -7,7 +9,7 @@ class Migration(migrations.Migration):
     ]
 
     operations = [
-        migrations.CreateModel(
+        CreateModelIfMissing(
             name="StandingRow",
             fields=[
                 ("part", models.TextField(primary_key=True, serialize=False)),

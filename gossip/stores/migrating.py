@@ -4,8 +4,11 @@ The order at a start: `directory.prepare_directory`, then `EngineLock.acquire`, 
 process migrates at the same time, then `prepare_database`.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from django.core.management import call_command
-from django.db import DEFAULT_DB_ALIAS, connections, router
+from django.db import DEFAULT_DB_ALIAS, connections, router, transaction
 from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.migrations.executor import MigrationExecutor
@@ -30,6 +33,37 @@ def prepare_database(*, alias: str = "default") -> None:
         raise unusable(alias, error) from error
     finally:
         connection.close()
+
+
+@contextmanager
+def all_or_nothing(alias: str) -> Iterator[None]:
+    """Make one transaction of the migrations in this block, their records and `post_migrate`.
+
+    By itself Django records some migrations after their commit. A process that is killed in
+    between leaves tables that the next one fails to create. Earlier releases could end that way:
+    `fake_initial` accepts the tables of Django's own apps, and `CreateModelIfMissing` ours.
+    """
+    connection = connections[alias]
+    is_sqlite = connection.vendor == "sqlite"
+    if is_sqlite:
+        # Django needs this to change tables, and SQLite ignores it within a transaction. Django
+        # checks the foreign keys itself after each migration.
+        _execute(connection, "PRAGMA foreign_keys = OFF")
+    try:
+        with transaction.atomic(using=alias):
+            if connection.vendor == "postgresql":
+                # On a busy machine, Django may compute for seconds between two statements.
+                _execute(connection, "SET LOCAL idle_in_transaction_session_timeout = 0")
+            yield
+    finally:
+        if is_sqlite:
+            # The next connection enforces foreign keys again.
+            connection.close()
+
+
+def _execute(connection: BaseDatabaseWrapper, statement: str) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute(statement)
 
 
 def _check_server(connection: BaseDatabaseWrapper) -> None:
@@ -58,8 +92,12 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
         if connection.alias != DEFAULT_DB_ALIAS:
             command += f" --database {connection.alias}"
         raise unusable(connection.alias, f"run `{command}` first: it lacks migrations")
-    if kept_here == latest:
-        call_command("migrate", database=connection.alias, interactive=False, verbosity=0)
-    else:
-        # The command `migrate` would send `post_migrate` to every app.
-        executor.migrate(kept_here)
+    alias = connection.alias
+    with all_or_nothing(alias):
+        if kept_here == latest:
+            call_command(
+                "migrate", database=alias, fake_initial=True, interactive=False, verbosity=0
+            )
+        else:
+            # The command `migrate` would send `post_migrate` to every app.
+            executor.migrate(kept_here)

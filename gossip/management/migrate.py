@@ -1,0 +1,24 @@
+"""`manage.py migrate` of a standalone node.
+
+It is not in `commands/`, where it would replace the command of a host project too.
+"""
+
+from typing import Any
+
+from django.conf import settings
+from django.core.management.commands import migrate
+
+from gossip.stores.migrating import all_or_nothing
+
+
+class Command(migrate.Command):
+    """Django's command, in one transaction."""
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        """Migrate the node's database as a start does."""
+        only_reads = options["plan"] or options["check_unapplied"]
+        if only_reads or options["database"] != settings.GOSSIP.database_alias:
+            super().handle(*args, **options)
+            return
+        with all_or_nothing(options["database"]):
+            super().handle(*args, **options | {"fake_initial": True})

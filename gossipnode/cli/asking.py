@@ -1,6 +1,7 @@
 """Shared by all commands that ask a node: the options for it, and the exit codes of errors."""
 
 import logging
+import re
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +14,7 @@ from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.text import tell
 
 if TYPE_CHECKING:
-    from gossipnode.client import Client
+    from gossipnode.client import Client, Copies
 
 Url: TypeAlias = Annotated[
     str | None,
@@ -27,6 +28,8 @@ Token: TypeAlias = Annotated[
     typer.Option(envvar="GOSSIP_TOKEN", help="One of the node's GOSSIP_API_TOKENS."),
 ]
 Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print JSON, an object a line.")]
+COPIES: Final = "Wait until so many nodes, or `all`, have it on their disks."
+CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
 
 _MEANING: Final = {
     "BadRequest": Code.USAGE,
@@ -39,6 +42,7 @@ _MEANING: Final = {
     "Refused": Code.REFUSED,
     "StateFull": Code.REFUSED,
     "AnswerLost": Code.UNKNOWN,
+    "Unconfirmed": Code.UNCONFIRMED,
     "WaitTimeout": Code.TIMEOUT,
 }
 """Exit codes by the class names of errors: the classes would load the client too early."""
@@ -68,6 +72,17 @@ def keys(ctx: typer.Context, incomplete: str) -> list[str]:
 
 
 Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", autocompletion=keys)]
+
+
+def parsed_copies(given: str | None) -> "Copies | None":
+    """Return the value of `--copies` for the client. Raises `Failure`."""
+    if given is None:
+        return None
+    if given == "all":
+        return "all"
+    if re.fullmatch("[1-9][0-9]{0,8}", given):
+        return int(given)
+    raise Failure(f"--copies takes a whole number from 1, or `all`, not {given!r}", Code.USAGE)
 
 
 @contextmanager

@@ -14,6 +14,7 @@ class Code(IntEnum):
     UNREACHABLE = 5
     REFUSED = 6
     UNKNOWN = 7
+    UNCONFIRMED = 8
     TIMEOUT = 124
     """The same as timeout(1)."""
     INTERRUPTED = 130

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import Json, Key, Token, Url, node
+from gossipnode.cli.asking import CopiesText, Json, Key, Token, Url, node, parsed_copies
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.progress import counted, waiting
 from gossipnode.cli.tables import show
 from gossipnode.cli.text import as_json, as_text, parsed, read_input, say, say_value, tell
 
 if TYPE_CHECKING:
-    from gossipnode.client import Change, Entry
+    from gossipnode.client import Change, Copies, Entry
 
 IfVersion: TypeAlias = Annotated[
     int | None, typer.Option(min=0, help="Only if the key has this version; 0: no value.")
@@ -55,17 +55,21 @@ def set_value(
         bool, typer.Option("--if-absent", help="Only if the key has no value.")
     ] = False,
     if_version: IfVersion = None,
+    copies: CopiesText = None,
     as_json: Json = False,
 ) -> None:
     """Write a key; return once the node has it on its disk."""
     if if_absent and if_version:
         raise Failure("--if-absent and --if-version exclude each other", Code.USAGE)
+    nodes = parsed_copies(copies)
     given = read_input() if value is None else value
     wanted = parsed(given) if parse else given
     if not parse and sys.stderr.isatty() and given.lstrip()[:1] in {"{", "["}:
         tell("this is stored as a text; with --parse it is what the JSON says")
     with node(url, token) as client:
-        entry = client.set(key, wanted, ttl=ttl, if_absent=if_absent, if_version=if_version)
+        entry = client.set(
+            key, wanted, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=nodes
+        )
     if as_json:
         say_entry(entry, whole=True)
 
@@ -76,6 +80,7 @@ def delete(
     url: Url = None,
     token: Token = None,
     if_version: IfVersion = None,
+    copies: CopiesText = None,
     prefix: Annotated[
         bool, typer.Option("--prefix", help="Delete all keys that begin with KEY; not atomic.")
     ] = False,
@@ -91,15 +96,18 @@ def delete(
     if prefix and "" in (url, ctx.find_root().params["url"]):
         # An unset variable in a script must not empty a prefix of another cluster.
         raise Failure("--url is empty", Code.USAGE)
+    nodes = parsed_copies(copies)
     if prefix:
-        _delete_prefix(key, url, token, dry_run=dry_run)
+        _delete_prefix(key, url, token, nodes, dry_run=dry_run)
         return
     with node(url, token) as client:
-        client.delete(key, if_version=if_version)
+        client.delete(key, if_version=if_version, copies=nodes)
 
 
-def _delete_prefix(prefix: str, url: str | None, token: str | None, *, dry_run: bool) -> None:
-    from gossipnode.client import ClientError, Write, in_batches
+def _delete_prefix(
+    prefix: str, url: str | None, token: str | None, copies: "Copies | None", *, dry_run: bool
+) -> None:
+    from gossipnode.client import ClientError, Unconfirmed, Write, in_batches
     from gossipnode.client.batches import checked_prefix
 
     count = 0
@@ -114,8 +122,12 @@ def _delete_prefix(prefix: str, url: str | None, token: str | None, *, dry_run: 
         try:
             with waiting("deleting") as show_progress:
                 for writes in in_batches(Write(key, delete=True) for key in keys):
-                    count += sum(bool(done.version) for done in client.batch(writes))
+                    changes = client.batch(writes, copies=copies)
+                    count += sum(bool(done.version) for done in changes)
                     show_progress(f"deleted {_keys(count)}")
+        except Unconfirmed:
+            tell(f"stopped after deleting {_keys(count)}, and {len(writes):,} with too few copies")
+            raise
         except (ClientError, KeyboardInterrupt):
             if count:
                 tell(f"stopped after deleting {_keys(count)}")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple
 import typer
 from typer.core import TyperCommand
 
+from gossipnode.cli.asking import COPIES
 from gossipnode.cli.codes import Code, Failure
 
 if TYPE_CHECKING:
@@ -92,6 +93,8 @@ def operate(
 
 def _refuse_unused(name: str, given: "Namespace") -> None:
     """Raise `Failure` for an option that would have no effect."""
+    if getattr(given, "copies", None) is not None and given.url is None:
+        raise Failure(f"--copies needs --url: without it `{name}` is local", Code.USAGE)
     if given.url is None and given.token is None:
         return
     if name not in BY_URL:
@@ -134,4 +137,6 @@ def _transfer_parser(name: str) -> "ArgumentParser":
         "--url", help="of a running node; without it, the local database, whatever GOSSIP_URL is"
     )
     parser.add_argument("--token", help="for that node; GOSSIP_TOKEN if not given")
+    if name == "import":
+        parser.add_argument("--copies", metavar="NUMBER|all", help=f"{COPIES} It needs --url.")
     return parser

@@ -17,7 +17,7 @@ from gossip.management.transfer.plan import Plan, owner_of
 from gossip.management.transfer.progress import Progress
 from gossip.management.transfer.sources import checked
 from gossip.management.transfer.targets import replacing
-from gossipnode.cli.asking import node
+from gossipnode.cli.asking import node, parsed_copies
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.text import tell
 from gossipnode.client import (
@@ -25,9 +25,11 @@ from gossipnode.client import (
     Client,
     ClientError,
     ConditionFailed,
+    Copies,
     Refused,
     StateFull,
     Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     Unsupported,
     Write,
@@ -49,8 +51,9 @@ def transfer(name: str, given: Namespace) -> None:
             if name == "export":
                 tell(_export(client, given.file, given.prefix))
             else:
+                copies = parsed_copies(given.copies)
                 with checked(given.file, Options.parsed(vars(given))) as plan:
-                    tell(_import(client, plan))
+                    tell(_import(client, plan, copies))
     except GossipError as error:
         raise Failure(str(error), Code.FAILED) from error
     except OSError as error:
@@ -74,7 +77,7 @@ def _is_entry(line: bytes) -> bool:
     return line.startswith(b'{"key"')
 
 
-def _import(client: Client, plan: Plan) -> str:
+def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
     if not plan.spool:
         # A wrong URL is an error even with nothing to write.
         client.health()
@@ -84,11 +87,11 @@ def _import(client: Client, plan: Plan) -> str:
         _compare_values(client, plan)
     if plan.options.dry_run:
         return plan.print_dry_run()
-    sender = _Sender(client, plan)
+    sender = _Sender(client, plan, copies)
     try:
         changed = sender.send_all()
     except BaseException as error:
-        tell(sender.account(is_sure=_wrote_nothing(error)))
+        tell(sender.account(error))
         raise
     return plan.finish(changed)
 
@@ -140,9 +143,10 @@ def _wrote_nothing(error: BaseException) -> bool:
 class _Sender:
     """Sends the entries of a plan in the order of their keys, and knows how far it has come."""
 
-    def __init__(self, client: Client, plan: Plan) -> None:
+    def __init__(self, client: Client, plan: Plan, copies: Copies | None) -> None:
         self._client = client
         self._plan = plan
+        self._copies = copies
         self._progress = Progress("imported", len(plan.spool))
         self._done = 0
         self._last = ""
@@ -154,13 +158,16 @@ class _Sender:
         """Send all entries; return how many keys have changed."""
         return self._merge() if self._plan.merges else self._write()
 
-    def account(self, *, is_sure: bool) -> str:
-        """Say what the node has after a failure; `is_sure`: the open request had no effect."""
+    def account(self, error: BaseException) -> str:
+        """Say what the node has after this failure."""
         told = "nothing was imported"
         if self._done:
             total = len(self._plan.spool)
             told = f"imported {self._done:,} of {total:,} entries, up to the key {self._last!r}"
-        if self._open and not is_sure:
+        if isinstance(error, Unconfirmed):
+            told = f"{told}; the next" if self._done else "the first"
+            told += f" {self._open:,} are written, but with too few copies"
+        elif self._open and not _wrote_nothing(error):
             told = told if self._done else "the node has acknowledged nothing"
             told += f"; the next {self._open:,} may have been written"
         elif not self._done:
@@ -171,7 +178,7 @@ class _Sender:
         newer = 0
         for lines in in_batches(map(encode_entry, self._plan.spool)):
             self._open = len(lines)
-            newer += self._client.merge(lines)
+            newer += self._client.merge(lines, copies=self._copies)
             self._acknowledge(json.loads(lines[-1])["key"])
         return newer
 
@@ -192,7 +199,7 @@ class _Sender:
         while batch:
             self._open = len(batch)
             try:
-                self._client.batch(batch)
+                self._client.batch(batch, copies=self._copies)
             except (ConditionFailed, Unavailable) as error:
                 rest = [write for write in batch if write.key != error.key]
                 if len(rest) == len(batch):

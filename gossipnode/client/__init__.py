@@ -26,17 +26,18 @@ from gossipnode.client.errors import (
     Refused,
     StateFull,
     Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     Unreachable,
     Unsupported,
     WaitTimeout,
 )
 from gossipnode.client.streams import AsyncStream, Stream
-from gossipnode.client.values import Change, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
 
 __all__ = [
     "AnswerLost", "AsyncClient", "AsyncStream", "BadRequest", "Change", "Client", "ClientError",
-    "ConditionFailed", "Congested", "Entry", "Gap", "Health", "KeyMissing", "Member",
-    "MemberMissing", "Message", "Refused", "StateFull", "Stream", "Unavailable", "UnexpectedAnswer",
-    "Unreachable", "Unsupported", "WaitTimeout", "Write", "in_batches",
+    "ConditionFailed", "Congested", "Copies", "Entry", "Gap", "Health", "KeyMissing", "Member",
+    "MemberMissing", "Message", "Refused", "StateFull", "Stream", "Unavailable", "Unconfirmed",
+    "UnexpectedAnswer", "Unreachable", "Unsupported", "WaitTimeout", "Write", "in_batches",
 ]  # fmt: skip

@@ -14,6 +14,7 @@ from gossipnode.client.errors import (
     Refused,
     StateFull,
     Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     Unsupported,
 )
@@ -49,6 +50,12 @@ def require_route(response: httpx.Response, ability: str) -> None:
         raise Unsupported(f"{url} is not found: the node is too old to {ability}, or it is no node")
 
 
+def require_copies(response: httpx.Response) -> None:
+    """Raise `Unconfirmed` if the node that has made a write did not know `copies`."""
+    if "copies" not in _object(response):
+        raise Unconfirmed("the write is made with one copy: the node is too old to wait for more")
+
+
 def _object(response: httpx.Response) -> dict[str, Any]:
     """Return the JSON object in the body; an empty one if there is none."""
     try:
@@ -70,14 +77,17 @@ def _error(response: httpx.Response, told: dict[str, Any]) -> ClientError:
     if status == 507 and message:
         return StateFull(message)
     if response.is_server_error:
-        return _failure(response, message)
+        return _failure(response, told, message)
     if response.has_redirect_location:
         return UnexpectedAnswer(f"{response.url} leads to {response.headers['Location']}: use that")
     return UnexpectedAnswer(f"{response.url} is no node: HTTP {status} {message}".rstrip())
 
 
-def _failure(response: httpx.Response, message: str) -> ClientError:
+def _failure(response: httpx.Response, told: dict[str, Any], message: str) -> ClientError:
     """Return the error for a failure of the node, or of a proxy that may have sent the write on."""
+    # A proxy's 504 has no number of copies.
+    if response.status_code == 504 and type(told.get("copies")) is int:
+        return Unconfirmed(message or "the write is made, but lacks copies", copies=told["copies"])
     text = message or f"HTTP {response.status_code} {response.reason_phrase}"
     is_read = response.request.method == "GET"
     says_no = response.status_code == 503 and message and MAY_STILL_HAPPEN not in message

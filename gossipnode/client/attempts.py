@@ -3,6 +3,7 @@
 A read may be repeated any number of times. A write is repeated only if it was never sent: if only
 its answer was lost, a second write would overwrite what others wrote in between. A write also goes
 on to another node if a node says that it has written nothing. A message counts as a write.
+A write that lacks copies is made, so it is not repeated either.
 """
 
 import random
@@ -19,6 +20,7 @@ from gossipnode.client.errors import (
     ConditionFailed,
     Congested,
     Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     Unreachable,
 )
@@ -26,6 +28,8 @@ from gossipnode.client.nodes import Nodes
 
 TIMEOUT: Final = 10.0
 """Seconds without progress after which a request fails: more than the node's own timeouts."""
+CONFIRMING: Final = 5.0
+"""Seconds that a node waits for copies of a write. They are added to the timeout of its answer."""
 HASTE: Final = 2.0
 """The same while another node can be asked. It allows for one lost packet of a new connection."""
 RETRIES: Final = 2
@@ -46,12 +50,20 @@ class Attempts:
     """The attempts of one call: rounds over the nodes, with a pause between two rounds."""
 
     def __init__(
-        self, nodes: Nodes, retries: int, timeout: float, *, is_read: bool, only: int | None = None
+        self,
+        nodes: Nodes,
+        retries: int,
+        timeout: float,
+        *,
+        is_read: bool,
+        only: int | None = None,
+        waits_for_copies: bool = False,
     ) -> None:
         """`retries`: how many rounds may follow the first; `only`: no other node may be asked."""
         self._nodes = nodes
         self._retries = retries
         self._timeout = timeout
+        self._for_answer = timeout + CONFIRMING if waits_for_copies else timeout
         self._is_read = is_read
         self._only = only
         self._count = nodes.count if only is None else 1
@@ -68,10 +80,10 @@ class Attempts:
     def timeout(self) -> httpx.Timeout:
         """The timeouts of this attempt: short in the first round, while another node is left."""
         if self._rounds > 0 or len(self._errors) == self._count - 1:
-            return httpx.Timeout(self._timeout)
+            return httpx.Timeout(self._timeout, read=self._for_answer)
         short = min(self._timeout, HASTE)
         # A write that was sent cannot go elsewhere, so impatience would only lose its answer.
-        read = short if self._is_read else self._timeout
+        read = short if self._is_read else self._for_answer
         return httpx.Timeout(self._timeout, connect=short, read=read)
 
     def pause_after(self, error: Exception) -> float:
@@ -84,7 +96,7 @@ class Attempts:
             return self._back_off(meant)
         if is_passing(meant) or isinstance(meant, AnswerLost):
             self._nodes.avoid(self._node)
-        elif isinstance(meant, ConditionFailed):
+        elif isinstance(meant, ConditionFailed | Unconfirmed):
             # The caller reads the key next, and needs the version that this node has.
             self._nodes.prefer(self._node)
         if not is_passing(meant):

@@ -9,7 +9,7 @@ from gossipnode.client.answers import fields, require_route
 from gossipnode.client.calls import FIRST, Call, checked_key, json_text
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.events import LONGEST
-from gossipnode.client.values import Change, Write
+from gossipnode.client.values import Change, Copies, Write
 
 KEYS: Final = 1_000
 """Keys that a node takes in one batch."""
@@ -41,7 +41,7 @@ def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
         yield found
 
 
-def batch(writes: Sequence[Write]) -> Call[list[Change]]:
+def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Change]]:
     """Write and delete keys in one commit."""
 
     def read(response: httpx.Response) -> list[Change]:
@@ -52,17 +52,17 @@ def batch(writes: Sequence[Write]) -> Call[list[Change]]:
 
     body = _body(b"writes", [_write_text(write) for write in writes])
     only = FIRST if any(write.if_version is not None for write in writes) else None
-    return Call(read, "POST", "gossip/batch", body=body, only=only)
+    return Call(read, "POST", "gossip/batch", body=body, only=only, copies=copies)
 
 
-def merge(lines: Sequence[bytes]) -> Call[int]:
+def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
     """Merge entries of an export; the result is the number of those that were newer."""
 
     def read(response: httpx.Response) -> int:
         newer: int = _fields(response)["newer"]
         return newer
 
-    return Call(read, "POST", "gossip/batch", body=_body(b"entries", lines))
+    return Call(read, "POST", "gossip/batch", body=_body(b"entries", lines), copies=copies)
 
 
 def checked_prefix(prefix: str) -> str:

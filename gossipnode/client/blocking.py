@@ -18,7 +18,7 @@ from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
 from gossipnode.client.streams import Stream
 from gossipnode.client.subjects import Keys, Members
-from gossipnode.client.values import Change, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
 
@@ -65,19 +65,25 @@ class Client:
         ttl: float | None = None,
         if_absent: bool = False,
         if_version: int | None = None,
+        copies: Copies | None = None,
     ) -> Entry:
         """Write a key; return once it is on the node's disk.
 
         The key expires after `ttl` seconds. With `if_absent` it must have no value, with
         `if_version` this version, or `ConditionFailed` is raised. After `AnswerLost`, the write may
         have happened.
+
+        With `copies`, a number or `"all"`, it returns once so many nodes have it on their disks.
+        After `Unconfirmed`, the write is made with fewer. All other writes take `copies` too.
         """
         version = 0 if if_absent else if_version
-        return self._call(calls.set_value(key, value, ttl=ttl, if_version=version))
+        return self._call(calls.set_value(key, value, ttl=ttl, if_version=version, copies=copies))
 
-    def delete(self, key: str, *, if_version: int | None = None) -> int:
+    def delete(
+        self, key: str, *, if_version: int | None = None, copies: Copies | None = None
+    ) -> int:
         """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
-        return self._call(calls.delete(key, if_version=if_version))
+        return self._call(calls.delete(key, if_version=if_version, copies=copies))
 
     def entries(self, prefix: str = "") -> Iterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
@@ -87,16 +93,18 @@ class Client:
             yield from page.entries()
             call = page.next
 
-    def batch(self, writes: Iterable[Write]) -> list[Change]:
+    def batch(self, writes: Iterable[Write], *, copies: Copies | None = None) -> list[Change]:
         """Write and delete up to 1,000 different keys, 1 MiB in all: all or none at this node.
 
         Return one result for each write; deleting a key without a value gives version 0. An error
         has the `key` that is to blame. `in_batches` cuts more writes into several batches.
         """
         listed = list(writes)
-        return self._call(batches.batch(listed)) if listed else []
+        return self._call(batches.batch(listed, copies)) if listed else []
 
-    def delete_prefix(self, prefix: str, dry_run: bool = False) -> int:
+    def delete_prefix(
+        self, prefix: str, dry_run: bool = False, *, copies: Copies | None = None
+    ) -> int:
         """Delete all keys that begin with `prefix`, batch by batch; return their number.
 
         After an error, some of them may be deleted. With `dry_run` they are only counted.
@@ -110,16 +118,16 @@ class Client:
                 count += len(writes)
             else:
                 for some in batches.in_batches(writes):
-                    count += sum(bool(done.version) for done in self.batch(some))
+                    count += sum(bool(done.version) for done in self.batch(some, copies=copies))
             call = page.next
         return count
 
-    def merge(self, lines: Sequence[bytes]) -> int:
+    def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
         """Merge one batch of the entries of an export; return how many were newer than the node's.
 
         The first and the last line of an export are no entries.
         """
-        return self._call(batches.merge(lines)) if lines else 0
+        return self._call(batches.merge(lines, copies)) if lines else 0
 
     def export(self, prefix: str = "") -> Iterator[bytes]:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
@@ -258,7 +266,12 @@ class Client:
 
     def _call(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts(
-            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=call.only
+            self._nodes,
+            self._retries,
+            self._timeout,
+            is_read=call.is_read,
+            only=call.only,
+            waits_for_copies=call.waits_for_copies,
         )
         while True:
             try:

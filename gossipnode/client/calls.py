@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import httpx
 
-from gossipnode.client.answers import fields, require_route
+from gossipnode.client.answers import fields, require_copies, require_route
 from gossipnode.client.errors import (
     BadRequest,
     KeyMissing,
@@ -18,7 +18,7 @@ from gossipnode.client.errors import (
     UnexpectedAnswer,
     Unsupported,
 )
-from gossipnode.client.values import Change, Entry, Health, Member
+from gossipnode.client.values import Change, Copies, Entry, Health, Member
 
 PAGE: Final = 500
 """Keys in one page of a listing: usually some 100 kB, with the largest values some 64 MB."""
@@ -39,6 +39,16 @@ class Call(Generic[T]):
     body: bytes | None = None
     only: int | None = None
     """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
+    copies: Copies | None = None
+    """Of a write; None leaves them to the node."""
+
+    def __post_init__(self) -> None:
+        checked_copies(self.copies)
+
+    @property
+    def waits_for_copies(self) -> bool:
+        """Whether it asks the node to wait for other nodes."""
+        return self.copies not in {None, 1}
 
     @property
     def is_read(self) -> bool:
@@ -48,10 +58,11 @@ class Call(Generic[T]):
     def request(self) -> dict[str, Any]:
         """Return the arguments of `request` of an `httpx` client."""
         json_body = {} if self.body is None else {"Content-Type": "application/json"}
+        copies = {} if self.copies is None else {"copies": self.copies}
         return {
             "method": self.method,
             "url": self.path,
-            "params": self.query,
+            "params": {**self.query, **copies},
             "content": self.body,
             "headers": json_body,
         }
@@ -59,9 +70,12 @@ class Call(Generic[T]):
     def answered(self, response: httpx.Response) -> T:
         """Return the result that the answer has. Raises `ClientError`."""
         try:
-            return self.read(response)
+            result = self.read(response)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise UnexpectedAnswer(f"{response.url} answers in a form that is not known") from error
+        if self.waits_for_copies:
+            require_copies(response)
+        return result
 
 
 class Page(NamedTuple):
@@ -93,7 +107,14 @@ def get(key: str) -> Call[Entry | None]:
     return Call(read, "GET", _path(key))
 
 
-def set_value(key: str, value: object, *, ttl: float | None, if_version: int | None) -> Call[Entry]:
+def set_value(
+    key: str,
+    value: object,
+    *,
+    ttl: float | None,
+    if_version: int | None,
+    copies: Copies | None = None,
+) -> Call[Entry]:
     """Write one key; `if_version` 0 means that it must have no value."""
 
     def read(response: httpx.Response) -> Entry:
@@ -104,13 +125,15 @@ def set_value(key: str, value: object, *, ttl: float | None, if_version: int | N
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Not PUT: a proxy may send that again to another process when the first is slow.
     body = json_text(given)
-    return Call(read, "POST", "gossip/data", body=body, only=None if if_version is None else FIRST)
+    only = None if if_version is None else FIRST
+    return Call(read, "POST", "gossip/data", body=body, only=only, copies=copies)
 
 
-def delete(key: str, *, if_version: int | None) -> Call[int]:
+def delete(key: str, *, if_version: int | None, copies: Copies | None = None) -> Call[int]:
     """Delete one key; the result is the version of the deletion."""
     query = {} if if_version is None else {"ifVersion": if_version}
-    return Call(_version, "DELETE", _path(key), query, only=None if if_version is None else FIRST)
+    only = None if if_version is None else FIRST
+    return Call(_version, "DELETE", _path(key), query, only=only, copies=copies)
 
 
 def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
@@ -245,6 +268,15 @@ def checked_key(key: str) -> str:
     except UnicodeEncodeError:
         raise BadRequest("the key is not valid Unicode") from None
     return key
+
+
+def checked_copies(copies: object) -> Copies | None:
+    """Return the copies of a write. Raises `BadRequest`: an older node would ignore a wrong one."""
+    if copies is None or (type(copies) is int and copies >= 1):
+        return copies
+    if copies == "all":
+        return "all"
+    raise BadRequest(f"copies must be a whole number from 1, or 'all', not {copies!r}")
 
 
 def _path(key: str) -> str:

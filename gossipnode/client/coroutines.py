@@ -17,7 +17,7 @@ from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
 from gossipnode.client.streams import AsyncStream
 from gossipnode.client.subjects import Keys, Members
-from gossipnode.client.values import Change, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
 
@@ -57,14 +57,19 @@ class AsyncClient:
         ttl: float | None = None,
         if_absent: bool = False,
         if_version: int | None = None,
+        copies: Copies | None = None,
     ) -> Entry:
         """Write a key; return once it is on the node's disk. See `Client.set`."""
         version = 0 if if_absent else if_version
-        return await self._call(calls.set_value(key, value, ttl=ttl, if_version=version))
+        return await self._call(
+            calls.set_value(key, value, ttl=ttl, if_version=version, copies=copies)
+        )
 
-    async def delete(self, key: str, *, if_version: int | None = None) -> int:
+    async def delete(
+        self, key: str, *, if_version: int | None = None, copies: Copies | None = None
+    ) -> int:
         """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
-        return await self._call(calls.delete(key, if_version=if_version))
+        return await self._call(calls.delete(key, if_version=if_version, copies=copies))
 
     async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
@@ -75,12 +80,14 @@ class AsyncClient:
                 yield entry
             call = page.next
 
-    async def batch(self, writes: Iterable[Write]) -> list[Change]:
+    async def batch(self, writes: Iterable[Write], *, copies: Copies | None = None) -> list[Change]:
         """Write and delete keys: all or none at this node. See `Client.batch`."""
         listed = list(writes)
-        return await self._call(batches.batch(listed)) if listed else []
+        return await self._call(batches.batch(listed, copies)) if listed else []
 
-    async def delete_prefix(self, prefix: str, dry_run: bool = False) -> int:
+    async def delete_prefix(
+        self, prefix: str, dry_run: bool = False, *, copies: Copies | None = None
+    ) -> int:
         """Delete all keys that begin with `prefix`, batch by batch; return their number."""
         count = 0
         call: calls.Call[calls.Page] | None = calls.page(batches.checked_prefix(prefix))
@@ -91,13 +98,14 @@ class AsyncClient:
                 count += len(writes)
             else:
                 for some in batches.in_batches(writes):
-                    count += sum(bool(done.version) for done in await self.batch(some))
+                    changes = await self.batch(some, copies=copies)
+                    count += sum(bool(done.version) for done in changes)
             call = page.next
         return count
 
-    async def merge(self, lines: Sequence[bytes]) -> int:
+    async def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
         """Merge one batch of the entries of an export; return how many were newer."""
-        return await self._call(batches.merge(lines)) if lines else 0
+        return await self._call(batches.merge(lines, copies)) if lines else 0
 
     async def export(self, prefix: str = "") -> AsyncIterator[bytes]:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
@@ -225,7 +233,12 @@ class AsyncClient:
 
     async def _call(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts(
-            self._nodes, self._retries, self._timeout, is_read=call.is_read, only=call.only
+            self._nodes,
+            self._retries,
+            self._timeout,
+            is_read=call.is_read,
+            only=call.only,
+            waits_for_copies=call.waits_for_copies,
         )
         while True:
             try:

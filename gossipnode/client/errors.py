@@ -11,6 +11,7 @@
     ├── Unavailable       the node cannot do it now; nothing was written, try again later
     │   └── Congested     the node has too many messages to send; nothing was sent
     ├── AnswerLost        the answer was lost; the write or the message may have arrived
+    ├── Unconfirmed       the write is made, but fewer nodes than wanted have confirmed a copy
     ├── UnexpectedAnswer  the answer is not from a node: perhaps the URL is wrong
     │   └── Unsupported   the node is too old for this request; nothing was done
     └── WaitTimeout       the key did not come in time
@@ -69,6 +70,15 @@ class Congested(Unavailable):
 
 class AnswerLost(ClientError):
     """A write or a message was sent, and no answer says what became of it."""
+
+
+class Unconfirmed(ClientError):
+    """The write is made and spreads, but fewer nodes than wanted have confirmed a copy."""
+
+    def __init__(self, *arguments: object, copies: int = 1, key: str | None = None) -> None:
+        super().__init__(*arguments, key=key)
+        self.copies = copies
+        """Nodes that are known to have the write on their disks."""
 
 
 class UnexpectedAnswer(ClientError):

@@ -3,7 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
-from typing import Any
+from typing import Any, Literal, TypeAlias
+
+Copies: TypeAlias = int | Literal["all"]
+"""Nodes that must have a write on their disks, the asked one included; or every active one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ from gossipnode.client import (
     Refused,
     StateFull,
     Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     WaitTimeout,
 )
@@ -23,6 +24,7 @@ from gossipnode.client import (
         (Refused, 6),
         (StateFull, 6),
         (AnswerLost, 7),
+        (Unconfirmed, 8),
         (WaitTimeout, 124),
     ],
 )

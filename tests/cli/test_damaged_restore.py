@@ -30,7 +30,7 @@ def backup(node: NodeProcess, tmp_path_factory: pytest.TempPathFactory) -> Path:
 def damaged(backup: Path, copy: Path, change: str = "value = '0'") -> Path:
     shutil.copytree(backup, copy)
     with closing(sqlite3.connect(copy / "gossip.sqlite3")) as database, database:
-        database.execute(f"UPDATE gossip_entry SET {change} WHERE key = ?", (BAD,))  # noqa: S608
+        database.execute(f"UPDATE gossip_entry SET {change} WHERE key = ?", (BAD,))
     return copy
 
 

@@ -72,7 +72,7 @@ def _error(response: httpx.Response, told: dict[str, Any]) -> ClientError:
     if status in {200, 404} and message.startswith("Key "):
         return KeyMissing(message)
     if status in _MEANING:
-        return _MEANING[status](message or f"HTTP {status} {response.reason_phrase}")
+        return _refusal(status, message or f"HTTP {status} {response.reason_phrase}")
     # Without a message it comes from a proxy, which may have sent the write on.
     if status == 507 and message:
         return StateFull(message)
@@ -81,6 +81,13 @@ def _error(response: httpx.Response, told: dict[str, Any]) -> ClientError:
     if response.has_redirect_location:
         return UnexpectedAnswer(f"{response.url} leads to {response.headers['Location']}: use that")
     return UnexpectedAnswer(f"{response.url} is no node: HTTP {status} {message}".rstrip())
+
+
+def _refusal(status: int, message: str) -> ClientError:
+    # A node of 0.2 refuses `copies` in a body. In a query it ignores them: see `require_copies`.
+    if status == 400 and message.endswith("unknown field `copies`"):
+        return Unsupported("the node is too old for copies; nothing was written")
+    return _MEANING[status](message)
 
 
 def _failure(response: httpx.Response, told: dict[str, Any], message: str) -> ClientError:

@@ -6,7 +6,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from gossipnode.client.answers import fields, require_route
-from gossipnode.client.calls import FIRST, Call, checked_key, json_text
+from gossipnode.client.calls import FIRST, Call, checked_key, copies_option, json_text
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.events import LONGEST
 from gossipnode.client.values import Change, Copies, Write
@@ -15,7 +15,7 @@ KEYS: Final = 1_000
 """Keys that a node takes in one batch."""
 BYTES: Final = 1_048_576
 """Bytes of the largest body that a node takes for a batch."""
-_ROOM: Final = BYTES - len(b'{"entries":[]}')
+_ROOM: Final = BYTES - len(b'{"entries":[],"copies":999999999}')
 
 Item = TypeVar("Item", Write, bytes)
 
@@ -50,7 +50,7 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
             for write, told in zip(writes, _fields(response)["results"], strict=True)
         ]
 
-    body = _body(b"writes", [_write_text(write) for write in writes])
+    body = _body(b"writes", [_write_text(write) for write in writes], copies)
     only = FIRST if any(write.if_version is not None for write in writes) else None
     return Call(read, "POST", "gossip/batch", body=body, only=only, copies=copies)
 
@@ -62,7 +62,7 @@ def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
         newer: int = _fields(response)["newer"]
         return newer
 
-    return Call(read, "POST", "gossip/batch", body=_body(b"entries", lines), copies=copies)
+    return Call(read, "POST", "gossip/batch", body=_body(b"entries", lines, copies), copies=copies)
 
 
 def checked_prefix(prefix: str) -> str:
@@ -133,8 +133,9 @@ def _write_text(write: Write) -> bytes:
         raise BadRequest(f"{write.key!r}: {error}", key=write.key) from error
 
 
-def _body(name: bytes, items: Sequence[bytes]) -> bytes:
-    body = b'{"%b":[%b]}' % (name, b",".join(item.strip() for item in items))
+def _body(name: bytes, items: Sequence[bytes], copies: Copies | None) -> bytes:
+    option = b',"copies":%b' % json_text(copies) if copies_option(copies) else b""
+    body = b'{"%b":[%b]%b}' % (name, b",".join(item.strip() for item in items), option)
     if len(items) > KEYS or len(body) > BYTES:
         raise BadRequest(
             f"a batch has at most {KEYS:,} keys and {BYTES:,} bytes,"

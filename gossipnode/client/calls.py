@@ -40,10 +40,7 @@ class Call(Generic[T]):
     only: int | None = None
     """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
     copies: Copies | None = None
-    """Of a write; None leaves them to the node."""
-
-    def __post_init__(self) -> None:
-        checked_copies(self.copies)
+    """What its query or body asks for; None leaves them to the node."""
 
     @property
     def waits_for_copies(self) -> bool:
@@ -58,11 +55,10 @@ class Call(Generic[T]):
     def request(self) -> dict[str, Any]:
         """Return the arguments of `request` of an `httpx` client."""
         json_body = {} if self.body is None else {"Content-Type": "application/json"}
-        copies = {} if self.copies is None else {"copies": self.copies}
         return {
             "method": self.method,
             "url": self.path,
-            "params": {**self.query, **copies},
+            "params": self.query,
             "content": self.body,
             "headers": json_body,
         }
@@ -124,14 +120,14 @@ def set_value(
     wanted = {"key": key, "value": value, "ttl": ttl, "ifVersion": if_version}
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Not PUT: a proxy may send that again to another process when the first is slow.
-    body = json_text(given)
+    body = json_text(given | copies_option(copies))
     only = None if if_version is None else FIRST
     return Call(read, "POST", "gossip/data", body=body, only=only, copies=copies)
 
 
 def delete(key: str, *, if_version: int | None, copies: Copies | None = None) -> Call[int]:
     """Delete one key; the result is the version of the deletion."""
-    query = {} if if_version is None else {"ifVersion": if_version}
+    query = ({} if if_version is None else {"ifVersion": if_version}) | copies_option(copies)
     only = None if if_version is None else FIRST
     return Call(_version, "DELETE", _path(key), query, only=only, copies=copies)
 
@@ -270,12 +266,12 @@ def checked_key(key: str) -> str:
     return key
 
 
-def checked_copies(copies: object) -> Copies | None:
-    """Return the copies of a write. Raises `BadRequest`: an older node would ignore a wrong one."""
-    if copies is None or (type(copies) is int and copies >= 1):
-        return copies
-    if copies == "all":
-        return "all"
+def copies_option(copies: Copies | None) -> dict[str, Copies]:
+    """Return the option of a write. Raises `BadRequest`: an older node may ignore a wrong one."""
+    if copies is None:
+        return {}
+    if copies == "all" or (type(copies) is int and copies >= 1):
+        return {"copies": copies}
     raise BadRequest(f"copies must be a whole number from 1, or 'all', not {copies!r}")
 
 

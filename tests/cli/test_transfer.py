@@ -170,6 +170,11 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
         (None, Code.UNKNOWN, "; the next 1,000 may have been written"),
         ((200, b"<html>"), Code.FAILED, "; the next 1,000 may have been written"),
         ((507, {"success": False, "message": "full"}), Code.REFUSED, ""),
+        (
+            (504, {"success": False, "message": "made", "copies": 1}),
+            Code.UNCONFIRMED,
+            "; the next 1,000 are written, but with too few copies",
+        ),
     ],
 )
 def test_a_node_that_fails_halfway_leaves_an_account_of_what_was_written(
@@ -259,3 +264,44 @@ def test_an_import_refuses_an_empty_prefix(run: Run) -> None:
     done = run("import", saved({"a": 1}), "--overwrite", "--prefix", "", "--url", nobody)
     assert done.code == Code.USAGE
     assert "--prefix: it is empty" in done.errors
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["set", "copies/k", "new"],
+        ["delete", "copies/k"],
+        ["delete", "--prefix", "copies/"],
+        ["import", "given.json"],
+        ["import", "given.json", "--overwrite"],
+    ],
+    ids=" ".join,
+)
+def test_every_command_that_writes_takes_copies(
+    run: Run, node: NodeProcess, command: list[str]
+) -> None:
+    saved(
+        *export_of(
+            {"key": "copies/k", "value": "new", "version": node.client.set("copies/k", 0) + 1}
+        )
+    )
+    for copies, code in (("2", Code.UNREACHABLE), ("0", Code.USAGE), ("", Code.USAGE)):
+        done = run(*command, "--url", url(node), "--copies", copies)
+        assert (done.code, "copies" in done.errors) == (code, True), done.errors
+    assert node.client.data("copies/") == {"copies/k": 0}
+    assert run(*command, "--url", url(node), "--copies", "all").code == 0
+    assert node.client.data("copies/") == ({} if "delete" in command else {"copies/k": "new"})
+
+
+def test_a_delete_by_prefix_that_lacks_copies_says_that_it_has_deleted(run: Run) -> None:
+    listed = {"success": True, "state": {"data": {"a": {"value": 1, "version": 1}}}}
+    late = {"success": False, "message": "The write is made", "copies": 1}
+    with failing_node((200, listed), (504, late)) as (address, bodies):
+        done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
+    assert (done.code, len(bodies)) == (Code.UNCONFIRMED, 1)
+    assert "and 1 with too few copies" in done.errors
+
+
+def test_a_local_import_refuses_copies(run: Run) -> None:
+    done = run("import", saved({"a": 1}), "--copies", "2")
+    assert (done.code, "--copies needs --url" in done.errors) == (Code.USAGE, True)

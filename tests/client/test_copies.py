@@ -1,0 +1,130 @@
+"""Writes that wait for copies: at real nodes, and with the answers of old nodes and proxies."""
+
+import json
+import pickle
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+
+from gossipnode.client import (
+    AnswerLost,
+    BadRequest,
+    Client,
+    ClientError,
+    Unavailable,
+    Unconfirmed,
+    Unsupported,
+    Write,
+    batches,
+    calls,
+    in_batches,
+)
+from tests.client.answers import answer, refused
+from tests.client.conftest import Connect
+from tests.support.asked_node import url
+from tests.support.cluster import Cluster
+
+
+def line(key: str) -> bytes:
+    return json.dumps({"key": key, "value": "new", "version": 100}).encode()
+
+
+WRITES: dict[str, Callable[[Client, str, Any], object]] = {
+    "set": lambda client, key, copies: client.set(key, "new", copies=copies),
+    "delete": lambda client, key, copies: client.delete(key, copies=copies),
+    "batch": lambda client, key, copies: client.batch([Write(key, "new")], copies=copies),
+    "delete_prefix": lambda client, key, copies: client.delete_prefix(key, copies=copies),
+    "merge": lambda client, key, copies: client.merge([line(key)], copies=copies),
+}
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with Cluster(tmp_path_factory.mktemp("copies"), 2) as nodes:
+        yield nodes
+
+
+def prepared(cluster: Cluster, key: str) -> str:
+    """Give the key a value that every kind of write replaces."""
+    with Client(url(cluster.nodes[0])) as client:
+        client.merge([json.dumps({"key": key, "value": "old", "version": 5}).encode()], copies=2)
+    return key
+
+
+def result_of(kind: str, key: str) -> dict[str, str]:
+    return {} if kind.startswith("delete") else {key: "new"}
+
+
+@pytest.mark.parametrize("kind", WRITES)
+def test_each_write_is_refused_without_enough_nodes_and_is_everywhere_with_all(
+    cluster: Cluster, connect: Connect, kind: str, request: pytest.FixtureRequest
+) -> None:
+    key, client = prepared(cluster, request.node.name), connect(url(cluster.nodes[0]))
+    with pytest.raises(Unavailable):
+        WRITES[kind](client, key, 3)
+    for wrong in (0, True, 2.0, "2", "many"):
+        with pytest.raises(BadRequest, match="copies must be"):
+            WRITES[kind](client, key, wrong)
+    assert cluster.clients[0].data(key) == {key: "old"}
+    WRITES[kind](client, key, "all")
+    assert cluster.clients[1].data(key) == result_of(kind, key)
+
+
+@pytest.mark.full
+def test_each_write_outlasts_the_wait_of_the_node_and_is_not_sent_elsewhere(
+    cluster: Cluster, connect: Connect, request: pytest.FixtureRequest
+) -> None:
+    first, second = cluster
+    keys = [prepared(cluster, f"{request.node.name}/{kind}/") for kind in WRITES]
+    # The frozen node would lose the answer of a write that went on to it.
+    clients = [connect([url(first), url(second)], timeout=3) for _ in WRITES]
+
+    def write(kind: str, client: Client, key: str) -> None:
+        with pytest.raises(Unconfirmed, match="is made") as raised:
+            WRITES[kind](client, key, 2)
+        assert (raised.value.copies, first.client.data(key)) == (1, result_of(kind, key))
+
+    second.pause()
+    try:
+        with ThreadPoolExecutor(len(WRITES)) as threads:
+            list(threads.map(write, WRITES, clients, keys))
+    finally:
+        second.resume()
+    cluster.wait_whole()
+
+
+@pytest.mark.parametrize(
+    ("body", "error"),
+    [
+        ({"success": False, "message": "made", "copies": 2}, Unconfirmed),
+        ({"message": "Endpoint request timed out"}, AnswerLost),
+        (b"<h1>Gateway Timeout</h1>", AnswerLost),
+    ],
+)
+def test_only_the_504_of_a_node_says_that_the_write_is_made(
+    body: object, error: type[ClientError]
+) -> None:
+    # The default of a node may ask for copies, although the client has not.
+    with pytest.raises(error) as raised:
+        calls.delete("k", if_version=None).answered(answer(504, body, "DELETE"))
+    if error is Unconfirmed:
+        assert pickle.loads(pickle.dumps(raised.value)).copies == 2
+
+
+def test_a_node_that_ignores_or_refuses_copies_is_noticed() -> None:
+    ignored = answer(200, {"success": True, "version": 7}, "DELETE")
+    for copies in (2, "all"):
+        with pytest.raises(Unconfirmed, match="is made with one copy"):
+            calls.delete("k", if_version=None, copies=copies).answered(ignored)
+    assert calls.delete("k", if_version=None, copies=1).answered(ignored) == 7
+    unknown = refused(400, "Invalid request body: Object contains unknown field `copies`", "POST")
+    with pytest.raises(Unsupported, match="nothing was written"):
+        batches.batch([Write("k", 1)], 2).answered(unknown)
+
+
+def test_a_full_batch_has_room_for_its_copies() -> None:
+    for size in range(batches.BYTES - 50, batches.BYTES - 30):
+        for lines in in_batches([b"1" * (size // 2), b"1" * (size - size // 2), *[b"1"] * 30]):
+            assert len(batches.merge(lines, "all").body or b"") <= batches.BYTES

@@ -17,7 +17,7 @@ from gossip.management.transfer.plan import Plan, owner_of
 from gossip.management.transfer.progress import Progress
 from gossip.management.transfer.sources import checked
 from gossip.management.transfer.targets import replacing
-from gossipnode.cli.asking import node
+from gossipnode.cli.asking import node, parsed_copies
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.text import tell
 from gossipnode.client import (
@@ -25,8 +25,11 @@ from gossipnode.client import (
     Client,
     ClientError,
     ConditionFailed,
+    Copies,
     Refused,
     StateFull,
+    Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     Unsupported,
     Write,
@@ -37,6 +40,8 @@ FEW: Final = 100
 """Up to so many keys are read one by one: a listing may have a million others between them."""
 _LONGEST_TTL: Final = 3_155_760_000
 """Seconds that a node takes at most."""
+_DAMAGED: Final = "is damaged, and no peer has replaced it yet"
+"""Tells the 503 for one damaged key from that of a node that cannot answer at all."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -46,8 +51,9 @@ def transfer(name: str, given: Namespace) -> None:
             if name == "export":
                 tell(_export(client, given.file, given.prefix))
             else:
+                copies = parsed_copies(given.copies)
                 with checked(given.file, Options.parsed(vars(given))) as plan:
-                    tell(_import(client, plan))
+                    tell(_import(client, plan, copies))
     except GossipError as error:
         raise Failure(str(error), Code.FAILED) from error
     except OSError as error:
@@ -71,23 +77,23 @@ def _is_entry(line: bytes) -> bool:
     return line.startswith(b'{"key"')
 
 
-def _import(client: Client, plan: Plan) -> str:
+def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
     if not plan.spool:
         # A wrong URL is an error even with nothing to write.
         client.health()
     elif plan.merges and plan.options.dry_run:
         _compare_versions(client, plan)
     elif not plan.merges and (plan.options.dry_run or not plan.options.overwrite):
-        for key in _keys_with_values(client, plan):
-            plan.has_value(key)
+        _compare_values(client, plan)
     if plan.options.dry_run:
         return plan.print_dry_run()
-    sender = _Sender(client, plan)
+    sender = _Sender(client, plan, copies)
     try:
-        return plan.finish(sender.send_all())
+        changed = sender.send_all()
     except BaseException as error:
-        tell(sender.account(is_sure=_wrote_nothing(error)))
+        tell(sender.account(error))
         raise
+    return plan.finish(changed)
 
 
 def _compare_versions(client: Client, plan: Plan) -> None:
@@ -99,14 +105,27 @@ def _compare_versions(client: Client, plan: Plan) -> None:
                 plan.compare(entry, held)
 
 
-def _keys_with_values(client: Client, plan: Plan) -> Iterator[str]:
-    """Yield the keys of the plan that have a value at the node."""
+def _compare_values(client: Client, plan: Plan) -> None:
+    """Tell the plan which of its keys have a value at the node."""
     if len(plan.spool) <= FEW:
-        return (entry.key for entry in plan.spool if client.get(entry.key) is not None)
+        for entry in plan.spool:
+            _compare_value(client, plan, entry.key)
+        return
     first, last = plan.spool.span()
     listed = (entry.key for entry in client.entries(_common_prefix(first, last)))
-    keys = Progress("compared").through(takewhile(lambda key: key <= last, listed))
-    return (key for key in keys if plan.spool.get(key) is not None)
+    for key in Progress("compared").through(takewhile(lambda key: key <= last, listed)):
+        if plan.spool.get(key) is not None:
+            plan.has_value(key)
+
+
+def _compare_value(client: Client, plan: Plan, key: str) -> None:
+    try:
+        if client.get(key) is not None:
+            plan.has_value(key)
+    except Unavailable as error:
+        if _DAMAGED not in str(error):
+            raise
+        plan.is_damaged(key)
 
 
 def _common_prefix(first: str, last: str) -> str:
@@ -124,9 +143,10 @@ def _wrote_nothing(error: BaseException) -> bool:
 class _Sender:
     """Sends the entries of a plan in the order of their keys, and knows how far it has come."""
 
-    def __init__(self, client: Client, plan: Plan) -> None:
+    def __init__(self, client: Client, plan: Plan, copies: Copies | None) -> None:
         self._client = client
         self._plan = plan
+        self._copies = copies
         self._progress = Progress("imported", len(plan.spool))
         self._done = 0
         self._last = ""
@@ -138,13 +158,16 @@ class _Sender:
         """Send all entries; return how many keys have changed."""
         return self._merge() if self._plan.merges else self._write()
 
-    def account(self, *, is_sure: bool) -> str:
-        """Say what the node has after a failure; `is_sure`: the open request had no effect."""
+    def account(self, error: BaseException) -> str:
+        """Say what the node has after this failure."""
         told = "nothing was imported"
         if self._done:
             total = len(self._plan.spool)
             told = f"imported {self._done:,} of {total:,} entries, up to the key {self._last!r}"
-        if self._open and not is_sure:
+        if isinstance(error, Unconfirmed):
+            told = f"{told}; the next" if self._done else "the first"
+            told += f" {self._open:,} are written, but with too few copies"
+        elif self._open and not _wrote_nothing(error):
             told = told if self._done else "the node has acknowledged nothing"
             told += f"; the next {self._open:,} may have been written"
         elif not self._done:
@@ -155,7 +178,7 @@ class _Sender:
         newer = 0
         for lines in in_batches(map(encode_entry, self._plan.spool)):
             self._open = len(lines)
-            newer += self._client.merge(lines)
+            newer += self._client.merge(lines, copies=self._copies)
             self._acknowledge(json.loads(lines[-1])["key"])
         return newer
 
@@ -176,13 +199,19 @@ class _Sender:
         while batch:
             self._open = len(batch)
             try:
-                self._client.batch(batch)
-            except ConditionFailed as error:
-                # Somebody has written the key since the comparison.
+                self._client.batch(batch, copies=self._copies)
+            except (ConditionFailed, Unavailable) as error:
                 rest = [write for write in batch if write.key != error.key]
                 if len(rest) == len(batch):
                     raise
-                self._plan.keep(cast("str", error.key))
+                if isinstance(error, ConditionFailed):
+                    # Somebody has written the key since the comparison.
+                    self._plan.keep(cast("str", error.key))
+                elif _DAMAGED in str(error):
+                    # A listing omits a damaged key, so the comparison may have missed it.
+                    self._plan.is_damaged(cast("str", error.key))
+                else:
+                    raise
                 batch, self._open = rest, 0
             else:
                 self._acknowledge(batch[-1].key)

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import httpx
 
-from gossipnode.client.answers import fields, require_route
+from gossipnode.client.answers import fields, require_copies, require_route
 from gossipnode.client.errors import (
     BadRequest,
     KeyMissing,
@@ -18,7 +18,7 @@ from gossipnode.client.errors import (
     UnexpectedAnswer,
     Unsupported,
 )
-from gossipnode.client.values import Change, Entry, Health, Member
+from gossipnode.client.values import Change, Copies, Entry, Health, Member
 
 PAGE: Final = 500
 """Keys in one page of a listing: usually some 100 kB, with the largest values some 64 MB."""
@@ -39,6 +39,13 @@ class Call(Generic[T]):
     body: bytes | None = None
     only: int | None = None
     """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
+    copies: Copies | None = None
+    """What its query or body asks for; None leaves them to the node."""
+
+    @property
+    def waits_for_copies(self) -> bool:
+        """Whether it asks the node to wait for other nodes."""
+        return self.copies not in {None, 1}
 
     @property
     def is_read(self) -> bool:
@@ -59,9 +66,12 @@ class Call(Generic[T]):
     def answered(self, response: httpx.Response) -> T:
         """Return the result that the answer has. Raises `ClientError`."""
         try:
-            return self.read(response)
+            result = self.read(response)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise UnexpectedAnswer(f"{response.url} answers in a form that is not known") from error
+        if self.waits_for_copies:
+            require_copies(response)
+        return result
 
 
 class Page(NamedTuple):
@@ -93,7 +103,14 @@ def get(key: str) -> Call[Entry | None]:
     return Call(read, "GET", _path(key))
 
 
-def set_value(key: str, value: object, *, ttl: float | None, if_version: int | None) -> Call[Entry]:
+def set_value(
+    key: str,
+    value: object,
+    *,
+    ttl: float | None,
+    if_version: int | None,
+    copies: Copies | None = None,
+) -> Call[Entry]:
     """Write one key; `if_version` 0 means that it must have no value."""
 
     def read(response: httpx.Response) -> Entry:
@@ -103,14 +120,16 @@ def set_value(key: str, value: object, *, ttl: float | None, if_version: int | N
     wanted = {"key": key, "value": value, "ttl": ttl, "ifVersion": if_version}
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Not PUT: a proxy may send that again to another process when the first is slow.
-    body = json_text(given)
-    return Call(read, "POST", "gossip/data", body=body, only=None if if_version is None else FIRST)
+    body = json_text(given | copies_option(copies))
+    only = None if if_version is None else FIRST
+    return Call(read, "POST", "gossip/data", body=body, only=only, copies=copies)
 
 
-def delete(key: str, *, if_version: int | None) -> Call[int]:
+def delete(key: str, *, if_version: int | None, copies: Copies | None = None) -> Call[int]:
     """Delete one key; the result is the version of the deletion."""
-    query = {} if if_version is None else {"ifVersion": if_version}
-    return Call(_version, "DELETE", _path(key), query, only=None if if_version is None else FIRST)
+    query = ({} if if_version is None else {"ifVersion": if_version}) | copies_option(copies)
+    only = None if if_version is None else FIRST
+    return Call(_version, "DELETE", _path(key), query, only=only, copies=copies)
 
 
 def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
@@ -245,6 +264,15 @@ def checked_key(key: str) -> str:
     except UnicodeEncodeError:
         raise BadRequest("the key is not valid Unicode") from None
     return key
+
+
+def copies_option(copies: Copies | None) -> dict[str, Copies]:
+    """Return the option of a write. Raises `BadRequest`: an older node may ignore a wrong one."""
+    if copies is None:
+        return {}
+    if copies == "all" or (type(copies) is int and copies >= 1):
+        return {"copies": copies}
+    raise BadRequest(f"copies must be a whole number from 1, or 'all', not {copies!r}")
 
 
 def _path(key: str) -> str:

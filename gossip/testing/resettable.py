@@ -109,6 +109,14 @@ class ResettableNode:
         return self._core.catching_up
 
     @property
+    def stale(self) -> str | None:
+        return self._core.stale
+
+    @property
+    def partial(self) -> bool:
+        return self._core.partial
+
+    @property
     def starting(self) -> bool:
         return self._core.starting
 

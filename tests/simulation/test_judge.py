@@ -4,6 +4,7 @@ from math import inf
 
 import pytest
 
+from gossip.core.effects import NoticeKind
 from gossip.sim.history import (
     Answered,
     Asked,
@@ -12,6 +13,7 @@ from gossip.sim.history import (
     Heard,
     History,
     Kind,
+    Logged,
     Read,
     Started,
     Watching,
@@ -71,17 +73,29 @@ class Tale:
     ) -> "Tale":
         return self.answer(self.ask(node, value, ttl, if_absent=if_absent))
 
-    def read(self, nodes: str, value: bytes | None) -> "Tale":
+    def copy(self, node: str, value: bytes, copies, stated: int, members: str = "") -> "Tale":
+        asked = Asked(self.now, node, "k", value, copies=copies)
+        self.history.add(asked)
+        self.history.add(Answered(self.now, node, asked, copies=stated, members=tuple(members)))
+        return self
+
+    def read(self, nodes: str, value: bytes | None, stale: str | None = None) -> "Tale":
         for node in nodes:
-            self.history.add(Read(self.now, node, {"k": value}))
+            self.history.add(Read(self.now, node, {"k": value}, stale=stale))
         return self
 
     def unsure(self, node: str) -> "Tale":
         self.history.add(Read(self.now, node, {}, ("k",)))
         return self
 
-    def says(self, node: str, *reasons: str, ready: bool = True) -> "Tale":
-        self.history.add(Health(self.now, node, ready, not reasons, reasons))
+    def says(
+        self, node: str, *reasons: str, ready: bool = True, stale: str | None = None
+    ) -> "Tale":
+        self.history.add(Health(self.now, node, ready, not reasons, reasons, stale))
+        return self
+
+    def logs(self, node: str, kind: NoticeKind, text: str = "") -> "Tale":
+        self.history.add(Logged(self.now, node, kind, text))
         return self
 
     def watch(self, node: str) -> "Tale":
@@ -202,12 +216,48 @@ class TestForgetting:
     def test_a_ready_node_answers_for_a_sound_row(self) -> None:
         assert spread().says("a").unsure("a").read("a", b"1").found() == {"unsure"}
 
-    @pytest.mark.parametrize(("cut", "found"), [(0.1, {"dropped"}), (60.0, set())])
-    def test_a_node_that_stops_hands_over_unless_it_is_cut_off(
-        self, cut: float, found: set[str]
+    @pytest.mark.parametrize(("other", "found"), [(b"2", set()), (None, {"lost"})])
+    def test_a_node_that_shows_one_write_of_its_batch_shows_all(
+        self, other: bytes | None, found: set[str]
     ) -> None:
-        tale = spread().fault("a", Kind.CUT, cut).write("a", b"2").wait(1)
-        assert tale.fault("a", Kind.STOPPED).wait(6).read("b", b"1").found() == found
+        tale = Tale("a")
+        for key, value in ("k", b"1"), ("other", b"2"):
+            tale.history.add(Asked(tale.now, "a", key, value, batch=1))
+        tale.restart("a").history.add(Read(tale.now, "a", {"k": b"1", "other": other}))
+        assert tale.found() == found
+
+
+class TestCopies:
+    @pytest.mark.parametrize(("lost", "found"), [("a", {"copies"}), ("ab", set())])
+    def test_a_write_is_lost_only_with_as_many_disks_as_it_has_copies(
+        self, lost: str, found: set[str]
+    ) -> None:
+        tale = Tale("abc").copy("a", b"1", 2, 2).wait(0.01)
+        for node in lost:
+            tale.restart(node, Kind.WIPED)
+        assert tale.read("abc", None).found() == found
+
+    def test_a_confirmed_write_has_the_copies_that_the_client_asked_for(self) -> None:
+        assert Tale().copy("a", b"1", 2, 1).read("ab", b"1").found() == {"copies"}
+
+    @pytest.mark.parametrize(("active", "found"), [("b", set()), ("bc", {"lost"})])
+    def test_with_all_every_active_member_shows_it_at_once(
+        self, active: str, found: set[str]
+    ) -> None:
+        tale = spread("abc").copy("a", b"2", "all", len(active) + 1, active).read("c", b"1")
+        assert tale.wait(1).read("abc", b"2").found() == found
+
+    @pytest.mark.parametrize("fault", [Kind.DISK, Kind.CUT])
+    @pytest.mark.parametrize("warns", [True, False])
+    def test_a_node_that_stops_hands_over_or_warns(self, fault: Kind, warns: bool) -> None:
+        tale = spread().fault("b", fault, 60).write("a", b"2").wait(1).fault("a", Kind.STOPPED)
+        if warns:
+            tale.wait(1).logs("a", NoticeKind.NOT_HANDED_OVER)
+        assert tale.wait(6).read("b", b"1").found() == (set() if warns else {"dropped"})
+
+    def test_nobody_expects_a_hand_over_from_the_last_node_that_stops(self) -> None:
+        tale = spread().fault("b", Kind.STOPPED).wait(10).write("a", b"2").fault("a", Kind.STOPPED)
+        assert tale.wait(10).start("b").read("b", b"1").found() == set()
 
 
 class TestExpiry:
@@ -276,9 +326,28 @@ class TestNewNodes:
         tale = spread().restart("b", Kind.WIPED).write("b", b"2", if_absent=True)
         assert tale.read("ab", b"2").found() == {"denied"}
 
-    def test_a_new_node_that_reaches_nobody_founds_a_cluster(self) -> None:
-        tale = spread().fault("b", Kind.CUT, 20).restart("b", Kind.WIPED).wait(5).says("b")
-        assert tale.read("b", None).wait(60).read("b", b"1").found() == set()
+    def test_it_may_deny_a_key_with_a_mark(self) -> None:
+        tale = spread().restart("b", Kind.WIPED).says("b", ready=False, stale="provisional")
+        assert tale.read("b", None, "provisional").says("b").read("b", b"1").found() == set()
+
+    @pytest.mark.parametrize(
+        ("fault", "after", "found"),
+        [(Kind.CUT, 5, {"denied"}), (Kind.CUT, 60, set()), (Kind.WRONG_KEY, 60, {"denied"})],
+    )
+    def test_it_founds_a_cluster_only_after_a_long_silence(
+        self, fault: Kind, after: float, found: set[str]
+    ) -> None:
+        tale = spread().fault("b", fault, 70).restart("b", Kind.WIPED).wait(after).says("b")
+        assert tale.read("b", None).wait(70).read("b", b"1").found() == found
+
+    def test_it_waits_for_a_cluster_that_is_off(self) -> None:
+        tale = spread().fault("a", Kind.KILLED).wait(10).restart("b", Kind.WIPED).wait(5).says("b")
+        assert tale.read("b", None).start("a").read("ab", b"1").found() == {"denied"}
+
+    def test_it_does_not_make_the_only_complete_node_unready(self) -> None:
+        tale = spread().restart("b", Kind.WIPED)
+        tale.says("b", ready=False, stale="behind").says("a", ready=False, stale="behind")
+        assert tale.wait(5).says("a").says("b").read("ab", b"1").found() == {"unready"}
 
     def test_a_ready_node_is_as_good_as_the_one_that_is_replaced_next(self) -> None:
         tale = spread().restart("b", Kind.WIPED).says("b").restart("a", Kind.WIPED)
@@ -322,23 +391,37 @@ class TestAgreement:
             tale.wait(10).says("a", *reasons).says("b", *reasons)
         assert tale.read("b", b"1").found() == found
 
+    @pytest.mark.parametrize(("stale", "found"), [(None, {"unmarked"}), ("minority", set())])
+    def test_a_node_that_is_cut_off_from_most_marks_its_answers(
+        self, stale: str | None, found: set[str]
+    ) -> None:
+        tale = Tale("abc").fault("c", Kind.CUT, 100).write("a", b"1").read("ab", b"1")
+        for _ in range(10):
+            tale.read("c", None, stale).wait(10).says("c", "lost: a, b", stale=stale)
+        assert tale.read("c", b"1").found() == found
+
     @pytest.mark.parametrize(
-        ("away", "reason", "right"),
-        [(GRACE, "withheld: 'k'", True), (GRACE, "lost: a", False), (10, "withheld: 'k'", False)],
+        ("away", "reason", "named", "found"),
+        [
+            (GRACE, "withheld: 'k'", "'k'", set()),
+            (GRACE, "withheld: 'other'", "'other'", {"back", "apart"}),
+            (GRACE, "lost: a", "'k'", {"back", "apart"}),
+            (10, "withheld: 'k'", "'k'", {"withheld"}),
+        ],
     )
     def test_only_a_node_that_was_away_for_long_and_says_so_may_keep_a_deleted_key(
-        self, away: float, reason: str, right: bool
+        self, away: float, reason: str, named: str, found: set[str]
     ) -> None:
         tale = spread().fault("b", Kind.KILLED).write("a", None).wait(away).start("b")
-        tale.says("b", reason).read("a", None).read("b", b"1")
-        assert tale.found() == (set() if right else {"back", "apart"})
+        tale.logs("b", NoticeKind.KEYS_WITHHELD, named).says("b", reason)
+        assert tale.read("a", None).read("b", b"1").found() == found
 
 
 def test_a_history_tells_what_happened_to_a_key() -> None:
     lines = spread().read("a", b"1").restart("a").history.about("k")
     assert [line.split(maxsplit=1)[1] for line in lines[4:]] == [
-        "a is asked for b'1', ttl None",
-        "a acknowledges",
+        "a is asked for b'1', ttl None, copies 1",
+        "a acknowledges, copies 1",
         "a reads b'1'",
         "b reads b'1'",
         "a FAULT killed until 110.000",

@@ -1,7 +1,10 @@
 """A share of the seeds of `make prove-state`, and proof that the judge fails for a faulty node."""
 
 import pytest
+from msgspec.structs import replace
 
+from gossip.core.effects import Reply
+from gossip.core.events import WriteRequested
 from gossip.core.node import Node
 from gossip.sim import scenario
 from gossip.sim.cluster import Cluster
@@ -36,6 +39,36 @@ class Hasty(Node):
 
     def unsure(self, key: str | None = None) -> str | None:
         return None
+
+    @property
+    def stale(self) -> str | None:
+        return None
+
+
+class Boastful(Node):
+    """A node that says that a peer has stored its writes, and asks none."""
+
+    def handle(self, event, now):
+        if isinstance(event, WriteRequested):
+            event = replace(event, copies=1)
+        effects = super().handle(event, now)
+        return [replace(each, copies=2) if isinstance(each, Reply) else each for each in effects]
+
+
+def test_the_judge_fails_if_a_copy_is_only_in_memory() -> None:
+    cluster = Cluster(1, 2, bootstraps=2, make_node=Boastful)
+    cluster.clients.begin()
+    cluster.start()
+    cluster.run(15)
+    cluster.clients.batch("n000", ["key"], 2)
+    cluster.run(0.1)
+    for name in cluster.hosts:
+        cluster.kill(name, dark=True)
+    cluster.restart("n000", keep_disk=False)
+    cluster.restart("n001")
+    cluster.run(15)
+    with pytest.raises(InvariantBroken, match=r"copies: 'key' at n000"):
+        cluster.judge()
 
 
 def test_the_judge_fails_if_a_new_node_says_what_is_absent() -> None:

@@ -98,7 +98,7 @@ class Clients:
         seen = node.overview(host.clock())
         healthy = not seen.reasons and seen.active > 0 and seen.suspected <= seen.active
         alone = not seen.listed
-        history.add(Health(now, host.name, host.ready, healthy, seen.reasons, node.stale, alone))
+        history.add(Health(now, host.name, node.ready, healthy, seen.reasons, node.stale, alone))
         read = self._read(host, self._world.ledger.asked)
         if not host.process.watched and node.unsure() is None:
             host.process.watched = True

@@ -248,11 +248,8 @@ class Cluster:
                 break
             self.run(0.1)
         history = self.world.history
-        settings = {
-            "grace": config.tombstone_grace,
-            "found_after": getattr(config, "found_after", 60.0),
-        }
-        if findings := judge(history, quota=config.max_state_bytes, **settings):
+        grace, quota = config.tombstone_grace, config.max_state_bytes
+        if findings := judge(history, grace=grace, found_after=config.found_after, quota=quota):
             first = {finding.kind: finding for finding in reversed(findings)}
             lines = [str(finding) for finding in findings if first[finding.kind] is finding]
             lines += history.about(findings[0].key)

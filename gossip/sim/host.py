@@ -54,11 +54,6 @@ class Host:
         return self.process.node
 
     @property
-    def ready(self) -> bool:
-        """What `/readyz` says."""
-        return getattr(self.node, "ready", not self.node.catching_up)
-
-    @property
     def skew(self) -> int:
         """Milliseconds by which the wall clock is ahead."""
         return self._skew

@@ -203,7 +203,7 @@ class Replace(Operation, frozen=True):
             host.kill(dark=False)
         cluster.wait_for(lambda: host.process is None or not host.process.alive, within=self.within)
         cluster.restart(self.host, keep_disk=False)
-        cluster.wait_for(lambda: host.ready, within=self.within)
+        cluster.wait_for(lambda: host.node.ready, within=self.within)
         cluster.clients.look_at_all()
 
 

@@ -10,7 +10,6 @@ from math import inf
 from random import Random
 from typing import Any
 
-from gossip.core.config import Config
 from gossip.core.limits import Limits
 from gossip.sim.cluster import name_of
 from gossip.sim.conditions import Conditions
@@ -73,7 +72,7 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
     story = story or STORIES[seed % len(STORIES)]
     faults = faults or [*rng.choice([(), ("clock",), ("clocks",)]), *rng.sample(sorted(FAULTS), 3)]
     settings = dict(SETTINGS.get(story, {}))
-    if rng.random() < 0.3 and "found_after" in Config.__struct_fields__:
+    if rng.random() < 0.3:
         settings["found_after"] = inf
     if "limits" in settings:
         # A majority of fast clocks may forget deletes early.

@@ -78,6 +78,11 @@ class ScriptedNode:
         self.catching_up = False
         self.stale: str | None = None
         self.partial = False
+        self.starting = False
+
+    @property
+    def unready(self) -> str | None:
+        return "catching-up" if self.catching_up else None
 
     def handle(self, event: Event, now: Instant) -> list[Effect]:
         self.events.append(event)

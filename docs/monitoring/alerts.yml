@@ -28,7 +28,7 @@ groups:
           action: Make room on its disk, or look at its database server. The node goes on by itself.
 
       - alert: GossipStateNearQuota
-        expr: gossip_state_bytes / gossip_max_state_bytes >= 0.8
+        expr: gossip_quota_used_ratio >= 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -37,7 +37,7 @@ groups:
 
       # A node refuses the write that would cross the quota, so its state stays a little below.
       - alert: GossipStateFull
-        expr: gossip_state_bytes / gossip_max_state_bytes >= 0.97
+        expr: gossip_quota_used_ratio >= 0.97
         for: 10s
         labels: {severity: critical}
         annotations:
@@ -58,7 +58,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Old keys that {{ $labels.instance }} keeps to itself: {{ $value }}"
-          action: Its log names the keys. Write one again to publish it, delete it, or start the node with an empty directory.
+          action: Its log names the keys. No peer has them. Write one again to keep it, or delete it.
 
       - alert: GossipNodeIncomplete
         expr: gossip_complete == 0
@@ -93,7 +93,7 @@ groups:
           action: Give the nodes keys (docs/admission.md), or keep the port to a network that you trust.
 
       - alert: GossipTrouble
-        expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|stopping|withheld"} == 1
+        expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping|withheld"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -110,10 +110,10 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """Seconds that a probed member has to answer now, with self-doubt included."""
     state_bytes: int = 0
     """Estimated memory of the entries, tombstones included."""
-    tombstone_bytes: int = 0
-    """The part of it that tombstones take."""
     max_state_bytes: int = 0
-    """The quota in force for the rest."""
+    """The quota in force. Tombstones have room of their own beside it."""
+    quota_used: float = 0.0
+    """How full the state is: from 1 on, writes that grow it are refused."""
     complete: bool = True
     """Whether this node has caught up with its cluster, and has had room for all entries."""
     damaged: int = 0

@@ -144,7 +144,7 @@ async def _read(query: queries.Query) -> _Reading:
 async def _data(query: queries.Query, now: Overview) -> queries.Data:
     """Return one page of the data, or why there is none: the rest of the page matters more."""
     # The listing would wait for seconds before it says the same.
-    if any(reason.startswith("catching-up") for reason in now.reasons):
+    if any(reason.startswith(("catching-up", "refused")) for reason in now.reasons):
         return queries.Data([], "", "this node is catching up")
     try:
         return await queries.data(query, now.me.last_seen)
@@ -209,7 +209,7 @@ def _node(health: Health, now: int) -> dict[str, Any]:
         "uptime": duration(max(0, now - overview.started) // 1000),
         "size": size(overview.state_bytes),
         "quota": size(overview.max_state_bytes),
-        "percent": 100 * overview.state_bytes // max(1, overview.max_state_bytes),
+        "percent": int(100 * overview.quota_used),
     }
 
 

@@ -150,20 +150,43 @@ REASONS = (
         " speaks to no other node.",
     ),
     Word(
+        "provisional",
+        "This node waits for its cluster",
+        "This node is new, and a bootstrap peer that may have the data is silent. It serves reads"
+        " and plain writes, but a key that is missing here may exist. Conditions and /readyz get"
+        " 503. It founds a cluster after GOSSIP_FOUND_AFTER.",
+        "Start the named nodes. To begin a new cluster here, start this node without"
+        " GOSSIP_BOOTSTRAP_PEERS.",
+    ),
+    Word(
         "quota",
         "The state is near or at its quota",
         "The state takes 80 % of GOSSIP_MAX_STATE_BYTES or more. At the quota, writes that grow the"
         " state get 507; reads and deletes go on. At one and a half times the quota, this node also"
         " refuses the entries of its peers.",
         "Stop the writer that fills the state and delete what you do not need, or raise"
-        " GOSSIP_MAX_STATE_BYTES on all nodes if they have the memory. A deleted key keeps a little"
-        " room while its delete is remembered.",
+        " GOSSIP_MAX_STATE_BYTES on all nodes if they have the memory. Remembered deletes have"
+        " half of the quota beside it, and go after GOSSIP_TOMBSTONE_GRACE.",
+    ),
+    Word(
+        "refused",
+        "This node cannot join its cluster",
+        "This node is new, and it and a bootstrap peer refuse each other. A cluster is there, so"
+        " this node founds none and is not ready.",
+        "Give it the keys and the name of that cluster, and an id of its own. The logs of both"
+        " nodes name the cause.",
     ),
     Word(
         "standby",
         "No standby",
         "This node is several processes, and the one that stood by to go on with it is gone.",
         "Start another worker. Until then the node stops with the one that runs it.",
+    ),
+    Word(
+        "starting",
+        "The node is starting",
+        "It dials the members that it knows, for two seconds at most.",
+        "Wait.",
     ),
     Word(
         "stopping",
@@ -184,8 +207,7 @@ REASONS = (
         "This node was away for longer than deletes are remembered, and has old keys that the"
         " cluster lacks. They may have been deleted, so it keeps them to itself: a GET of such a"
         " key shows it here, but listings do not. The log names them all.",
-        "Write a key again to publish it, or delete it. To drop them all, start this node with an"
-        " empty data directory.",
+        "No other node has these keys. Write one again to keep it, or delete it.",
     ),
     Word(
         "worker",

@@ -80,6 +80,8 @@ class Page(NamedTuple):
     changes: tuple[Change, ...]
     next: "Call[Page] | None"
     """The call for the next page; None on the last."""
+    stale: bool = False
+    """Whether the node says that it may lack keys."""
 
     def entries(self) -> list[Entry]:
         """Return the entries that have a value."""
@@ -138,8 +140,8 @@ def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
     def read(response: httpx.Response) -> Page:
         found = fields(response)["state"]["data"]
         changes = tuple(change(key, told) for key, told in found.items())
-        is_last = len(changes) < limit
-        return Page(changes, None if is_last else page(prefix, changes[-1].key, limit))
+        following = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
+        return Page(changes, following, "Gossip-Stale" in response.headers)
 
     return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
 

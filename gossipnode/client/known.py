@@ -80,6 +80,10 @@ class Known:
             self._silent[change.key] = self._node
         return False
 
+    def infer_no_deletes(self) -> None:
+        """Take no key for missing in this reading: the node says that it may lack some."""
+        self._unseen.clear()
+
     def finish_reading(self) -> list[Change]:
         """Return the deletions of keys that are gone, without a tombstone in the state."""
         gone = sorted(self._unseen & self._missing)

@@ -59,6 +59,8 @@ class Keys(Subject[Change]):
         for each in read.changes:
             if self._concerns(each.key) and self._known.read(each, tells=self._tells):
                 yield each
+        if read.stale:
+            self._known.infer_no_deletes()
         self.to_read = None if self._exact else read.next
         if self.to_read is not None:
             self.is_small = False

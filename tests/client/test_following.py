@@ -94,6 +94,14 @@ def test_an_outdated_answer_does_not_revert_reported_changes(following: Followin
     ]
 
 
+def test_a_marked_listing_deletes_no_key(following: Following[Change]) -> None:
+    marked = state("p/")
+    marked.headers["Gossip-Stale"] = "provisional"
+    for _ in range(3):
+        connect(following)
+        assert read(following, marked) == []
+
+
 def test_keys_on_several_pages_are_not_read_again_in_silence(following: Following[Change]) -> None:
     connect(following)
     first, last = (Page((), None), Page((), None))

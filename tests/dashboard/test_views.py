@@ -240,7 +240,7 @@ async def test_a_node_without_members_and_data_says_so(client: httpx.AsyncClient
 async def test_the_page_shows_the_size_of_the_state_and_its_quota(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(state_bytes=768 * 2**20, max_state_bytes=2**31)
+    port.tell(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
     assert "768.0 MiB of 2.0 GiB (37&nbsp;%)" in await page(client)
 
 

@@ -11,15 +11,14 @@ from tests.support.prometheus import RULES
 
 pytestmark = pytest.mark.full
 
-QUOTA = {"gossip_max_state_bytes": 1_000}
-FULL = QUOTA | {'gossip_health_reason{kind="quota"}': 1}
+FULL = {'gossip_health_reason{kind="quota"}': 1}
 FETCHING = {"gossip_complete": 0, 'gossip_health_reason{kind="catching-up"}': 1}
 SOUND = {"gossip_complete": 1, "gossip_damaged_keys": 0, "gossip_withheld_keys": 0}
 
 CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
-    "sound": (SOUND | QUOTA | {"gossip_state_bytes": 799}, 60, []),
-    "near the quota": (FULL | {"gossip_state_bytes": 800}, 5, ["GossipStateNearQuota"]),
-    "full": (FULL | {"gossip_state_bytes": 990}, 5, ["GossipStateNearQuota", "GossipStateFull"]),
+    "sound": (SOUND | {"gossip_quota_used_ratio": 0.799}, 60, []),
+    "near the quota": (FULL | {"gossip_quota_used_ratio": 0.8}, 5, ["GossipStateNearQuota"]),
+    "full": (FULL | {"gossip_quota_used_ratio": 0.99}, 5, ["GossipStateNearQuota", "GossipStateFull"]),
     "damaged": (
         {"gossip_damaged_keys": 1, 'gossip_health_reason{kind="damaged"}': 1},
         5,

@@ -56,6 +56,11 @@ class Quota:
         """Bytes that tombstones past their grace may take."""
         return int(self.limit * _OLD_TOMBSTONES)
 
+    @property
+    def used(self) -> float:
+        """How full the state is: from 1 on, writes that grow it are refused."""
+        return max(self._values, self._state.size / _WITH_TOMBSTONES) / self.limit
+
     def check_write(self, key: str, growth: int, pending: int) -> None:
         """Raise `WriteRefused` unless a write fits, beside `pending` uncommitted bytes."""
         if growth <= 0:
@@ -102,9 +107,8 @@ class Quota:
 
     def reasons(self) -> Iterator[str]:
         """The health reason about a state that is nearly too large, or too large."""
-        share = max(self._values, self._state.size / _WITH_TOMBSTONES) / self.limit
-        used = f"the state takes {share:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
+        used = f"the state takes {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
         if self.short:
             yield f"quota: {used}; this node lacks entries of peers that did not fit"
-        elif share >= _WARNING:
+        elif self.used >= _WARNING:
             yield f"quota: {used}: {self._holders()}; at 100% writes that grow it are refused"

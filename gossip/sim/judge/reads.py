@@ -226,7 +226,8 @@ class Reads:
         write, knowledge = case.write_of[asked], self._claims.pop(asked, None)
         if answer.refused is not None:
             held = case.values[node].get(asked.key) is not None
-            if answer.refused == "quota" and asked.value is None and held:
+            batch = self._batches.get(asked.batch, [write])
+            if answer.refused == "quota" and held and all(it.asked.value is None for it in batch):
                 case.find("quota", node, asked.key, "it refuses to delete a key that it holds")
             return
         if knowledge is not None:

@@ -8,7 +8,16 @@ from gossip.dashboard.rows import called
 from gossip.dashboard.words import LOST, SUSPECTED, Word, reason_word, status_word
 from gossip.services import Health
 
-FIRST = ("offline", "worker", "journal", "refused", "provisional", "catching-up", "behind", "damaged")
+FIRST = (
+    "offline",
+    "worker",
+    "journal",
+    "refused",
+    "provisional",
+    "catching-up",
+    "behind",
+    "damaged",
+)
 """Reasons that matter more than a silent member: something is wrong with the node itself."""
 NAMED = 2
 """Silent members that the sentence names; if there are more, it only counts them."""

@@ -18,7 +18,11 @@ SOUND = {"gossip_complete": 1, "gossip_damaged_keys": 0, "gossip_withheld_keys":
 CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
     "sound": (SOUND | {"gossip_quota_used_ratio": 0.799}, 60, []),
     "near the quota": (FULL | {"gossip_quota_used_ratio": 0.8}, 5, ["GossipStateNearQuota"]),
-    "full": (FULL | {"gossip_quota_used_ratio": 0.99}, 5, ["GossipStateNearQuota", "GossipStateFull"]),
+    "full": (
+        FULL | {"gossip_quota_used_ratio": 0.99},
+        5,
+        ["GossipStateNearQuota", "GossipStateFull"],
+    ),
     "damaged": (
         {"gossip_damaged_keys": 1, 'gossip_health_reason{kind="damaged"}': 1},
         5,

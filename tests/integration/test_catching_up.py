@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 from websockets.sync.client import connect
 
+from gossip.conf.cluster_key import new_key
 from gossip.core.replica.entries import Entry
+from tests.integration.test_admission import give
 from tests.support.client import Answer, Client
 from tests.support.filling import fill
 from tests.support.frames import join, root, sync
@@ -127,3 +129,48 @@ def test_a_full_node_refuses_growth_and_opens_a_state_beyond_its_quota(make: Mak
     assert [client.delete(f"k{number}").status for number in range(10)] == [200] * 10
     assert client.post("new", 1).status == 201
     assert client.health()["reasons"] == []
+
+
+def test_a_node_with_a_wrong_key_denies_no_key_and_both_ends_say_why(make: Make) -> None:
+    old = make()
+    new = make(old, GOSSIP_NODE_NAME="replacement", GOSSIP_FOUND_AFTER="1000")
+    give([old], new_key())
+    give([new], new_key())
+    old.bring_up()
+    old.client.set("setting", "chosen")
+    new.start()
+    assert first_answer(lambda: new.client.read("setting")).status == 503
+    assert not new.client.is_ready()
+    assert new.client.health()["reasons"][0].startswith("refused: ")
+    [line, *_] = [line for line in old.output.read_text().splitlines() if "not_admitted" in line]
+    assert "name=replacement" in line
+    assert new.url in line
+
+
+def test_an_empty_node_that_is_up_first_replaces_no_setting(make: Make) -> None:
+    old = make()
+    old.bring_up()
+    old.client.set("setting", "chosen")
+    old.stop()
+    new = make(old, GOSSIP_FOUND_AFTER="never")
+    new.start()
+    missing = first_answer(lambda: new.client.read("setting"))
+    assert (missing.status, missing.headers["Gossip-Stale"]) == (404, "provisional")
+    assert (create(new.client, "setting").status, new.client.is_ready()) == (503, False)
+    new.client.set("own", 1)
+    old.bring_up()
+    new.wait_ready()
+    assert "Gossip-Stale" not in new.client.read("setting").headers
+    eventually(lambda: old.client.data() == new.client.data() == {"setting": "chosen", "own": 1})
+
+
+def test_the_first_list_of_a_restarted_node_has_all_members(make: Make) -> None:
+    first = make()
+    first.bring_up()
+    others = [make(first), make(first)]
+    for node in others:
+        node.bring_up()
+    first.stop()
+    first.start()
+    listed = first_answer(lambda: first.client.get("/gossip/peers")).json["peers"]
+    assert [peer["status"] for peer in listed] == ["active"] * 3

@@ -7,8 +7,9 @@ from random import Random
 
 from gossip.core.config import Config
 from gossip.core.effects import Dial
-from gossip.core.events import Started
+from gossip.core.events import KeyWrite, Started
 from gossip.core.node import Node
+from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
 from gossip.runtime.ports import DialRefused, Hub, OpenLink
 from tests.support.runtime import MemoryJournal, no_fetcher, until
@@ -78,13 +79,18 @@ def active(node: Node) -> list[str]:
     return [view.record.node_id for view in node.members() if view.status == "active"]
 
 
+async def write(driver: Driver, key: str, value: bytes | None) -> Entry:
+    [entry] = (await driver.writers.write([KeyWrite(key, value)])).result
+    return entry
+
+
 async def test_two_nodes_find_each_other_and_share_writes_and_deletes() -> None:
     net = Net()
     async with net.node(1) as (one, first), net.node(2, 1) as (two, second):
         await until(lambda: active(one) == ["node-2"] and active(two) == ["node-1"])
-        written = await first.write("k", b'{"a":1}')
+        written = await write(first, "k", b'{"a":1}')
         await until(lambda: two.get("k") == written)
-        tombstone = await second.write("k", None)
+        tombstone = await write(second, "k", None)
         await until(lambda: one.get("k") == tombstone)
         assert tombstone.version > written.version
 
@@ -94,8 +100,8 @@ async def test_two_nodes_exchange_a_thousand_concurrent_writes() -> None:
     async with net.node(1) as (one, first), net.node(2, 1) as (two, second):
         await until(lambda: active(one) and active(two))
         await asyncio.gather(
-            *(first.write(f"a{number}", b"1") for number in range(500)),
-            *(second.write(f"b{number}", b"2") for number in range(500)),
+            *(write(first, f"a{number}", b"1") for number in range(500)),
+            *(write(second, f"b{number}", b"2") for number in range(500)),
         )
         await until(lambda: len(list(one.entries())) == len(list(two.entries())) == 1_000)
         assert list(one.entries()) == list(two.entries())
@@ -105,7 +111,7 @@ async def test_a_new_node_gets_the_whole_state_and_a_stopped_node_is_inactive() 
     net = Net()
     async with net.node(1) as (one, first):
         for number in range(20):
-            await first.write(f"k{number}", b"1")
+            await write(first, f"k{number}", b"1")
         async with net.node(2, 1) as (two, _):
             await until(lambda: len(list(two.entries())) == 20)
         await until(lambda: active(one) == [])

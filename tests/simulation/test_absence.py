@@ -227,3 +227,23 @@ def test_a_newcomer_that_restarts_makes_the_only_full_node_withhold_nothing() ->
         cluster.run(0.1)
         assert live.node.ready
     assert [(denied(host, kept), words(host)) for host in cluster.up] == [([], ["lost"])] * 2
+
+
+def test_a_stop_warns_that_no_peer_has_the_withheld_keys() -> None:
+    cluster = returned("killed")
+    cluster.stop("n002")
+    cluster.run(2)
+    assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]
+
+
+def test_a_newcomer_with_a_slow_clock_makes_nobody_withhold() -> None:
+    cluster = together(3, running=2)
+    forget_deletes(cluster)
+    cluster.stop("n001")
+    cluster.hosts["n002"].skew = -52 * WEEK
+    cluster.start("n002", apart=10)
+    cluster.write("n002", "own", b"1")
+    for _ in range(100):
+        cluster.run(0.2)
+        assert all(host.node.ready for host in cluster.up)
+    assert cluster.visible("own", b"1")

@@ -187,3 +187,12 @@ def test_members_that_left_in_order_leave_no_doubt() -> None:
     cluster.stop("n002")
     cluster.run(5)
     assert cluster.hosts["n000"].node.stale is None
+
+
+def test_a_provisional_node_that_stops_warns_that_no_peer_has_its_writes() -> None:
+    cluster, new = all_down_and_one_empty()
+    new.write("own", b"1")
+    cluster.run(5)
+    cluster.stop("n002")
+    cluster.run(2)
+    assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]

@@ -121,10 +121,12 @@ class Absence:
         self._advance(theirs.contact or at, at)
 
     def _advance(self, theirs: int, at: int) -> None:
-        contact = max(self._state.contact, theirs)
+        wall, most = self._context.now.wall, self._clocks.of_most()
+        contact = max(self._state.contact, min(theirs, max(wall, most)))
         if self._goes_on or contact >= at - self._margin:
-            contact = max(self._state.contact, at)
-        self._state.contact = min(contact, self._clocks.of_most())
+            contact = max(contact, min(at, most))
+        # A clock that was fast leaves a contact in the future. No single slow clock proves that.
+        self._state.contact = min(contact, max(wall, self._clocks.of_peers()))
 
     def tick(self, *, in_touch: bool, expects_others: bool) -> None:
         """Count a second.

@@ -58,6 +58,9 @@ class Handover:
         """Ask the peers that need least time to store the rest. `HandedOver` follows."""
         self._leaving = True
         self._share.flush()
+        if withheld := self._context.standing.withheld:
+            detail = f"no peer has the {len(withheld)} withheld keys; keep the data directory"
+            self._context.notice(NoticeKind.NOT_HANDED_OVER, self._context.config.node_id, detail)
         ours = self._share.state.root
         if ours.n == 0:
             self._end()
@@ -83,7 +86,8 @@ class Handover:
         if self._asked:
             return
         silent = any(map(self._table.being, (Status.SUSPECTED, Status.LOST)))
-        if self._received or self._broken or silent:
+        # A store that is not complete may never have met its cluster.
+        if self._received or self._broken or silent or not self._context.standing.complete:
             self._give_up()
         else:
             # If all others have left in order, nobody expects a hand-over.

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from gossip.core.events import Copies
+from gossip.core.replica.standing import ESTABLISHED, Standing
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
@@ -29,6 +30,20 @@ class Start(Operation, frozen=True):
 
     def apply(self, cluster: Cluster) -> None:
         cluster.start(*self.hosts, apart=self.apart)
+
+
+class Establish(Operation, frozen=True):
+    """Before the first start, give all hosts the disks of an old cluster without keys.
+
+    A store follows other rules in its first ten minutes, which is longer than most scenarios.
+    """
+
+    def apply(self, cluster: Cluster) -> None:
+        for host in cluster.hosts.values():
+            together = ESTABLISHED if len(cluster.hosts) > 1 else 0
+            host.disk.standing = Standing(
+                complete=True, together=together, contact=host.clock().wall
+            )
 
 
 class Run(Operation, frozen=True):

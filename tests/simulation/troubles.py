@@ -20,6 +20,7 @@ from gossip.sim.scenario import (
     Batch,
     Clear,
     Damage,
+    Establish,
     FailDisk,
     Fill,
     Heal,
@@ -82,6 +83,7 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
     operations = (
         *(map(SetKey, names) if story is wrong_key else ()),
         *([AskForCopies()] if rng.random() < 0.3 else ()),
+        *([Establish()] if rng.random() < 0.6 else ()),
         *(Start((name,), rng.choice([0.0, 0.05, 2.0])) for name in rng.sample(names, len(names))),
         Load(1.0),
         Run(rng.choice([5.0, 35.0])),

@@ -72,8 +72,8 @@ class Agreement:
             self._complete.add(node)
         elif node in self._complete:
             self._complete.remove(node)
-            peers = (case.health.get(peer) for peer in case.running)
-            only = all(each and each.stale in INCOMPLETE for each in peers)
+            peers = [case.health.get(peer) for peer in case.running if peer != node]
+            only = peers and all(each and each.stale in INCOMPLETE for each in peers)
             if only and not (case.says(node, "quota") or self._was_away(node)):
                 case.find("unready", node, "", f"no peer has the state: {health.reasons}")
 
@@ -101,7 +101,9 @@ class Agreement:
         peers = [
             case.values[peer]
             for peer in case.running
-            if faults.runs(peer, *span) and not case.says(peer, "withheld")
+            if peer in self._complete
+            and faults.runs(peer, *span)
+            and not case.says(peer, "withheld")
         ]
         for key in [key for key, value in case.values[node].items() if value is None]:
             shown = [value for values in peers if (value := values.get(key)) is not None]

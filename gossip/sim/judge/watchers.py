@@ -68,8 +68,9 @@ class Watchers:
             count, followed = self._deletes.get((node, key), (0, 0))
             self._deletes[node, key] = count + 1, followed
             ahead = case.faults.ahead(node, case.running[node].at, heard.at)[1] if count else 0.0
-            if count and count >= len(
-                case.writes[key].gone(followed, heard.at + case.slack, ahead)
-            ):
+            causes = case.writes[key].gone(followed, heard.at + case.slack, ahead) if count else []
+            # A node that has dropped a tombstone takes it for news if it comes again.
+            dropped = any(heard.at - each.asked.at >= case.grace for each in causes)
+            if count and count >= len(causes) and not dropped:
                 case.find("twice", node, key, "the watcher heard the same delete again")
         view[key] = heard.value

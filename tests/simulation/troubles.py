@@ -6,6 +6,7 @@ of faults that chance would hardly produce. Clients read, watch and write at all
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import chain
 from math import inf
 from random import Random
 from typing import Any
@@ -80,6 +81,10 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
         faults = ["clock" if fault == "clocks" else fault for fault in faults]
     if "clocks" in faults:
         faults = [fault for fault in faults if fault != "clock"]
+    parts = [_storm(rng, names, faults), story(rng, names)]
+    if "limits" in settings and rng.random() < 0.7:
+        # After a storm, nodes may keep all tombstones for ten minutes.
+        parts = [parts[1], iter([Run(10.0), Load(1.0)]), parts[0]]
     operations = (
         *(map(SetKey, names) if story is wrong_key else ()),
         *([AskForCopies()] if rng.random() < 0.3 else ()),
@@ -87,8 +92,7 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
         *(Start((name,), rng.choice([0.0, 0.05, 2.0])) for name in rng.sample(names, len(names))),
         Load(1.0),
         Run(rng.choice([5.0, 35.0])),
-        *_storm(rng, names, faults),
-        *story(rng, names),
+        *chain(*parts),
         Run(10.0),
         Load(0.0),
         Run(CALM),

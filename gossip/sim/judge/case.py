@@ -74,9 +74,13 @@ class Case:
         health = self.health.get(node)
         return health is not None and any(each.startswith(beginning) for each in health.reasons)
 
+    def named(self, node: str, key: str) -> bool:
+        """Return whether the node's log has named this key as withheld."""
+        return repr(key) in self._withheld[node]
+
     def withholds(self, node: str, key: str) -> bool:
         """Return whether the node's health says that it withholds keys, and its log names this."""
-        return repr(key) in self._withheld[node] and self.says(node, "withheld")
+        return self.named(node, key) and self.says(node, "withheld")
 
     def keeps_to_itself(self, node: str, key: str) -> bool:
         """Return whether the node withholds a value that only such nodes show."""

@@ -49,7 +49,7 @@ class Watchers:
             if seen != value or not case.faults.runs(node, since, read.at):
                 since = read.at
             self._lagging[node, key] = since, value
-            if read.at - since > _PROMPTLY:
+            if read.at - since > _PROMPTLY and not case.named(node, key):
                 text = (
                     f"readers see {value!r:.30} since {since:.3f} s, watchers {view.get(key)!r:.30}"
                 )

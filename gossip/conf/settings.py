@@ -163,6 +163,13 @@ class NodeSettings:
         unset="2 GiB, or half of the memory if that is less",
     )
     """None: see `default_quota`."""
+    legacy_state_bytes: int = variable(
+        "GOSSIP_LEGACY_MAX_STATE_BYTES",
+        parsers.integer(10_000, 2**50),
+        "Size of the state beyond which legacy nodes get no new keys, since they have no quota.",
+        default="33554432",
+        unit="bytes",
+    )
     copies: Copies = variable(
         "GOSSIP_COPIES",
         parsers.copies(),
@@ -523,6 +530,7 @@ class NodeSettings:
             max_clock_skew=self.max_clock_skew / 1000,
             tombstone_grace=self.tombstone_grace / 1000,
             max_state_bytes=self.max_state_bytes or default_quota(memory_limit()),
+            legacy_state_bytes=self.legacy_state_bytes,
             max_state_is_default=self.max_state_bytes is None,
         )
 

@@ -72,6 +72,9 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     grow the state are refused. Tombstones have half as much beside it."""
     max_state_is_default: bool = True
     """Whether the operator set no quota. It then leaves room above an upgraded state."""
+    legacy_state_bytes: int = 2**25
+    """`GOSSIP_LEGACY_MAX_STATE_BYTES`: the size of the state beyond which legacy nodes get no new
+    keys. With the heap of a small board, one died at 110 MB."""
 
     dial_backoff: float = 0.25
     """Upper bound of the wait before the first redial. It doubles each time, with full jitter."""

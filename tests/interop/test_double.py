@@ -174,6 +174,7 @@ async def test_the_frames_of_a_double_look_like_recorded_ones() -> None:
 async def test_a_legacy_server_sends_nothing_before_a_join_arrives() -> None:
     async with Double(replace(settings(), timers=FAST)) as peer, dialed(peer) as raw:
         peer.set("k", 1)
+        peer.node.peers.record("0xother", {}, now=2**53).status = "suspected"
         await until(lambda: peer.node.stats.rounds > 3)
         assert (await raw.came(), peer.node.stats.sent.total()) == ([], 1)
 
@@ -283,3 +284,34 @@ async def test_a_stopped_double_leaves_no_task_or_socket() -> None:
             assert asyncio.all_tasks() > before
         await until(lambda: asyncio.all_tasks() <= before)
         assert peer.open_sockets == 0
+
+
+async def test_a_host_that_ends_in_a_number_and_is_no_address_kills_a_legacy_node() -> None:
+    named = {"id": "0xodd", "gossipEndpoint": "ws://127.0.0.1.1:3001/ws"}
+    async with Double(replace(settings(), timers=FAST)) as peer, dialed(peer) as raw:
+        await raw.send("join", {"type": "peer_discovery", "peers": [named]})
+        await until(lambda: peer.died)
+
+
+async def test_a_large_state_kills_a_legacy_node() -> None:
+    async with Double(replace(settings(), fatal_state=1_000)) as peer, dialed(peer) as raw:
+        await raw.send("gossip", {"key": "k", "value": "x" * 1_000, "version": 1})
+        await until(lambda: peer.died == "out of memory")
+
+
+async def test_an_empty_field_of_a_join_keeps_its_earlier_value() -> None:
+    async with Double(settings()) as peer, dialed(peer) as raw:
+        await raw.send("join", {"publicKey": "0xsigner", "region": "eu"})
+        await raw.send("join", {"publicKey": "", "region": "us"})
+        await until(lambda: peer.node.stats.received["join"] == 2)
+        [known] = peer.node.peers
+        assert (known.public_key, known.region) == ("0xsigner", "us")
+
+
+async def test_a_legacy_node_drops_the_expiry_of_an_entry() -> None:
+    async with Double(settings()) as peer, dialed(peer) as raw:
+        await raw.send("gossip", {"key": "k", "value": 1, "version": 1, "expiresAt": 2})
+        await raw.send("join", about("0xraw"))
+        assert (await raw.next())["data"] == [
+            {"key": "k", "value": 1, "version": 1, "timestamp": 0}
+        ]

@@ -78,6 +78,17 @@ async def test_a_legacy_node_is_isolated_healthy_or_degraded(
     assert json_body(await client.get("/gossip/health"))["health"]["status"] == "degraded"
 
 
+async def test_a_legacy_node_that_never_had_a_peer_does_not_gossip(
+    peer: Double, client: httpx.AsyncClient
+) -> None:
+    peer.outgoing.round(1)
+    health = json_body(await client.get("/gossip/health"))["health"]
+    assert (health["gossip"]["rounds"], health["connectivity"]["isGossiping"]) == (0, False)
+    state = json_body(await client.get("/gossip/state"))["state"]
+    assert "2020" < state["lastUpdated"] <= health["timestamp"]
+    assert (await client.get("/health")).status_code == 200
+
+
 async def test_a_legacy_node_writes_and_reads_a_key(client: httpx.AsyncClient) -> None:
     written = await client.post("/gossip/data", json={"key": "a/b", "value": {"x": [1]}})
     assert json_body(written, 201) == {"success": True, "message": "Data set for key 'a/b'"}

@@ -182,6 +182,9 @@ class Double:
     def _receive(self, text: str, socket: WebSocket) -> None:
         if self.died is None:
             self._alive(lambda: self._incoming.receive(text, socket))
+            fatal = self.settings.fatal_state
+            if fatal is not None and self.node.state.size() >= fatal:
+                self._die("out of memory")
 
     def _answer(self, request: Request) -> bytes | None:
         return self._alive(lambda: self._api.answer(request))

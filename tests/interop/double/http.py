@@ -43,6 +43,7 @@ class Api:
             "/gossip/data": self._data,
             "/gossip/state": self._state,
             "/gossip/health": self._health,
+            "/health": dict,  # Only its status is known.
         }
 
     def answer(self, request: Request) -> bytes:

@@ -46,6 +46,9 @@ class Outgoing:
     def round(self, now: int) -> None:
         """Send one random key to each of up to fanout connections; due at each interval."""
         node = self._node
+        if not node.stats.rounds and not list(node.peers):
+            # It never had a peer.
+            return
         node.stats.rounds += 1
         node.stats.last_gossip = now
         if entries := list(node.state.entries.values()):
@@ -55,10 +58,11 @@ class Outgoing:
     def heartbeat(self, now: int) -> None:
         """Send a heartbeat on all connections."""
         node = self._node
+        now -= round(node.settings.signing * 1_000)
         data = {"timestamp": now, "status": "active", "version": node.state.applied}
         if node.settings.recent:
             data["auth"] = signature(node.settings.node_id, now)
-        self._broadcast(self._message("heartbeat", data, 1))
+        self._broadcast(self._message("heartbeat", data, 1) | {"timestamp": now})
 
     def leave(self) -> None:
         """Say on all connections that this node stops."""

@@ -4,7 +4,7 @@ from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Literal, TypeAlias
 
-from tests.interop.double.javascript import UNDEFINED, map_key
+from tests.interop.double.javascript import UNDEFINED, map_key, truthy
 from tests.interop.double.wire import CAPABILITIES, REGION, VERSION, present
 
 Status: TypeAlias = Literal["active", "suspected", "inactive"]
@@ -74,10 +74,14 @@ class Peers:
         return self._peers.get(map_key(node_id))
 
     def record(self, node_id: Any, given: dict[str, Any], now: int) -> Peer:
-        """Create a record or update the given fields; the peer becomes active."""
-        peer = self.get(node_id) or Peer(node_id)
-        changes = {ours: given[theirs] for theirs, ours in _FIELDS.items() if theirs in given}
-        peer = replace(peer, **changes, status="active", last_seen=now)
+        """Create a record or update the fields that are not empty; the peer becomes active."""
+        known = self.get(node_id)
+        changes = {
+            ours: given[theirs]
+            for theirs, ours in _FIELDS.items()
+            if theirs in given and (known is None or truthy(given[theirs]))
+        }
+        peer = replace(known or Peer(node_id), **changes, status="active", last_seen=now)
         self._peers[map_key(node_id)] = peer
         return peer
 

@@ -38,6 +38,10 @@ class Settings:
     """The file of known peers, like `data/gossip-peers-<id>.json` of a legacy node; None: none."""
     recent: bool = False
     """It is release 1.13, which signs its heartbeats and sends a `leave`."""
+    signing: float = 0.0
+    """Seconds between the time stamp of a signed heartbeat and its sending."""
+    fatal_state: int | None = None
+    """Bytes of state that kill it: 110 MB on a small board. None: memory is no concern."""
     fanout: int = 3
     max_ttl: int = 5
     max_message_history: int = 1_000

@@ -4,7 +4,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.interop.double.javascript import UNDEFINED, greater, truthy
-from tests.interop.double.wire import present
+from tests.interop.double.jsontext import stringify
+from tests.interop.double.wire import now_ms, present
 
 
 @dataclass(frozen=True)
@@ -33,12 +34,17 @@ class State:
         self.entries: dict[str, Entry] = {}
         self.applied = 0
         """Updates applied, local and remote: the `version` of the envelope."""
-        self.last_updated: int | None = None
+        self.last_updated = now_ms()
+        """Its start, until the first update."""
 
     def get(self, key: str) -> Any:
         """The value, or `UNDEFINED`."""
         entry = self.entries.get(key)
         return UNDEFINED if entry is None else entry.value
+
+    def size(self) -> int:
+        """The characters of all entries as JSON."""
+        return len(stringify([entry.as_sync() for entry in self.entries.values()]))
 
     def write(self, key: str, value: Any, now: int) -> None:
         """Write a key locally; the version is the time, even if the stored one is later."""

@@ -8,7 +8,7 @@ CONSTRAINTS := constraints.txt
 # Installing and `make test` write nothing outside the checkout, not even for a moment.
 TEMPORARY := .tmp
 # What the tests with the mark `full` need of the system.
-PROGRAMS := chromium postgresql nginx faketime prometheus curl openssl git ip cc
+PROGRAMS := chromium postgresql nginx faketime prometheus curl openssl git ip cc node
 
 # Several nodes may start from one checkout at once. Without flock(1) they must take turns.
 LOCK := $(if $(shell command -v flock),flock Makefile)
@@ -122,6 +122,7 @@ clean: ## Remove the virtual environment, caches and unfinished measurements, no
 .PHONY: $(PROGRAMS)
 ip: PACKAGE := iproute2
 cc: PACKAGE := gcc libc6-dev
+node: PACKAGE := nodejs
 $(PROGRAMS):
 	@found() { command -v $@ || ls -d /usr/lib/$@/*/bin/initdb || ls /usr/sbin/$@; }; \
 	found > /dev/null 2>&1 && exit; \

@@ -17,7 +17,7 @@ from gossip.conf.cluster_key import PREFIX, reveals_key
 from gossip.conf.redis_url import UrlFault, parse_redis_url
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
-from gossip.core.wire.addresses import api_url, gossip_url, place
+from gossip.core.wire.addresses import api_url, gossip_url, node_js_takes, place
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -41,6 +41,7 @@ _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no"
 _EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
 _MOST_DIGITS = 18
 _LONGEST_PART = 63
+_VALID_HOST = "with a host that browsers take (only an IPv4 address may end in a number)"
 
 
 class InvalidValue(ValueError):
@@ -204,7 +205,7 @@ def base_url() -> Parser[str]:
     def parse(text: str) -> str:
         text = in_ascii(text)
         url = urlsplit(text) if api_url(text, Limits()) else None
-        if url is None or not _BASE_PATH.fullmatch(url.path):
+        if url is None or not node_js_takes(text) or not _BASE_PATH.fullmatch(url.path):
             raise InvalidValue(text)
         if f"{url.path}/".startswith(_OWN_PATHS):
             # One could not tell whether a proxy strips the path or passes it on.
@@ -214,7 +215,7 @@ def base_url() -> Parser[str]:
     return Parser(
         parse,
         "a URL such as https://node.example:3001 or https://example.org/node1, whose path does not"
-        f" begin with {', '.join(path.rstrip('/') for path in _OWN_PATHS)}",
+        f" begin with {', '.join(path.rstrip('/') for path in _OWN_PATHS)}, {_VALID_HOST}",
     )
 
 
@@ -237,17 +238,17 @@ def endpoint() -> Parser[str]:
 
     def parse(text: str) -> str:
         url = in_ascii(text)
+        if gossip_url(url, Limits()) is None or not node_js_takes(url):
+            raise InvalidValue(text)
         # DNS allows no name with a part that is empty or longer.
-        if gossip_url(url, Limits()) is None or not all(
-            1 <= len(part) <= _LONGEST_PART for part in place(url).host.split(".")
-        ):
+        if not all(1 <= len(part) <= _LONGEST_PART for part in place(url).host.split(".")):
             raise InvalidValue(text)
         return url
 
     return Parser(
         parse,
         "a ws:// or wss:// URL whose path ends in /ws, without credentials, query or fragment,"
-        f" of at most {Limits().text} bytes",
+        f" of at most {Limits().text} bytes, {_VALID_HOST}",
     )
 
 

@@ -142,6 +142,15 @@ REASONS = (
         "Look for a full, broken or frozen disk, or for missing permissions, where GOSSIP_DATA_DIR"
         " is; with DATABASE_URL, look whether the database server answers.",
     ),
+    Word(
+        "legacy-state",
+        "The state is too large for legacy nodes",
+        "The state takes more than GOSSIP_LEGACY_MAX_STATE_BYTES. A legacy node has no quota and"
+        " could die of it, so the named ones get only updates and deletes of the keys that they"
+        " hold. They cannot take over from this node.",
+        "Delete large values, or raise GOSSIP_LEGACY_MAX_STATE_BYTES on all nodes if the legacy"
+        " nodes have the memory. They then get the keys that they lack.",
+    ),
     LOST,
     Word(
         "offline",
@@ -306,6 +315,7 @@ REFUSED = {
     "heartbeat": "Heartbeats that were too many, too large or unsafe to forward",
     "id-taken": "Connections of legacy nodes with the id of a living member",
     "json": "Frames that are not JSON",
+    "keep-overloaded": "Copies of peers' writes that were not confirmed, since the disk is behind",
     "key": "Keys that are too long or empty",
     "links": "Connections over the limit",
     "loopback-endpoint": "Members with a loopback address",
@@ -329,6 +339,7 @@ REFUSED = {
     "size": "Frames that are too large",
     "tag": "Invalid tags",
     "type": "Unknown types of messages",
+    "unsafe-endpoint": "Addresses that were not passed on, since they would kill a legacy node",
     "value-json": "Values that are not JSON",
     "value-size": "Values that are too large",
     "version": "Versions that are no versions",

@@ -22,6 +22,7 @@ from gossip.core.links import Link
 from gossip.core.members.record import MOST_LEGACY, PeerRecord
 from gossip.core.replica import values
 from gossip.core.wire.fields import to_json
+from gossip.core.wire.messages import Heartbeat
 
 COPIES = 3
 """Bridges that forward one heartbeat to one node. A legacy node may not send to each of them."""
@@ -48,14 +49,14 @@ class Heartbeats:
         """Begin the next second."""
         self._taken.clear()
 
-    def forward(self, source: Link, sender: str, ttl: int, frame: bytes) -> None:
+    def forward(self, source: Link, sender: str, ttl: int, beat: Heartbeat, frame: bytes) -> None:
         """Forward the heartbeat of `sender`, which came on this link with a `ttl` above 0."""
         context = self._context
         self._taken[source.peer] += 1
         most = MOST_LEGACY if source.native else MOST_A_SECOND
         # The next bridge would take one in our name for ours, and its time for our clock.
         forged = sender == context.config.node_id
-        if forged or self._taken[source.peer] > most or not self._is_harmless(frame):
+        if forged or self._taken[source.peer] > most or not self._is_harmless(beat, frame):
             context.refuse("heartbeat")
             return
         legacy = [link for link in context.links.legacy() if link.peer not in (source.peer, sender)]
@@ -72,9 +73,9 @@ class Heartbeats:
         left = min(ttl, max(1, context.config.max_ttl)) - 1
         self._send(legacy, to_json({**_fields(frame), "ttl": left}))
 
-    def _is_harmless(self, frame: bytes) -> bool:
-        """Whether it is short, valid text, and not nested so deep that it kills a legacy node."""
-        if len(frame) > MOST_BYTES:
+    def _is_harmless(self, beat: Heartbeat, frame: bytes) -> bool:
+        """Whether it is short, valid text, with no address or nesting that kills a legacy node."""
+        if beat.bad_address or len(frame) > MOST_BYTES:
             return False
         try:
             values.normalise(frame, self._context.config.limits)

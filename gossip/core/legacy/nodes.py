@@ -50,13 +50,12 @@ class Legacy:
         self._table = table
         self._contacts = contacts
         self._dials = dials
-        self._share = share
         self._joining = joining
         self._claims = Claims(context, table, dials)
-        self.states = LegacyStates(context, table, share)
         self._bridges = Bridges(context, table)
+        self.states = LegacyStates(context, table, share, self._bridges)
         self._heartbeats = Heartbeats(context, self._bridges)
-        self._updates = Updates(context, table, share, self._bridges, self.states)
+        self._updates = Updates(context, share, self._bridges, self.states)
         share.taken = self._updates.forward
 
     # Messages
@@ -68,7 +67,7 @@ class Legacy:
             self.states.heard(link.peer or "", message.updates)
         match message.body:
             case Entries() as entries:
-                self._share.receive(link, entries)
+                self._context.work(self.states.take(link, entries))
             case Join(record) if message.sender == record.node_id and not record.native:
                 self._join(link, message, named(record))
             case Join():
@@ -77,16 +76,24 @@ class Legacy:
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
                 # Only its own counts: somebody else's word about a node proves nothing.
                 self._table.left(member)
-            case Heartbeat(timestamp):
+            case Heartbeat() as beat:
                 if message.ttl and link.joined:
-                    self._heartbeats.forward(link, message.sender, message.ttl, frame)
+                    self._heartbeats.forward(link, message.sender, message.ttl, beat, frame)
                 if own:
-                    self._table.beat(link, timestamp)
+                    self._beat(link, beat)
                 elif is_unnamed(link.peer) and message.ttl == 1:
                     # Relayed heartbeats have no hop left, so this is the peer itself.
                     self._identified(link, message.sender)
             case PeerList() as names:
                 self._hear_of(link, names)
+
+    def _beat(self, link: Link, beat: Heartbeat) -> None:
+        if not beat.signed:
+            self._table.beat(link, beat.timestamp)
+        elif (member := self._table.get(link.peer or "")) is not None:
+            # A slow signer would look like a wrong clock. Nor do we wait for its clock: beside
+            # signers alone, our own must decide when deletes are forgotten.
+            member.heartbeats += 1
 
     def _identified(self, link: Link, node_id: str) -> None:
         """Let a peer that has got an identity join again with that, and forget our name for it."""
@@ -181,6 +188,10 @@ class Legacy:
         """Tell these peers where to dial nodes."""
         context = self._context
         named = [record for record in records if record.gossip_endpoint is not None]
+        fatal = sum(not addresses.node_js_takes(record.gossip_endpoint or "") for record in named)
+        if fatal and links:
+            # The encoder leaves them out.
+            context.refuse("unsafe-endpoint", fatal)
         for frame in context.encoder.discovery(named):
             context.send(links, frame)
 

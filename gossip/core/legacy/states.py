@@ -3,16 +3,18 @@
 Theory of operation. These nodes are deployed, and we cannot change them. They spread one random key
 an interval, ignore an equal version, and lose everything when they restart. So a legacy node gets
 the whole state when it joins, each write at once (`updates`), and a few entries in each round, in
-case it missed some.
+case it missed some. Of a large state it gets only the keys that it holds (`holdings`).
 
 We read its state over HTTP. Native nodes do so in turns, which they take by the clock and in the
 order of their ids. So a legacy node is read every twelve seconds, however many native nodes there
 are, and another one reads it if the first cannot. It says with every frame how many updates it has
-applied. A node that has read it since the last one leaves its turn out.
+applied. A node that has read it since the last one leaves its turn out. An answer costs a
+legacy node several times its size in memory, so the turns for a large state are longer.
 """
 
 from collections.abc import Callable, Iterator
-from itertools import islice
+from itertools import chain, islice
+from math import inf
 
 import msgspec
 
@@ -20,19 +22,26 @@ from gossip.core.context import Context
 from gossip.core.effects import Fetch, NoticeKind
 from gossip.core.events import Fetched, LinkId
 from gossip.core.legacy.answers import AnswerFault, plain_record, plain_state
+from gossip.core.legacy.bridges import Bridges
+from gossip.core.legacy.holdings import Holdings
 from gossip.core.legacy.names import UNNAMED, is_unnamed
 from gossip.core.links import Link
 from gossip.core.members.record import PeerRecord
 from gossip.core.members.rules import Admission
 from gossip.core.members.table import Table
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.share import Share
+from gossip.core.replica.share import PAGE, Share
 from gossip.core.wire import addresses
 from gossip.core.wire.messages import Entries
 
 TURN = 12
 """Seconds for which it is the turn of one native node. Deployed nodes need minutes to spread a few
 keys, and their whole state is read each time that it changed."""
+LARGE = 1_048_576
+"""Bytes of an answer beyond which a state counts as large."""
+LONG_TURN = 48
+"""Seconds of a turn for a large state. With the ten until a heartbeat tells of a change, that is
+less than a minute."""
 SILENCE = 1.0
 """Seconds that a node has for its `join` before we ask over HTTP who it is."""
 ROUND = 20
@@ -49,23 +58,32 @@ class _Peer(msgspec.Struct):
     """What we send it next of the state."""
     new: bool = True
     """It has not got the whole state yet."""
-    due: float = 0.0
-    """Monotonic seconds before which we do not read its state again."""
+    read_at: float = -inf
+    """Monotonic seconds when we last asked for its state in our turn."""
     applied: int = 0
     """Updates that it has applied, as its last frame says."""
     read: int = -1
     """Updates that it had applied when we last read its state."""
+    large: bool = False
+    """Its last answer was large, or failed while our own state was."""
     failure: str = ""
     """Why we could not read its state."""
+
+    @property
+    def turn(self) -> int:
+        """Seconds of a turn to read it."""
+        return LONG_TURN if self.large else TURN
 
 
 class LegacyStates:
     """Sends our data to legacy nodes, and reads theirs."""
 
-    def __init__(self, context: Context, table: Table, share: Share) -> None:
+    def __init__(self, context: Context, table: Table, share: Share, bridges: Bridges) -> None:
         self._context = context
         self._table = table
         self._share = share
+        self._bridges = bridges
+        self.holdings = Holdings(context, share.state)
         self._peers: dict[str, _Peer] = {}
         self._fetching: dict[str, LinkId] = {}
         """The URLs that are being fetched, each with the link to the node there."""
@@ -78,10 +96,14 @@ class LegacyStates:
 
     def joined(self, node_id: str, *, new: bool) -> None:
         """Send the whole state to a new legacy node."""
-        if node_id not in self._peers:
-            self._peers[node_id] = _Peer(self._share.state.entries())
-        elif new:
+        if new or node_id not in self._peers:
+            peer = self._peers.setdefault(node_id, _Peer(iter(())))
+            self.holdings.forget(node_id)
             self.start_over(node_id)
+            if self.holdings.restricted:
+                # It gets nothing until we have read which keys it holds.
+                peer.new, peer.read = False, -1
+                self.holdings.lacking.add(node_id)
         self.send_rest(node_id)
 
     def start_over(self, node_id: str) -> None:
@@ -100,22 +122,55 @@ class LegacyStates:
             writable = [link for link in links if link.usable and link.blocked_since is None]
             if not writable:
                 return
-            page = self._share.page(peer.entries, self._context.config.limits.slice_entries)
-            if not page:
+            page = self.page(node_id, peer.entries, self._context.config.limits.slice_entries)
+            if page is None:
                 peer.new = False
                 return
             self._share.send(writable[:1], page)
             yield
+
+    def page(
+        self, node_id: str, entries: Iterator[Entry], most: int, room: int = PAGE
+    ) -> list[bytes] | None:
+        """Of the next `most` entries, encode those that this peer may get. None: none is left."""
+        if (first := next(entries, None)) is None:
+            return None
+        following = islice(chain([first], entries), most)
+        granted = (entry for entry in following if self.holdings.grant(node_id, entry.key))
+        return self._share.page(granted, most, room)
+
+    def push(self, entry: Entry, links: list[Link]) -> int:
+        """Queue an entry for legacy peers. Returns for how many it was queued."""
+        ready = []
+        for link in links:
+            if self._share.is_backed_up(link):
+                # We fetch faster than it reads, and must not close a link that it dialed. It gets
+                # the whole state instead, at its own pace.
+                self.start_over(link.peer or "")
+            else:
+                ready.append(link)
+        if ready:
+            self._share.push(entry, ready, self._table.full_hops())
+        return len(ready)
+
+    def _send_lacking(self, node_id: str, peer: _Peer) -> None:
+        """Send the keys that we kept from a peer."""
+        holdings, entries = self.holdings, self._share.state.entries()
+        holdings.lacking.discard(node_id)
+        peer.entries = (entry for entry in entries if not holdings.holds(node_id, entry.key))
+        peer.new = True
+        self.send_rest(node_id)
 
     def round(self, link: Link) -> None:
         """Send a few entries: those that it got the longest ago."""
         peer = self._peers.get(link.peer or "")
         if peer is None or link.blocked_since is not None:
             return
-        page = self._share.page(peer.entries, ROUND, ROUND_BYTES)
-        self._share.send([link], page)
-        if not page:
+        page = self.page(link.peer or "", peer.entries, ROUND, ROUND_BYTES)
+        if page is None:
             peer.entries, peer.new = self._share.state.entries(), False
+        else:
+            self._share.send([link], page)
 
     # Reading theirs
 
@@ -126,21 +181,28 @@ class LegacyStates:
             peer.applied = applied
 
     def tick(self) -> None:
-        """Start the requests that are due. Called once a second."""
+        """Start the requests and transfers that are due. Called once a second."""
         now = self._context.now.monotonic
         for link in filter(self._is_stranger, self._context.links):
             if now >= link.opened + SILENCE and link.id not in self._asked:
                 self._asked.add(link.id)
                 self._fetch(link, _PEERS)
-        links = self._context.links.legacy()
-        if not links or self._context.busy or not self._has_turn():
-            return
+        if not self._context.busy:
+            self._read_due()
+        for node_id, peer in self._peers.items():
+            if node_id in self.holdings.lacking and not (peer.new or self.holdings.restricted):
+                self._send_lacking(node_id, peer)
+
+    def _read_due(self) -> None:
+        now = self._context.now.monotonic
         # If nobody can dial us, legacy nodes send us nothing, not even how many updates they have.
         deaf = self._context.config.gossip_endpoint is None
-        for link in links:
+        for link in self._context.links.legacy():
             peer = self._peers.get(link.peer or "")
-            if peer is not None and now >= peer.due and (deaf or peer.applied != peer.read):
-                peer.due = now + TURN
+            if peer is None or now < peer.read_at + peer.turn:
+                continue
+            if (deaf or peer.applied != peer.read) and self._has_turn(link.peer or "", peer):
+                peer.read_at = now
                 self._fetch(link, _STATE)
 
     def _is_stranger(self, link: Link) -> bool:
@@ -151,11 +213,15 @@ class LegacyStates:
         strict = self._context.rules.mode is Admission.REQUIRE
         return not (strict or link.dialed is None or link.joined)
 
-    def _has_turn(self) -> bool:
-        """Whether it is this node's turn to read."""
-        ids = [member.record.node_id for member in self._table.native()]
-        ids = sorted([*ids, self._context.config.node_id])
-        turn = self._context.now.wall // (1000 * TURN)
+    def _has_turn(self, node_id: str, peer: _Peer) -> bool:
+        """Whether it is this node's turn to read this peer."""
+        if peer.large:
+            # No long turn may go to a node that is not linked to it.
+            records = self._bridges.of(node_id)
+        else:
+            records = [self._context.me, *(member.record for member in self._table.native())]
+        ids = sorted(record.node_id for record in records)
+        turn = self._context.now.wall // (1000 * peer.turn)
         return ids[turn % len(ids)] == self._context.config.node_id
 
     def read_now(self, link: Link, then: Callable[[bool], None]) -> None:
@@ -200,6 +266,7 @@ class LegacyStates:
             self._context.notice(NoticeKind.FETCH_FAILED, node_id, why)
 
     def _read(self, link: Link, peer: _Peer, event: Fetched) -> Entries:
+        peer.large = (self._share.state.size if event.body is None else len(event.body)) > LARGE
         state = plain_state(event, self._context.config.limits)
         # A node that got its identity while it ran keeps the old id here until it restarts.
         if state.node_id not in (link.peer, UNNAMED) and not is_unnamed(link.peer):
@@ -208,11 +275,35 @@ class LegacyStates:
         return Entries(state.entries, None)
 
     def _take(self, link: Link, entries: Entries, then: Callable[[bool], None]) -> Iterator[None]:
-        yield from self._share.take(link, entries)
+        yield from self.take(link, entries)
         then(True)
 
+    def take(self, link: Link, entries: Entries) -> Iterator[None]:
+        """Take entries of a legacy node in slices, and note that it holds their keys."""
+        valid: list[Entry] = []
+        for _ in self._share.take(link, entries, valid):
+            self._note_held(link, valid)
+            valid.clear()
+            yield
+        self._note_held(link, valid)
+
+    def _note_held(self, link: Link, entries: list[Entry]) -> None:
+        if link.closing or link.peer not in self._peers:
+            return
+        peer, holdings = link.peer, self.holdings
+        newest = [each for each in self._context.links.legacy() if each.peer == peer]
+        for theirs in entries:
+            if (ours := self._share.state.get(theirs.key)) is None:
+                continue
+            # A bridge keeps back updates while it does not know that the peer has the key.
+            kept = peer in holdings.lacking or not holdings.holds(peer, ours.key)
+            holdings.note(peer, ours.key)
+            if kept and ours.version > theirs.version:
+                self.push(ours, newest)
+
     def reasons(self) -> Iterator[str]:
-        """Health reasons about states that we cannot read."""
+        """Health reasons about states that we cannot read, or do not send."""
+        yield from self.holdings.reasons()
         failed = ((node_id, peer.failure) for node_id, peer in self._peers.items() if peer.failure)
         for node_id, why in islice(failed, 3):
             yield f"fetch: {node_id}: {why}"
@@ -224,3 +315,4 @@ class LegacyStates:
         self._asked.discard(link.id)
         if link.peer is not None and not self._context.links.linked(link.peer):
             self._peers.pop(link.peer, None)
+            self.holdings.forget(link.peer)

@@ -14,7 +14,6 @@ from gossip.core.context import Context
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.states import LegacyStates
 from gossip.core.links import Link
-from gossip.core.members.table import Table
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.share import Share
 
@@ -33,10 +32,9 @@ class Updates:
     """Decides which updates of others this node sends to its legacy peers."""
 
     def __init__(
-        self, context: Context, table: Table, share: Share, bridges: Bridges, states: LegacyStates
+        self, context: Context, share: Share, bridges: Bridges, states: LegacyStates
     ) -> None:
         self._context = context
-        self._table = table
         self._share = share
         self._bridges = bridges
         self._states = states
@@ -53,15 +51,14 @@ class Updates:
         if not links:
             return
         self._recent.append((self._context.now.monotonic, entry.key))
-        ours = [link for link in links if link.peer != source.peer and self._sends(entry, link)]
-        for link in list(filter(self._share.is_backed_up, ours)):
-            # We fetch faster than it reads, and must not close a link that it dialed. It gets the
-            # whole state instead, at its own pace.
-            self._states.start_over(link.peer or "")
-            ours.remove(link)
-        if ours:
-            self._context.stats.forwarded += len(ours)
-            self._share.push(entry, ours, self._table.full_hops())
+        # Ask for all of them: a node also holds what another bridge sends it.
+        links = [link for link in links if link.peer != source.peer and self.grants(entry, link)]
+        ours = [link for link in links if self._sends(entry, link)]
+        self._context.stats.forwarded += self._states.push(entry, ours)
+
+    def grants(self, entry: Entry, link: Link) -> bool:
+        """Whether the peer on this link may get this entry."""
+        return link.native or self._states.holdings.grant(link.peer or "", entry.key)
 
     def _sends(self, entry: Entry, link: Link) -> bool:
         ids, first = self._senders.get(link.peer or "", self._alone)
@@ -88,7 +85,7 @@ class Updates:
         entries = (entry for key in keys if (entry := self._share.state.get(key)) is not None)
         most = self._context.config.limits.slice_entries
         while link.usable and link.blocked_since is None:
-            if not (page := self._share.page(entries, most)):
+            if (page := self._states.page(link.peer or "", entries, most)) is None:
                 return
             self._share.send([link], page)
             yield

@@ -1,7 +1,8 @@
-"""Which endpoints and addresses a node may dial, whatever their source."""
+"""Which endpoints and addresses a node may dial or pass on, whatever their source."""
 
 import ipaddress
 import re
+import unicodedata
 from functools import lru_cache
 from typing import NamedTuple
 from urllib.parse import SplitResult, urlsplit
@@ -120,3 +121,79 @@ def _split(text: object, limits: Limits) -> SplitResult | None:
     if not parts.hostname or port == 0 or "?" in text or "#" in text:
         return None
     return parts
+
+
+# What Node.js takes. It follows the URL standard of browsers, which is stricter than `urlsplit`.
+
+_authority = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^\[\]%:]+))(?::[0-9]*)?").fullmatch
+_numeric = re.compile(r"[0-9]+|0x[0-9a-f]*").fullmatch
+_number = re.compile(r"0x(?P<x>[0-9a-f]*)|0(?P<o>[0-7]*)|(?P<d>[1-9][0-9]*)").fullmatch
+_BASES = {"x": 16, "o": 8, "d": 10}
+# Letters and marks that the standard drops or forbids, though they are in their normal form.
+_invisible = re.compile("[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180d\ufe00-\ufe0f]").search
+# RFC 5893, over the bidirectional classes of a label's characters.
+_one_direction = re.compile(
+    r"L( (L|EN|ES|NSM))*(?<!ES)|(R|AL)(( (R|AL|EN|ES|NSM))*|( (R|AL|AN|ES|NSM))*)(?<!ES)"
+).fullmatch
+
+
+@lru_cache(maxsize=4_096)
+def node_js_takes(url: str) -> bool:
+    """Whether `new URL()` surely takes a URL that `gossip_url` or `api_url` accepted.
+
+    A legacy node dies of any other. These two do not ask it themselves, since earlier releases sign
+    records with such addresses, and must stay members. The answer is also no for a few hosts that
+    Node.js takes: those with `%`, and international ones with symbols or recent letters.
+    """
+    found = _authority(urlsplit(url).netloc.lower())
+    if found is None:
+        return False
+    try:
+        if found[1]:
+            ipaddress.IPv6Address(found[1])
+            return True
+        labels = found[2].removesuffix(".").split(".")
+        return _is_ipv4(labels) if _numeric(labels[-1]) else _is_name(labels)
+    except ValueError:
+        return False
+
+
+def _is_ipv4(labels: list[str]) -> bool:
+    """Whether these are up to four numbers, of which the last fills the remaining bytes."""
+    numbers = []
+    for found in map(_number, labels):
+        if found is None or found.lastgroup is None:
+            return False
+        numbers.append(int(found[found.lastgroup] or "0", _BASES[found.lastgroup]))
+    *first, last = numbers
+    return len(first) < 4 and max(first, default=0) < 256 and last < 1 << 8 * (4 - len(first))
+
+
+def _is_name(labels: list[str]) -> bool:
+    """Whether the international labels among these are valid. Raises `ValueError` for some."""
+    texts = [_international(label) if label.startswith("xn--") else label for label in labels]
+    classes = [" ".join(map(unicodedata.bidirectional, text)) for text in texts]
+    right_to_left = any({"R", "AL", "AN"}.intersection(each.split()) for each in classes)
+    return not right_to_left or all(
+        _one_direction(each) and "ES NSM" not in each for each in classes
+    )
+
+
+def _international(label: str) -> str:
+    """Decode a label that begins with `xn--`. Raises `ValueError` unless it is a plain word."""
+    text = label[4:].encode().decode("punycode")
+    # Unicode 3.2, since a legacy node may know fewer characters than this Python.
+    kinds = [unicodedata.ucd_3_2_0.category(each) for each in text.replace("-", "0")]
+    folded = text.replace("ß", "s").replace("ς", "s")
+    if (
+        text.isascii()
+        or text.startswith("xn--")
+        or text.encode("punycode").decode() != label[4:]
+        or not all(kind[0] in "LM" or kind == "Nd" for kind in kinds)
+        or unicodedata.category(text[0])[0] == "M"
+        or folded != unicodedata.normalize("NFKC", folded.casefold())
+        or folded != folded.lower()
+        or _invisible(text)
+    ):
+        raise ValueError(label)
+    return text

@@ -43,6 +43,10 @@ class _Exchange(msgspec.Struct):
     entries: Raw = Raw(b"null")
 
 
+class _Beat(WireRecord):
+    auth: Raw = Raw(b"null")
+
+
 _SIGNATURE = re.compile(f"(?:[A-Za-z0-9+/]{{{SIGNATURE}}}){{1,2}}")
 _SPLIT_AT_ONCE = 262_144
 """Bytes of an array that is split in one step: more than any frame that we send."""
@@ -56,6 +60,7 @@ _exchanges = {
 }
 _entry = msgspec.json.Decoder(WireEntry).decode
 _record = msgspec.json.Decoder(WireRecord).decode
+_beat = msgspec.json.Decoder(_Beat).decode
 _array = msgspec.json.Decoder(list[Raw]).decode
 
 
@@ -101,8 +106,7 @@ def _body(envelope: _Envelope, limits: Limits) -> tuple[Body, str]:
             case "sync":
                 body = _entries(data, hops)
             case "heartbeat":
-                _record(data)
-                body = messages.Heartbeat(fields.integer(envelope.timestamp))
+                body = _heartbeat(_beat(data), fields.integer(envelope.timestamp), limits)
             case "leave":
                 _record(data)
                 body = messages.Leave()
@@ -133,6 +137,13 @@ def _entries(data: Raw, hops: int | None) -> Entries:
             if not text.startswith(b"["):
                 raise
     return Entries(elements(text), hops)
+
+
+def _heartbeat(data: _Beat, timestamp: int | None, limits: Limits) -> messages.Heartbeat:
+    named = filter(None, (data.gossip_endpoint, data.api_endpoint))
+    urls = (addresses.gossip_url(each, limits) or addresses.api_url(each, limits) for each in named)
+    bad_address = not all(url and addresses.node_js_takes(url) for url in urls)
+    return messages.Heartbeat(timestamp, bytes(data.auth) != b"null", bad_address)
 
 
 def _join(data: WireJoin, timestamp: int | None, limits: Limits) -> Join | PeerList:

@@ -11,8 +11,11 @@ from gossip.core.config import Config
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
+from gossip.core.wire.addresses import node_js_takes
 from gossip.core.wire.fields import WireEntry, WireJoin, WireRecord, to_json
 from gossip.core.wire.messages import Exchange, Greeting, Roots
+
+_DESCRIBING = "public_key", "api_endpoint", "gossip_endpoint", "region", "capabilities", "version"
 
 
 class Encoder:
@@ -50,7 +53,7 @@ class Encoder:
         """The `join` before a proof: only what a node that refuses us needs for its log."""
         said = WireJoin(
             node_id=me.node_id,
-            gossip_endpoint=me.gossip_endpoint,
+            gossip_endpoint=_harmless(me.gossip_endpoint),
             capabilities=me.capabilities,
             name=me.name,
             **asdict(greeting),
@@ -75,8 +78,9 @@ class Encoder:
         return self._frame(b"join", to_json(said))
 
     def discovery(self, records: Iterable[PeerRecord]) -> Iterator[bytes]:
-        """Frames that name these nodes to a peer."""
-        named = (to_json(WireRecord(id=each.node_id, **_description(each))) for each in records)
+        """Frames that name these nodes to a peer, but for those that it could not dial."""
+        dialable = (each for each in records if _harmless(each.gossip_endpoint))
+        named = (to_json(WireRecord(id=each.node_id, **_description(each))) for each in dialable)
         for page in pages(named, self._config.limits.frame_sent):
             yield self._frame(b"join", b'{"type":"peer_discovery","peers":[%b]}' % b",".join(page))
 
@@ -138,8 +142,13 @@ def encode_entry(entry: Entry) -> bytes:
 
 def _description(record: PeerRecord) -> dict[str, Any]:
     """What legacy nodes know of a node besides its id."""
-    names = "public_key", "api_endpoint", "gossip_endpoint", "region", "capabilities", "version"
-    return {name: getattr(record, name) for name in names}
+    said = {name: getattr(record, name) for name in _DESCRIBING}
+    return said | {name: _harmless(said[name]) for name in ("api_endpoint", "gossip_endpoint")}
+
+
+def _harmless(url: str | None) -> str | None:
+    """This address, unless it would kill a legacy node."""
+    return url if url and node_js_takes(url) else None
 
 
 def pages(items: Iterable[bytes], most: int) -> Iterator[list[bytes]]:

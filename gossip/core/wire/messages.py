@@ -102,6 +102,10 @@ class Heartbeat(Body, frozen=True):
 
     timestamp: int | None
     """Milliseconds of the sender's clock."""
+    signed: bool = False
+    """It was stamped before it was signed, which may have taken seconds."""
+    bad_address: bool = False
+    """It names an endpoint that Node.js may not take."""
 
 
 class Cosign(Body, frozen=True):

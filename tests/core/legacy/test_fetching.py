@@ -1,10 +1,12 @@
 """When the state of a legacy node is read, and which native node does it."""
 
+from itertools import pairwise
+
 import pytest
 
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Fetched, FrameReceived, LinkId, TimerFired
-from gossip.core.legacy.states import TURN
+from gossip.core.legacy.states import LARGE, TURN
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
@@ -116,6 +118,18 @@ def test_a_state_is_read_although_many_entries_expire_in_each_second() -> None:
     moments = range(subject.wall, subject.wall + 60_000, 50)
     subject.hold(*(Entry(str(moment), 1, b"1", moment, origin=ME) for moment in moments))
     assert fetches(alive(subject, 30, 2)) == [STATE]
+
+
+@pytest.mark.parametrize("unlinked", [0, 1], ids=["alone", "beside a node that is no bridge"])
+def test_a_large_state_is_read_less_often_but_once_a_minute(unlinked: int) -> None:
+    subject = beside_another(turn=ME) if unlinked else known()
+    times = []
+    for count in range(2, 62):
+        if fetches(_both(subject, 5, count) if unlinked else alive(subject, 5, count)):
+            times.append(subject.monotonic)
+            answer(subject, state(count=count) + b" " * LARGE)
+    assert len(times) > 4
+    assert all(45 <= later - earlier <= 55 for earlier, later in pairwise(times))
 
 
 # Merging the state

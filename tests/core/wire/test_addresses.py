@@ -8,6 +8,7 @@ from gossip.core.wire.addresses import (
     forbidden,
     gossip_url,
     names_loopback,
+    node_js_takes,
     place,
     without_final_dot,
 )
@@ -136,3 +137,23 @@ def test_different_spellings_of_a_url_name_the_same_place(url: str) -> None:
 )
 def test_only_the_final_dot_of_a_host_is_removed(url: str, without: str) -> None:
     assert without_final_dot(url) == without
+
+
+@pytest.mark.parametrize(
+    "host",
+    [
+        *("a", "A_b.example.", "1.a", "10.0.0.1", "127.1", "0x7f.1", "[::1]", "[::ffff:1.2.3.4]"),
+        *("xn--bcher-kva.example", "xn--fa-hia.example", "a.xn--4dbrk0ce", "xn--fiqs8s"),
+    ],
+)
+def test_node_js_takes_names_and_addresses(host: str) -> None:
+    assert node_js_takes(f"ws://{host}:3001/ws")
+
+
+@pytest.mark.parametrize(
+    "host",
+    ["127.0.0.1.1", "10.0.0.256", "10.0.0.08", "node.1", "a.0x", "a%2f", "[::1%eth0]", "xn--a"],
+)
+def test_node_js_does_not_take_all_that_a_native_node_does(host: str) -> None:
+    url = f"ws://{host}:3001/ws"
+    assert (gossip_url(url, LIMITS), node_js_takes(url)) == (url, False)

@@ -1,0 +1,56 @@
+"""A legacy node gets no address that Node.js does not take."""
+
+import pytest
+
+from gossip.core.effects import Effect, Send
+from tests.support.core import Subject
+from tests.support.frames import heartbeat, names
+
+FATAL = "127.0.0.1.1"
+URL = f"ws://{FATAL}:3001/ws"
+
+
+def text(effects: list[Effect], link: int) -> str:
+    """All frames that were sent on this link."""
+    sends = (each for each in effects if isinstance(each, Send) and link in each.links)
+    return b"".join(each.frame for each in sends).decode()
+
+
+def test_a_member_with_such_an_endpoint_stays_one_but_is_not_named() -> None:
+    subject = Subject()
+    subject.plain(1, "p")
+    effects = subject.joined(2, "native", gossip_endpoint=URL)
+    effects += subject.plain(3, "legacy", gossipEndpoint=URL)
+    effects += subject.plain(4, "q")
+    assert set(subject.statuses().values()) == {"active"}
+    assert len(subject.statuses()) == 4
+    assert "p.example" in text(effects, 4)
+    assert FATAL not in text(effects, 1) + text(effects, 4)
+    assert subject.refused["unsafe-endpoint"]
+
+
+def test_a_member_is_named_without_such_an_api_endpoint() -> None:
+    subject = Subject()
+    subject.plain(1, "p")
+    told = text(subject.joined(2, "a", api_endpoint=f"http://{FATAL}"), 1)
+    assert "ws://a.example" in told
+    assert FATAL not in told
+
+
+@pytest.mark.parametrize(("url", "forwarded"), [(URL, False), ("ws://q.example/ws", True)])
+def test_a_heartbeat_with_such_an_endpoint_is_not_forwarded(url: str, forwarded: bool) -> None:
+    subject = Subject()
+    subject.plain(1, "p")
+    subject.plain(2, "q")
+    effects = subject.receive(2, heartbeat("q", ttl=1, gossipEndpoint=url))
+    assert (url in text(effects, 1)) == forwarded
+
+
+def test_the_sender_of_a_forwarded_heartbeat_is_not_named_with_such_an_endpoint() -> None:
+    subject = Subject()
+    subject.plain(1, "p")
+    subject.joined(2, "a")
+    subject.receive(2, names("a", ["far"], gossipEndpoint=URL))
+    told = text(subject.receive(2, heartbeat("far", ttl=1)), 1)
+    assert '"from":"far"' in told
+    assert FATAL not in told

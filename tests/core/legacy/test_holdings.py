@@ -1,0 +1,87 @@
+"""Beyond a bound on the state, a legacy node gets only the keys that it holds."""
+
+from gossip.core.replica.entries import Entry
+from tests.support.core import Subject, pushed
+from tests.support.frames import plain_join, sync
+from tests.support.plain import alive, answer, keys, state
+
+BOUND = 10_000
+LARGE = Entry("large", 1, b'"%b"' % (b"x" * BOUND))
+NATIVE = 9
+"""The link to a native peer."""
+
+
+def outgrown() -> Subject:
+    """A node that sent k0 and k1 to "p" on link 1, and whose state then passed the bound."""
+    subject = Subject(legacy_state_bytes=BOUND)
+    subject.hold(*keys(2))
+    assert pushed(subject.plain(1, "p"), 1) == ["k0", "k1"]
+    subject.joined(NATIVE, "a")
+    assert passed_on(subject, LARGE) == []
+    return subject
+
+
+def passed_on(subject: Subject, *entries: Entry, link: int = 1) -> list[str]:
+    """The keys that go to a legacy node when these entries come from the native peer."""
+    return pushed(subject.receive(NATIVE, sync("a", *entries)) + subject.wait(0.1), link)
+
+
+def named(subject: Subject) -> list[str]:
+    return [each.split(": ")[1] for each in subject.reasons() if each.startswith("legacy-state")]
+
+
+def test_the_bound_itself_is_allowed() -> None:
+    for room, expected in (0, ["k0"]), (-1, []):
+        subject = Subject(legacy_state_bytes=603 + room)
+        subject.hold(*keys(1))
+        assert pushed(subject.plain(1, "p"), 1) == expected
+
+
+def test_updates_and_deletes_go_on_but_no_new_keys() -> None:
+    changes = Entry("k0", 2, b"2"), Entry("k1", 2, None), Entry("new", 1, b"1")
+    assert passed_on(outgrown(), *changes) == ["k0", "k1"]
+
+
+def test_rounds_bring_no_new_keys() -> None:
+    assert set(pushed(alive(outgrown(), 25, 1), 1)) == {"k0", "k1"}
+
+
+def test_health_names_the_legacy_nodes_while_there_are_any() -> None:
+    subject = outgrown()
+    assert named(subject) == ["'p'"]
+    subject.lose(1)
+    assert named(subject) == []
+
+
+def test_a_newcomer_gets_nothing_that_another_holds_or_held() -> None:
+    subject = outgrown()
+    subject.plain(2, "q")
+    subject.receive(2, sync("q", Entry("of q", 1, b"1")))
+    subject.lose(1)
+    assert pushed(subject.plain(3, "r"), 3) == []
+    subject.receive(3, sync("r", Entry("of r", 1, b"1")))
+    changes = (Entry(key, 2, b"2") for key in ("k0", "of q", "of r"))
+    assert passed_on(subject, *changes, link=3) == ["of r"]
+
+
+def test_a_node_that_restarted_holds_nothing() -> None:
+    subject = outgrown()
+    subject.accept(2)
+    assert pushed(subject.receive(2, plain_join("p") | {"version": 0}), 2) == []
+    assert passed_on(subject, Entry("k0", 2, b"2"), link=2) == []
+
+
+def test_a_node_gets_what_it_missed_of_the_keys_in_its_state() -> None:
+    subject = Subject(legacy_state_bytes=BOUND)
+    subject.hold(LARGE, Entry("k0", 1, b"1"), Entry("k1", 2, b"2"), Entry("k2", 2, None))
+    assert pushed(subject.plain(1, "p") + subject.wait(2.0), 1) == []
+    assert pushed(answer(subject, state(*keys(3))) + subject.wait(0.1), 1) == ["k1", "k2"]
+
+
+def test_a_node_gets_the_keys_that_it_lacks_once_the_state_is_small_again() -> None:
+    subject = outgrown()
+    passed_on(subject, Entry("new", 1, b"1"))
+    effects = subject.receive(NATIVE, sync("a", Entry("large", 2, None)))
+    subject.timers.pop("round")
+    assert sorted(pushed(effects + subject.wait(2.0), 1)) == ["large", "new"]
+    assert named(subject) == []

@@ -1,0 +1,62 @@
+"""A native node sends a legacy node nothing that kills it, and does not misjudge a slow signer."""
+
+import asyncio
+import json
+from dataclasses import replace
+from pathlib import Path
+
+from websockets.asyncio.client import connect
+
+from tests.interop.double.double import Double
+from tests.interop.double.settings import Settings
+from tests.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
+from tests.interop.raw import NOWHERE, until
+from tests.support.frames import plain_join
+from tests.support.ports import free_ports
+from tests.support.process import NodeProcess
+
+
+def native(directory: Path, **settings: str) -> NodeProcess:
+    [port] = free_ports(1)
+    return NodeProcess(port, directory, settings=SETTINGS | settings)
+
+
+def beside(node: NodeProcess) -> Settings:
+    return Settings("signer", bootstrap=(node.url,), timers=TIMERS, recent=True)
+
+
+def reasons(node: NodeProcess) -> list[str]:
+    return node.client.get("/gossip/health").json["health"]["reasons"]
+
+
+async def test_a_signer_hears_of_no_address_that_kills_it(tmp_path: Path) -> None:
+    node = native(tmp_path)
+    async with running(node), Double(beside(node)) as signer:
+        await soon(lambda: "signer" in active(node.client))
+        async with connect(node.url, proxy=None) as odd, connect(node.url, proxy=None) as usual:
+            await odd.send(json.dumps(plain_join("odd", gossipEndpoint="ws://127.0.0.1.1:3001/ws")))
+            await soon(lambda: "odd" in node.client.statuses())
+            await usual.send(json.dumps(plain_join("usual", gossipEndpoint=NOWHERE)))
+            await until(lambda: signer.died or signer.node.peers.get("usual"))
+        assert (signer.died, signer.node.peers.get("odd")) == (None, None)
+
+
+async def test_a_signer_survives_beside_a_state_that_it_cannot_hold(tmp_path: Path) -> None:
+    node = native(tmp_path, GOSSIP_LEGACY_MAX_STATE_BYTES="10000")
+    async with running(node):
+        await asyncio.to_thread(node.client.set, "large", "x" * 50_000)
+        await asyncio.to_thread(node.client.set, "held", "new")
+        async with Double(replace(beside(node), fatal_state=30_000)) as signer:
+            signer.node.state.merge({"key": "held", "value": "old", "version": 1}, 1, 1)
+            await until(lambda: signer.died or signer.get("held") == "new")
+            assert (signer.died, data(signer)) == (None, {"held": "new"})
+            [reason] = await asyncio.to_thread(reasons, node)
+            assert reason.startswith("legacy-state: 'signer': ")
+
+
+async def test_a_slow_signer_does_not_pass_for_a_wrong_clock(tmp_path: Path) -> None:
+    node = native(tmp_path)
+    async with running(node), Double(replace(beside(node), signing=5.0)) as signer:
+        await soon(lambda: "signer" in active(node.client))
+        await soon(lambda: node.client.get("/gossip/peers").json["peers"][1]["heartbeatCount"] > 3)
+        assert (await asyncio.to_thread(reasons, node), signer.died) == ([], None)

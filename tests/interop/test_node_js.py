@@ -1,0 +1,76 @@
+"""Our rule for addresses, and that of the double, are held to `new URL()` of Node.js."""
+
+import json
+import subprocess
+import unicodedata
+from collections.abc import Iterable
+from itertools import product
+from random import Random
+
+import pytest
+
+from gossip.core.limits import Limits
+from gossip.core.wire.addresses import gossip_url, node_js_takes
+from tests.interop.double.urls import dialable
+from tests.support.system import program
+
+pytestmark = pytest.mark.full
+
+PARSE = """
+const takes = (url) => { try { new URL(url); return true; } catch { return false; } };
+console.log(JSON.stringify(JSON.parse(require("fs").readFileSync(0, "utf8")).map(takes)));
+"""
+LABELS = (
+    *("", "a", "1a", "-", "a_b", "0", "1", "08", "017", "255", "256", "65535", "65536"),
+    *("16777216", "4294967295", "4294967296", "0x", "0XfF", "0x100", "0xg"),
+)
+LIMITS = Limits()
+
+
+def judged(hosts: Iterable[str]) -> dict[str, bool]:
+    """The endpoints with these hosts that a node accepts, and whether Node.js takes each."""
+    urls = [url for host in hosts if (url := gossip_url(f"ws://{host}/ws", LIMITS))]
+    command = [program("node"), "-e", PARSE]
+    done = subprocess.run(
+        command, input=json.dumps(urls), capture_output=True, text=True, check=True
+    )
+    return dict(zip(urls, json.loads(done.stdout), strict=True))
+
+
+def fatal(hosts: Iterable[str]) -> list[str]:
+    """The endpoints that we would pass on, and that Node.js refuses."""
+    verdicts = judged(hosts)
+    assert set(verdicts.values()) == {True, False}
+    return [url for url, taken in verdicts.items() if not taken and node_js_takes(url)]
+
+
+def international(text: str) -> str:
+    return f"xn--{text.encode('punycode').decode()}"
+
+
+def test_names_and_numbers_are_judged_as_node_js_does() -> None:
+    short = (each for count in (1, 2, 3) for each in product(LABELS, repeat=count))
+    long = (each for count in (4, 5) for each in product(("", "a", "1", "256"), repeat=count))
+    verdicts = judged(".".join(labels) + ":3001" for labels in (*short, *long))
+    assert [url for url, taken in verdicts.items() if node_js_takes(url) != taken] == []
+    assert [url for url, taken in verdicts.items() if bool(dialable(url)) != taken] == []
+
+
+def test_no_odd_host_passes_that_node_js_refuses() -> None:
+    rng = Random(1)
+    parts = (*"[]:.%-_~!$&'()*+,;=a01", "::", "[::1]", "[v1.a]", "%25", "1.2.3.4", ":80", "xn--")
+    hosts = ["".join(rng.choices(parts, k=rng.randint(1, 5))) for _ in range(20_000)]
+    groups = ("", "", "1", "ffff", "12345", "1.2.3.4", "1.2.3.04", "1%eth0")
+    hosts += [f"[{':'.join(rng.choices(groups, k=rng.randint(2, 9)))}]" for _ in range(10_000)]
+    assert fatal(hosts) == []
+
+
+def test_no_international_name_passes_that_node_js_refuses() -> None:
+    codes = (*range(0x80, 0x3400), *range(0xA000, 0xAC00), *range(0xF900, 0x1F000), 0x2F868)
+    known = [chr(code) for code in codes if unicodedata.category(chr(code)) != "Cn"]
+    labels = [international(text) for each in known for text in (each, f"a{each}", f"\u05d0{each}")]
+    rng, mixed = Random(1), "a1-\u00df\u03c2\u00fc\u0301\u05d0\u05b0\u0627\u0661\u06f1\u200d\u4e2d"
+    for _ in range(10_000):
+        labels.append(international("".join(rng.choices(mixed, k=rng.randint(1, 5)))))
+        labels.append("xn--" + "".join(rng.choices("abkz019-", k=rng.randint(0, 6))))
+    assert fatal(f"{label}.example" for label in labels) == []

@@ -77,6 +77,8 @@ async def test_a_legacy_node_gets_the_state_after_each_of_several_quick_restarts
     ours = make_ours(tmp_path, **BY_DEFAULT, GOSSIP_PUBLIC_URL="none")
     [port] = free_ports(1)
     ours.settings["GOSSIP_BOOTSTRAP_PEERS"] = f"ws://127.0.0.1:{port}/ws"
+    # That peer is silent at first, and the node is to be ready without it.
+    ours.settings["GOSSIP_FOUND_AFTER"] = "1000"
     keys = {f"key/{number:03}": number for number in range(100)}
     file = tmp_path / "gossip-peers.json"
     async with running(ours):

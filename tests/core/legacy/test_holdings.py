@@ -1,8 +1,10 @@
 """Beyond a bound on the state, a legacy node gets only the keys that it holds."""
 
+from gossip.core.events import Started
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, pushed
-from tests.support.frames import plain_join, sync
+from gossip.core.replica.standing import NEW
+from tests.support.core import BOOTSTRAP, Subject, pushed
+from tests.support.frames import WALL, join, plain_join, root, sync
 from tests.support.plain import alive, answer, keys, state
 
 BOUND = 10_000
@@ -85,3 +87,15 @@ def test_a_node_gets_the_keys_that_it_lacks_once_the_state_is_small_again() -> N
     subject.timers.pop("round")
     assert sorted(pushed(effects + subject.wait(2.0), 1)) == ["large", "new"]
     assert named(subject) == []
+
+
+def test_a_node_that_catches_up_sends_no_part_of_a_state_of_unknown_size() -> None:
+    subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
+    subject.handle(Started(WALL, standing=NEW))
+    subject.reach(NATIVE, BOOTSTRAP)
+    frame = join("a")
+    frame["data"]["root"] = root(1_000_000)
+    subject.receive(NATIVE, frame)
+    subject.plain(1, "p")
+    assert passed_on(subject, *keys(2)) == []
+    assert (subject.node.catching_up, subject.value("k1")) == (True, b"1")

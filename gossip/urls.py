@@ -5,15 +5,21 @@ A project may include them below a path of its own:
     path("cluster/", include("gossip.urls"))
 """
 
+from django.conf import settings
 from django.urls import include, path
 
+from gossip.api.urls import served
 from gossip.api.urls import urlpatterns as of_the_api
+from gossip.api.views.operation import AliveView
 
 urlpatterns = [
     # Not by `include`, which would cost each request a second look-up.
     *of_the_api,
     path("", include("gossip.dashboard.urls")),
 ]
+if not settings.GOSSIP.embedded:
+    # The supervisors of legacy nodes ask here. A host project may have this path for itself.
+    urlpatterns.append(served("health", AliveView))
 
 handler400 = "gossip.api.errors.bad_request"
 handler404 = "gossip.api.errors.not_found"

@@ -22,7 +22,7 @@ GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 # A host with or without a port. Django's `split_domain_port` accepts no underscore.
 _NAMED = re.compile(r"([A-Za-z0-9._-]+|\[[A-Fa-f0-9:.]+\])(?::[0-9]*)?", re.ASCII).fullmatch
 
-ANY_NAME = frozenset({"/healthz", "/readyz", "/ws"})
+ANY_NAME = frozenset({"/health", "/healthz", "/readyz", "/ws"})
 """Paths that accept any `Host`: peers and orchestrators use names that we cannot know."""
 HEALTH = "/gossip/health"
 """The same, but only for reads."""

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from django.urls import re_path
+from django.urls import URLPattern, re_path
 
 from gossip.api.views import bulk, cluster, data, docs, events, messages, operation, tags
 from gossip.api.views.base import NodeView, outside_transactions
@@ -44,7 +44,9 @@ def _pattern(route: str) -> str:
     return rf"^{route}/?\Z"
 
 
-# Without names, which could replace the same names in a host project.
-urlpatterns = [
-    re_path(_pattern(route), outside_transactions(view.as_view())) for route, view in VIEWS.items()
-]
+def served(route: str, view: type[NodeView]) -> URLPattern:
+    """Return a pattern without a name, which could replace the same name in a host project."""
+    return re_path(_pattern(route), outside_transactions(view.as_view()))
+
+
+urlpatterns = [served(route, view) for route, view in VIEWS.items()]

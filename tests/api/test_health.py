@@ -76,8 +76,9 @@ async def test_health_has_no_gossip_time_before_the_first_round(client: httpx.As
     assert health["connectivity"] == {"hasActivePeers": False, "isGossiping": False}
 
 
-async def test_a_process_without_a_node_is_alive(configure: Configure) -> None:
-    answer = await configure().get("/healthz")
+@pytest.mark.parametrize("path", ["/healthz", "/health"])
+async def test_a_process_without_a_node_is_alive(configure: Configure, path: str) -> None:
+    answer = await configure(reads_need_token=True).get(path, headers={"Host": "any.example"})
     assert (answer.status_code, answer.text) == (200, '{"success":true,"alive":true}')
 
 

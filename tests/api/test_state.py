@@ -36,12 +36,15 @@ async def test_an_expired_key_is_listed_without_its_value(
     }
 
 
-async def test_an_empty_state_has_no_time_of_update(client: httpx.AsyncClient) -> None:
+async def test_an_empty_state_gives_the_start_as_its_update(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.tell(started=1_000)
     answer = await client.get("/gossip/state/")
     assert answer.json()["state"] == {
         "nodeId": "0xme",
         "version": 0,
-        "lastUpdated": None,
+        "lastUpdated": "1970-01-01T00:00:01.000Z",
         "dataCount": 0,
         "data": {},
     }

@@ -121,7 +121,7 @@ class StateView(NodeView):
         head: dict[str, Any] = {
             "nodeId": now.me.node_id,
             "version": now.version,
-            "lastUpdated": iso(now.last_updated),
+            "lastUpdated": iso(now.last_updated or now.started),
             "dataCount": now.total,
             "data": {},
         }

@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from gossip.conf.fields import refusal, text_of
 from gossip.conf.mistakes import likely_mistakes
@@ -13,6 +13,9 @@ from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, suggest
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.rules import Admission
 from gossip.core.wire.addresses import place
+
+_HEARTBEATS: Final = 3
+"""Heartbeats within a suspicion timeout, as with the defaults."""
 
 
 def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
@@ -28,8 +31,16 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     values = {field: _absolute(each.read(texts, port), cwd) for field, each in FIELDS.items()}
     if not text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
         values["bootstrap_peers"] = OLD_BOOTSTRAP_PEERS.read(environ)
-    node = NodeSettings(**values, host_given=bool(text_of(environ, "HOST")))
-    _check_timeouts(node)
+    given = {field for field, each in FIELDS.items() if text_of(environ, each.name)}
+    node = NodeSettings(
+        **values,
+        host_given="host" in given,
+        max_ttl_given="max_ttl" in given,
+        heartbeat_interval_given="heartbeat_interval" in given,
+        suspicion_timeout_given="suspicion_timeout" in given,
+    )
+    _check_timeouts(node, given)
+    node = _with_room_for_heartbeats(node)
     _check_companions(node)
     return replace(
         node, bootstrap_peers=_other_peers(node), warnings=tuple(likely_mistakes(environ, node))
@@ -80,14 +91,29 @@ def _other_peers(node: NodeSettings) -> tuple[str, ...]:
     return tuple(url for url in node.bootstrap_peers if own is None or place(url) != place(own))
 
 
-def _check_timeouts(node: NodeSettings) -> None:
+def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
+    """Refuse times that were both given and contradict each other."""
+    if "suspicion_timeout" not in given:
+        return
     suspicion = f"GOSSIP_SUSPICION_TIMEOUT ({node.suspicion_timeout})"
-    if node.heartbeat_interval >= node.suspicion_timeout:
+    if "heartbeat_interval" in given and node.heartbeat_interval >= node.suspicion_timeout:
         why = f"must be less than {suspicion}"
         raise refusal("GOSSIP_HEARTBEAT_INTERVAL", str(node.heartbeat_interval), why)
-    if node.cleanup_timeout < node.suspicion_timeout:
+    if "cleanup_timeout" in given and node.cleanup_timeout < node.suspicion_timeout:
         why = f"must be no less than {suspicion}"
         raise refusal("GOSSIP_CLEANUP_TIMEOUT", str(node.cleanup_timeout), why)
+
+
+def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
+    """Move the default of one time if the given other would close links between two heartbeats.
+
+    The cleanup timeout never moves: it must be equal on all nodes.
+    """
+    if node.heartbeat_interval < node.suspicion_timeout:
+        return node
+    if node.heartbeat_interval_given:
+        return replace(node, suspicion_timeout=_HEARTBEATS * node.heartbeat_interval)
+    return replace(node, heartbeat_interval=node.suspicion_timeout // _HEARTBEATS)
 
 
 def _check_companions(node: NodeSettings) -> None:

@@ -99,30 +99,29 @@ class NodeSettings:
     max_ttl: int = variable(
         "GOSSIP_MAX_TTL",
         parsers.integer(1, 255),
-        "Hops that a message may travel; large clusters use more by themselves.",
+        "The most hops that a message travels. Not set, nodes use as many as their cluster needs.",
         default="5",
         unit="hops",
     )
     heartbeat_interval: int = variable(
         "GOSSIP_HEARTBEAT_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two heartbeats to legacy nodes.",
+        "Time between two heartbeats to all peers. Not set, only legacy nodes get them.",
         default="10000",
         unit="ms",
     )
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
         parsers.integer(_SHORTEST_TIME, _DAY),
-        "Silence after which a connection is closed, and its node suspected unless it answers a"
-        " new one; longer than the heartbeat interval.",
+        "Silence before a member is suspected. Not set, probes suspect it within seconds, and only"
+        " its connection is kept that long.",
         default="30000",
         unit="ms",
     )
     cleanup_timeout: int = variable(
         "GOSSIP_CLEANUP_TIMEOUT",
         parsers.integer(_SHORTEST_TIME, 7 * _DAY),
-        "Time that a suspected member has to answer before it counts as lost; not shorter than"
-        " `GOSSIP_SUSPICION_TIMEOUT`.",
+        "Time before a member that is suspected or has left is removed from lists and totals.",
         default="60000",
         unit="ms",
     )
@@ -410,6 +409,10 @@ class NodeSettings:
 
     host_given: bool = False
     """Whether `HOST` was set, rather than left to its default."""
+    max_ttl_given: bool = False
+    heartbeat_interval_given: bool = False
+    suspicion_timeout_given: bool = False
+    """Whether these were set. Each then promises more than its default does: see `Config`."""
     offline: str = ""
     """The directory whose copy is shown, without peers and writes; empty: a normal node."""
     embedded: bool = False
@@ -522,8 +525,11 @@ class NodeSettings:
             interval=self.interval / 1000,
             fanout=self.fanout,
             max_ttl=self.max_ttl,
+            max_ttl_is_set=self.max_ttl_given,
             heartbeat_interval=self.heartbeat_interval / 1000,
+            heartbeat_interval_is_set=self.heartbeat_interval_given,
             suspicion_timeout=self.suspicion_timeout / 1000,
+            suspicion_timeout_is_set=self.suspicion_timeout_given,
             cleanup_timeout=self.cleanup_timeout / 1000,
             probe_interval=self.probe_interval / 1000,
             max_message_history=self.max_message_history,

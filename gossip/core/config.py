@@ -45,12 +45,18 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     max_ttl: int = 5
     """`GOSSIP_MAX_TTL`: hops of a new entry: more in large clusters, none while its writer is
     linked to all."""
+    max_ttl_is_set: bool = False
+    """Whether the operator set it. It is then a maximum: see `hops_left`."""
     heartbeat_interval: float = 10.0
     """`GOSSIP_HEARTBEAT_INTERVAL`: time between heartbeats to legacy nodes, and the longest
     wait for the `join` of a node that we dialed."""
+    heartbeat_interval_is_set: bool = False
+    """Whether the operator set it. Native peers then get heartbeats too."""
     suspicion_timeout: float = 30.0
     """`GOSSIP_SUSPICION_TIMEOUT`: silence after which a link is closed. After half of it, a native
     peer is pinged."""
+    suspicion_timeout_is_set: bool = False
+    """Whether the operator set it. A shorter silence then makes no member suspected."""
     cleanup_timeout: float = 60.0
     """`GOSSIP_CLEANUP_TIMEOUT`: time for a suspected member to refute; then it is dead."""
     probe_interval: float = 1.0
@@ -101,3 +107,12 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """Time after which a pull makes room for another; it continues later."""
 
     limits: Limits = Limits()
+
+    def hops_left(self, wanted: int, *, forwarded: bool = False) -> int:
+        """How often others may forward what we send now; negative if we may not send it.
+
+        Our own frame is one hop. What we forward has made at least one more, whatever it says.
+        """
+        if not self.max_ttl_is_set:
+            return wanted
+        return min(wanted, self.max_ttl - (2 if forwarded else 1))

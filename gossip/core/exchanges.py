@@ -72,7 +72,7 @@ class Exchanges:
             case messages.Ping() as ping:
                 self._probes.pinged(link, ping)
             case messages.Ack() as ack:
-                self._probes.acked(link, ack)
+                self._acked(link, ack)
             case messages.LinkRequest():
                 self._graph.asked(link)
             case messages.LinkList(links):
@@ -83,6 +83,12 @@ class Exchanges:
                 self._missing.told(link, body)
             case _:
                 self._context.refuse("exchange")
+
+    def _acked(self, link: Link, ack: messages.Ack) -> None:
+        if link.owes_heartbeat:
+            link.owes_heartbeat = False
+            self._table.beat(link, None)
+        self._probes.acked(link, ack)
 
     def _round_came(self, link: Link, told: Round) -> None:
         self._table.beat(link, told.timestamp)

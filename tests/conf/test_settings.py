@@ -98,8 +98,11 @@ def test_the_core_gets_the_operators_settings() -> None:
         interval=0.25,
         fanout=4,
         max_ttl=6,
+        max_ttl_is_set=True,
         heartbeat_interval=1.5,
+        heartbeat_interval_is_set=True,
         suspicion_timeout=2.0,
+        suspicion_timeout_is_set=True,
         cleanup_timeout=2.5,
         probe_interval=0.7,
         max_message_history=7,
@@ -231,28 +234,12 @@ INTEGERS = [
     ("GOSSIP_TOMBSTONE_GRACE", "tombstone_grace", 60_000, 315_360_000_000),
     ("GOSSIP_MAX_STATE_BYTES", "max_state_bytes", 10_000, 2**50),
 ]
-# Time-outs are compared with each other as well, so each needs room at its own bound.
-AROUND = {
-    "GOSSIP_HEARTBEAT_INTERVAL": {
-        "GOSSIP_SUSPICION_TIMEOUT": "3600001",
-        "GOSSIP_CLEANUP_TIMEOUT": "3600001",
-    },
-    "GOSSIP_SUSPICION_TIMEOUT": {
-        "GOSSIP_HEARTBEAT_INTERVAL": "10",
-        "GOSSIP_CLEANUP_TIMEOUT": "86400000",
-    },
-    "GOSSIP_CLEANUP_TIMEOUT": {
-        "GOSSIP_HEARTBEAT_INTERVAL": "10",
-        "GOSSIP_SUSPICION_TIMEOUT": "11",
-    },
-}
 
 
 @pytest.mark.parametrize(("name", "field", "low", "high"), INTEGERS)
 def test_integers_at_their_bounds_are_accepted(name: str, field: str, low: int, high: int) -> None:
-    lowest = {"GOSSIP_SUSPICION_TIMEOUT": 11, "GOSSIP_CLEANUP_TIMEOUT": 11}.get(name, low)
-    for number in (lowest, high):
-        node = load(AROUND.get(name, {}) | {name: str(number)}, CWD)
+    for number in (low, high):
+        node = load({name: str(number)}, CWD)
         assert getattr(node, field) == number
 
 
@@ -271,18 +258,39 @@ def test_a_text_that_is_no_integer_is_refused(text: str) -> None:
     assert len(line) < 400
 
 
-def test_the_heartbeat_interval_must_be_less_than_the_suspicion_timeout() -> None:
-    assert refusal(GOSSIP_HEARTBEAT_INTERVAL="30000") == (
+def test_the_heartbeat_interval_must_be_less_than_a_given_suspicion_timeout() -> None:
+    given = {"GOSSIP_SUSPICION_TIMEOUT": "30000"}
+    assert refusal(**given, GOSSIP_HEARTBEAT_INTERVAL="30000") == (
         "GOSSIP_HEARTBEAT_INTERVAL='30000' must be less than GOSSIP_SUSPICION_TIMEOUT (30000)"
     )
-    assert settings(GOSSIP_HEARTBEAT_INTERVAL="29999").heartbeat_interval == 29_999
+    assert settings(**given, GOSSIP_HEARTBEAT_INTERVAL="29999").heartbeat_interval == 29_999
 
 
-def test_the_cleanup_timeout_must_be_no_less_than_the_suspicion_timeout() -> None:
-    assert refusal(GOSSIP_CLEANUP_TIMEOUT="29999") == (
+def test_the_cleanup_timeout_must_be_no_less_than_a_given_suspicion_timeout() -> None:
+    given = {"GOSSIP_SUSPICION_TIMEOUT": "30000"}
+    assert refusal(**given, GOSSIP_CLEANUP_TIMEOUT="29999") == (
         "GOSSIP_CLEANUP_TIMEOUT='29999' must be no less than GOSSIP_SUSPICION_TIMEOUT (30000)"
     )
-    assert settings(GOSSIP_CLEANUP_TIMEOUT="30000").cleanup_timeout == 30_000
+    assert settings(**given, GOSSIP_CLEANUP_TIMEOUT="30000").cleanup_timeout == 30_000
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "seconds"),
+    [
+        ("GOSSIP_SUSPICION_TIMEOUT", "90000", (10, 90, 60)),
+        ("GOSSIP_SUSPICION_TIMEOUT", "6000", (2, 6, 60)),
+        ("GOSSIP_HEARTBEAT_INTERVAL", "29000", (29, 30, 60)),
+        ("GOSSIP_HEARTBEAT_INTERVAL", "30000", (30, 90, 60)),
+        ("GOSSIP_CLEANUP_TIMEOUT", "5000", (10, 30, 5)),
+    ],
+)
+def test_one_time_alone_moves_only_a_default_that_contradicts_it(
+    name: str, value: str, seconds: tuple[int, int, int]
+) -> None:
+    core = settings(**{name: value}).core("0x1", "0x2")
+    assert (core.heartbeat_interval, core.suspicion_timeout, core.cleanup_timeout) == seconds
+    assert core.suspicion_timeout_is_set == (name == "GOSSIP_SUSPICION_TIMEOUT")
+    assert core.heartbeat_interval_is_set == (name == "GOSSIP_HEARTBEAT_INTERVAL")
 
 
 @pytest.mark.parametrize("url", ["ws://h/ws", "wss://h.example:8443/a/ws", "ws://[::1]:3001/ws"])

@@ -224,3 +224,16 @@ def test_numbers_are_not_used_again_after_a_destination_was_forgotten() -> None:
     subject = linked(limits=Limits(members=2))
     effects = [each for to in ("a", "b", "", "a") for each in send(subject, to=to)]
     assert [each["n"] for each in posts(effects, 1) if "to" in each] == [1, 2]
+
+
+@pytest.mark.parametrize(("most", "own", "forwarded"), [(1, [0], []), (3, [2], [1])])
+def test_a_hop_limit_bounds_our_messages_and_those_that_we_forward(
+    most: int, own: list[int], forwarded: list[int]
+) -> None:
+    subject = linked(max_ttl=most, max_ttl_is_set=True)
+    subject.receive(1, rows(row(record("far", **ABLE))))
+    ours = subject.handle(SendRequested((Outgoing("t", b"1"),)))
+    assert [each.get("hops", 0) for each in posts(ours, 1)] == own
+    theirs = subject.receive(2, signed(subject, post(1), hops=16))
+    assert heard(theirs) == [1]
+    assert [each.get("hops", 0) for each in posts(theirs, 1)] == forwarded

@@ -302,6 +302,7 @@ def test_the_command_refuses_an_impossible_option_in_one_line(
     """The command refuses it before the simulation starts."""
     monkeypatch.delattr(simulategossip, "study")
     options = {"nodes": 5, "writes": 0, "kills": 0, "quiet_seconds": 1} | {option: value}
+    options["suspicion_timeout"] = 30_000
     with pytest.raises(CommandError) as refusal:
         call_command("simulategossip", stdout=StringIO(), stderr=StringIO(), **options)
     assert str(refusal.value) == told
@@ -325,6 +326,7 @@ def test_the_options_of_the_command_have_the_units_of_the_variables(
         "probe_interval": 0.1,
         "fanout": 4,
         "suspicion_timeout": 20.0,
+        "suspicion_timeout_is_set": True,
     }
     call_command("simulategossip", **told, loss=0.1, no_resend=True)
     assert [plan.conditions.resend for plan in plans] == [0.2, None]

@@ -84,7 +84,8 @@ class MemberList:
         return self._most_hops()
 
     def _most_hops(self) -> int:
-        return max(self._config.max_ttl, len(self.active()).bit_length() + 2)
+        config = self._config
+        return config.hops_left(max(config.max_ttl, len(self.active()).bit_length() + 2))
 
     # Changes
 

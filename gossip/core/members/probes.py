@@ -22,7 +22,8 @@ A slow line must not accuse anybody either. An answer may take a few round trips
 probe waits while a long frame may be in its way (`slow`).
 
 A suspicion is published at once. Lifeguard waits for other members to confirm it, because its next
-step is removal. Here a member has a minute to refute it, whoever else confirms it.
+step is removal. Here a member has a minute to refute it, whoever else confirms it. Only an operator
+who sets `suspicion_timeout` makes it wait (`Table.suspect`).
 
     Das, Gupta, Motivala: SWIM (2002), sections 3.1 and 4.3.
     Dadgar, Phillips, Currey: Lifeguard (2017), section IV-A (local health).
@@ -169,7 +170,7 @@ class Probes:
     def _begin(self, node_id: str) -> None:
         now = self._context.now.monotonic
         member = self._table.get(node_id)
-        silent = member is not None and not member.answers
+        silent = member is not None and (not member.answers or bool(member.doubt))
         deadline = now + self._timeout_of(node_id)
         self._probes[node_id] = _Probe(now, deadline, self._links.to(node_id), excused=silent)
         self._send(node_id, Ping())
@@ -247,7 +248,7 @@ class Probes:
             ):
                 # This node may be the one that hears nothing.
                 self._judge_ourselves(DEAF)
-            if member.status is Status.ACTIVE:
+            if member.status is Status.ACTIVE and not member.doubt:
                 self._context.stats.probes_failed += 1
                 self._table.suspect(member, "it does not answer")
 
@@ -281,6 +282,9 @@ class Probes:
         del self._probes[node_id]
         self._judge_ourselves(-1)
         now = self._context.now.monotonic
+        if (member := self._table.get(node_id)) is not None:
+            # The answer may have come through a helper.
+            member.lives(now)
         late = now - probe.asked_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:
             self._context.lossy_until = now + LOSSY_FOR

@@ -118,7 +118,8 @@ class Posts:
             self._sign_and_spread(post)
 
     def _sign_and_spread(self, post: Post) -> None:
-        post = replace(post, origin=self._me, at=self._table.clocks.of_most(), hops=MOST_HOPS)
+        hops = self._context.config.hops_left(MOST_HOPS)
+        post = replace(post, origin=self._me, at=self._table.clocks.of_most(), hops=hops)
         self._routes.spread(replace(post, signature=self._key.sign(signed_text(post))))
 
     # Marks
@@ -191,8 +192,9 @@ class Posts:
                 self._senders.take(member, post, ())
             return
         self._routes.learn(post, link)
-        if post.hops and post.to != self._me:
-            onward = replace(post, hops=post.hops - 1)
+        hops = self._context.config.hops_left(post.hops - 1, forwarded=True)
+        if hops >= 0 and post.to != self._me:
+            onward = replace(post, hops=hops)
             self._context.stats.posts_forwarded += self._routes.spread(onward, link)
         if post.to in ("", self._me):
             self._take(member, post, messages, age)

@@ -136,6 +136,9 @@ class Share:
         if hops == 0 or not (others := self._followers(link)):
             return
         hops = self._members.full_hops() if hops is None else hops - 1
+        hops = self._context.config.hops_left(hops, forwarded=True)
+        if hops < 0:
+            return
         self._context.stats.forwarded += len(others)
         if self._patience:
             # Meanwhile some of these peers may send the entry themselves.

@@ -82,13 +82,14 @@ class Encoder:
 
     def leave(self) -> bytes:
         """A frame that says that this node leaves."""
-        return self._frame(b"leave", b'{"reason":"shutdown"}', self._config.max_ttl)
+        ttl = self._config.hops_left(self._config.max_ttl)
+        return self._frame(b"leave", b'{"reason":"shutdown"}', ttl)
 
-    def heartbeat(self) -> bytes:
-        """A heartbeat as legacy nodes expect it, with one hop."""
+    def heartbeat(self, ttl: int = 1) -> bytes:
+        """A heartbeat. Legacy nodes expect that they may forward it once."""
         now, updates = self._stamp()
         data = {"timestamp": now, "status": "active", "version": updates}
-        return self._frame(b"heartbeat", to_json(data), 1)
+        return self._frame(b"heartbeat", to_json(data), ttl)
 
     def sync(self, entries: Iterable[bytes], hops: int | None) -> Iterator[bytes]:
         """Frames with arrays of entries, each under the frame limit."""

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from msgspec.structs import asdict
 
 from gossip import conf
 from gossip.core.errors import ConfigurationError
@@ -155,7 +156,9 @@ def _settings(options: dict[str, Any]) -> dict[str, Any]:
         raise CommandError(
             re.sub(r"GOSSIP_(\w+)", lambda name: _flag(name[1].lower()), str(error))
         ) from None
-    return {field: getattr(config, field) for field in given}
+    # One variable may change several fields.
+    usual = asdict(conf.load({}, Path.cwd()).core("", ""))
+    return {name: each for name, each in asdict(config).items() if each != usual[name]}
 
 
 def _flag(name: str) -> str:

@@ -317,3 +317,15 @@ def test_a_member_is_stored_when_it_joins_and_forgotten_after_it_left() -> None:
     effects = tell(subject, row(later("x", left=WALL + GONE)))
     subject.lose(1, 1000)
     assert forgotten(effects + subject.wait(70.0)) == ["x"]
+
+
+@pytest.mark.parametrize(("is_set", "status"), [(True, "suspected"), (False, "active")])
+def test_a_set_timeout_does_not_wait_for_dials_to_a_silent_legacy_node(
+    is_set: bool, status: str
+) -> None:
+    subject = Subject(suspicion_timeout_is_set=is_set)
+    subject.plain(1, "p")
+    subject.wait(29.9)
+    assert subject.statuses() == {"p": "active"}
+    subject.wait(2.1)
+    assert subject.statuses() == {"p": status}

@@ -1,0 +1,127 @@
+"""What a suspicion timeout, a hop limit and a heartbeat interval promise once they are set."""
+
+from itertools import pairwise
+from typing import Any
+
+import pytest
+
+from gossip.core.effects import NoticeKind
+from gossip.sim.cluster import Cluster
+from tests.simulation.clusters import suspected_by_all
+
+PATIENT = {"suspicion_timeout": 30.0, "suspicion_timeout_is_set": True}
+LAST = "n003"
+
+
+def four(settings: dict[str, Any], **options: Any) -> Cluster:
+    cluster = Cluster(1, 4, settings=settings, **options)
+    cluster.start(apart=0.1)
+    cluster.wait_for(cluster.complete, within=60, every=0.5)
+    cluster.run(6)
+    return cluster
+
+
+def suspicions(cluster: Cluster) -> int:
+    return len(cluster.notices(NoticeKind.PEER_SUSPECTED))
+
+
+def test_by_default_a_short_pause_makes_a_member_suspected() -> None:
+    cluster = four({})
+    cluster.stall(LAST, 25)
+    cluster.wait_for(lambda: suspected_by_all_others(cluster), within=2.5)
+
+
+def suspected_by_all_others(cluster: Cluster) -> bool:
+    return all(
+        cluster.statuses(name)[LAST] == "suspected" for name in cluster.hosts.keys() - {LAST}
+    )
+
+
+@pytest.mark.parametrize("unreachable", [(), (LAST,)], ids=["dialable", "behind NAT"])
+@pytest.mark.parametrize("fault", ["pause", "cut", "cut with resets"])
+def test_a_shorter_silence_makes_nobody_suspected(fault: str, unreachable: tuple[str]) -> None:
+    cluster = four(PATIENT, unreachable=unreachable)
+    if fault == "pause":
+        cluster.stall(LAST, 20)
+    else:
+        cluster.partition([LAST], reset=fault == "cut with resets")
+    cluster.run(20)
+    cluster.heal()
+    cluster.run(40)
+    assert not suspicions(cluster)
+    assert cluster.complete()
+
+
+@pytest.mark.parametrize("timeout", [30.0, 90.0])
+@pytest.mark.parametrize("fault", ["power failure", "cut with resets", "crash behind NAT"])
+def test_a_silent_member_is_suspected_at_the_timeout(fault: str, timeout: float) -> None:
+    hidden = [LAST] if fault == "crash behind NAT" else []
+    cluster = four(PATIENT | {"suspicion_timeout": timeout}, unreachable=hidden)
+    if fault == "cut with resets":
+        cluster.partition([LAST], reset=True)
+    else:
+        cluster.kill(LAST, dark=not hidden)
+    # The last frame came up to a few probes before the fault.
+    cluster.run(timeout - 4)
+    assert not suspicions(cluster)
+    cluster.wait_for(lambda: suspected_by_all_others(cluster), within=5.5, every=0.1)
+
+
+def test_a_refused_connection_shows_a_crash_at_once() -> None:
+    cluster = four(PATIENT)
+    cluster.kill(LAST)
+    cluster.wait_for(lambda: suspected_by_all(cluster, LAST), within=0.5)
+
+
+def test_members_that_helpers_reach_are_not_suspected_while_their_link_lasts() -> None:
+    cluster = four(PATIENT)
+    cluster.partition([LAST], ["n001"])
+    cluster.run(25)
+    assert not suspicions(cluster)
+
+
+def test_the_verdict_of_a_hasty_node_does_not_count_while_the_link_lasts() -> None:
+    cluster = Cluster(1, 4)
+    patient = cluster.hosts["n000"]
+    patient.config = Cluster(1, 4, settings=PATIENT).hosts["n000"].config
+    cluster.start(apart=0.1)
+    cluster.run(10)
+    cluster.stall(LAST, 20)
+    for _ in range(18):
+        cluster.run(1)
+        assert cluster.statuses("n000")[LAST] == "active"
+    assert cluster.statuses("n001")[LAST] == "suspected"
+
+
+@pytest.mark.parametrize("most", [1, 2])
+def test_a_write_stops_after_the_most_hops_and_repair_does_the_rest(most: int) -> None:
+    cluster = Cluster(1, 4, settings={"max_ttl": most, "max_ttl_is_set": True})
+    cluster.start(apart=0.1)
+    cluster.run(10)
+    # What is left is a chain, from n000 to n003.
+    cluster.partition(["n000"], ["n002", "n003"], reset=True)
+    cluster.partition(["n001"], ["n003"], reset=True)
+    cluster.run(60)
+    cluster.write("n000", "key", b"1")
+    cluster.run(0.1)
+    reached = [name for name in cluster.hosts if cluster.get(name, "key")]
+    assert reached == list(cluster.hosts)[: most + 1]
+    cluster.wait_for(cluster.equal, within=30, every=0.5)
+
+
+def test_a_node_with_a_heartbeat_interval_counts_every_peer_and_is_counted() -> None:
+    rare = {"interval": 3600.0}
+    often = rare | {"heartbeat_interval": 0.5, "heartbeat_interval_is_set": True}
+    cluster = Cluster(1, 3, settings=rare)
+    cluster.hosts["n000"].config = Cluster(1, 3, settings=often).hosts["n000"].config
+    cluster.start(apart=0.1)
+    cluster.run(10)
+    readings = []
+    for _ in range(10):
+        cluster.run(0.55)
+        views = [*cluster.hosts["n000"].node.members(), cluster.hosts["n001"].node.members()[0]]
+        readings.append(
+            [n for view in views for n in (view.heartbeat_count, view.record.last_seen)]
+        )
+    for before, after in pairwise(readings):
+        assert all(earlier < later for earlier, later in zip(before, after, strict=True))

@@ -1,0 +1,344 @@
+"""The specification as a stranger tries it: its messages, variables, endpoints and health.
+
+Each node is `daphne` beside `manage.py rungossip --no-web`. The tests use only HTTP and `/ws`.
+"""
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from datetime import datetime
+from itertools import pairwise
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+
+from tests.support.client import Client, Peer, dialed
+from tests.support.ports import free_port
+from tests.support.scaled import ScaledNode
+from tests.support.waiting import eventually
+
+INTERVAL, HEARTBEAT, SUSPICION, CLEANUP = 0.1, 0.25, 4.0, 4.0
+HISTORY = 100
+SETTINGS = {
+    "GOSSIP_INTERVAL": f"{INTERVAL * 1000:.0f}",
+    "GOSSIP_FANOUT": "1",
+    "GOSSIP_MAX_TTL": "1",
+    "GOSSIP_HEARTBEAT_INTERVAL": f"{HEARTBEAT * 1000:.0f}",
+    "GOSSIP_SUSPICION_TIMEOUT": f"{SUSPICION * 1000:.0f}",
+    "GOSSIP_CLEANUP_TIMEOUT": f"{CLEANUP * 1000:.0f}",
+    "GOSSIP_MAX_MESSAGE_HISTORY": str(HISTORY),
+}
+
+Frame = dict[str, Any]
+
+
+class Pair(NamedTuple):
+    """Two nodes with `SETTINGS`. The second joined through the first."""
+
+    first: ScaledNode
+    second: ScaledNode
+
+
+def make(directory: Path, node_id: str, **settings: str) -> ScaledNode:
+    # A long lease lets a paused worker go on.
+    own = {"NODE_ID": node_id, "GOSSIP_LEASE_TERM": "60000"}
+    return ScaledNode(directory / node_id, web=1, workers=1, settings=own | settings)
+
+
+def announced(node: ScaledNode) -> str:
+    """An address of the node that is not its default."""
+    return node.url.replace("localhost", "127.0.0.1")
+
+
+@contextmanager
+def started(directory: Path) -> Iterator[Pair]:
+    first = make(directory, "first", **SETTINGS)
+    second = make(directory, "second", **SETTINGS, GOSSIP_BOOTSTRAP_PEERS=first.url)
+    for process in (*second.web, *second.workers):
+        process.settings["GOSSIP_PUBLIC_URL"] = announced(second)
+    with first, second:
+        eventually(lambda: first.clients[0].statuses() == {"second": "active"})
+        yield Pair(first, second)
+
+
+@pytest.fixture(scope="module")
+def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
+    with started(tmp_path_factory.mktemp("specified")) as nodes:
+        yield nodes
+
+
+@pytest.fixture
+def first(pair: Pair) -> Client:
+    return pair.first.clients[0]
+
+
+@pytest.fixture
+def second(pair: Pair) -> Client:
+    return pair.second.clients[0]
+
+
+@contextmanager
+def specified(node: Client, node_id: str) -> Iterator[Peer]:
+    """A peer that knows only the five messages, and has joined."""
+    # A peer that promises to read would wait at its close for the frames that it left unread.
+    with dialed(node.port, node_id, reads=False) as peer:
+        peer.send("join", {"nodeId": node_id, "publicKey": "0xkey", "region": "eu"})
+        eventually(lambda: node.statuses().get(node_id) == "active")
+        yield peer
+
+
+@contextmanager
+def native(node: Client, node_id: str, **record: object) -> Iterator[Peer]:
+    """A peer that has joined as our nodes do."""
+    with dialed(node.port, node_id, reads=False) as peer:
+        peer.join(**record)
+        eventually(lambda: node.statuses().get(node_id) == "active")
+        yield peer
+
+
+def read_until(peer: Peer, last: Callable[[Frame], object]) -> list[Frame]:
+    """The frames up to this one. The peer answers pings meanwhile."""
+    frames: list[Frame] = []
+    deadline = time.monotonic() + 30
+    while not (frames and last(frames[-1])):
+        assert time.monotonic() < deadline, frames[-5:]
+        frames.append(peer.receive())
+        if exchange(frames[-1]) == "ping":
+            peer.send_raw('{"type":"sync","data":{"x":"ack"},"ttl":0}')
+    return frames
+
+
+def read_to(peer: Peer, end: float) -> list[Frame]:
+    """The frames that the node sent up to this time, in seconds since 1970."""
+    return read_until(peer, lambda frame: frame.get("timestamp", 0) >= end * 1000)
+
+
+def exchange(frame: Frame) -> object:
+    return frame["data"].get("x") if isinstance(frame["data"], dict) else None
+
+
+def keys(*frames: Frame) -> set[str]:
+    lists = (frame["data"] for frame in frames if isinstance(frame["data"], list))
+    return {each["key"] for entries in lists for each in entries}
+
+
+def entry(key: str, value: object = 1, version: int = 1) -> dict[str, object]:
+    return {"key": key, "value": value, "version": version, "timestamp": version}
+
+
+def listed(node: Client, query: str = "") -> dict[str, Any]:
+    return {peer["nodeId"]: peer for peer in node.get(f"/gossip/peers{query}").json["peers"]}
+
+
+def usual_gap(milliseconds: list[int]) -> float:
+    """The median of the seconds between these times."""
+    gaps = sorted(later - earlier for earlier, later in pairwise(sorted(milliseconds)))
+    return gaps[len(gaps) // 2] / 1000
+
+
+# The five messages
+
+
+def test_join_announces_a_node(first: Client) -> None:
+    with specified(first, "joiner") as peer:
+        record = listed(first)["joiner"]
+        assert (record["publicKey"], record["region"]) == ("0xkey", "eu")
+        read_until(peer, lambda frame: frame["type"] == "join" and frame["from"] == "first")
+
+
+def test_leave_takes_a_node_off_the_active_peers(first: Client) -> None:
+    with specified(first, "leaver") as peer:
+        peer.send("leave", {"reason": "shutdown"})
+        eventually(lambda: first.statuses()["leaver"] == "inactive")
+        assert "leaver" not in listed(first)
+
+
+def test_gossip_spreads_an_update(first: Client, second: Client) -> None:
+    with specified(first, "gossiper") as peer:
+        for version in 1, 2:
+            peer.send("gossip", entry("rumor", f"v{version}", version), ttl=5)
+        eventually(lambda: first.data("rumor") == second.data("rumor") == {"rumor": "v2"})
+
+
+def test_sync_brings_the_state_both_ways(first: Client) -> None:
+    first.set("sync/ours", 1)
+    with specified(first, "syncer") as peer:
+        told = read_until(peer, lambda frame: "sync/ours" in keys(frame))[-1]
+        assert told["type"] == "sync"
+        peer.send("sync", [entry("sync/a"), entry("sync/b")])
+        eventually(lambda: first.data("sync/").keys() == {"sync/ours", "sync/a", "sync/b"})
+
+
+def test_heartbeat_keeps_track_of_a_node(first: Client) -> None:
+    with specified(first, "beater") as peer:
+        before = listed(first)["beater"]
+        read_to(peer, time.time() + 0.01)
+        peer.send("heartbeat", {"timestamp": time.time_ns() // 10**6, "status": "active"})
+        eventually(lambda: listed(first)["beater"]["heartbeatCount"] > before["heartbeatCount"])
+        assert listed(first)["beater"]["lastSeen"] > before["lastSeen"]
+
+
+# The nine variables
+
+
+def test_bootstrap_peers_are_joined(second: Client) -> None:
+    assert listed(second)["first"]["status"] == "active"
+
+
+def test_the_public_url_is_what_peers_learn(pair: Pair, first: Client) -> None:
+    assert listed(first)["second"]["gossipEndpoint"] == announced(pair.second)
+
+
+def test_each_interval_has_a_round_with_fanout_peers(first: Client) -> None:
+    with ExitStack() as stack:
+        peers = [stack.enter_context(native(first, f"listener-{name}")) for name in "abc"]
+        end = time.time() + 20 * INTERVAL
+        frames = [frame for peer in peers for frame in read_to(peer, end)]
+    rounds = [frame["data"]["timestamp"] for frame in frames if exchange(frame) == "round"]
+    assert len(set(rounds)) == len(rounds), "a round went to several peers"
+    # The second node gets a round now and then, so some gaps are longer.
+    assert INTERVAL * 0.9 <= usual_gap(rounds) < INTERVAL * 4
+
+
+def test_a_write_travels_max_ttl_hops_and_repair_does_the_rest(
+    first: Client, second: Client
+) -> None:
+    with native(first, "far") as far:
+        eventually(lambda: second.statuses().get("far") == "active")
+        second.set("hop/two", 1)
+        eventually(lambda: first.data("hop/two"))
+        first.set("hop/one", 1)
+        frames = read_until(far, lambda frame: "hop/one" in keys(frame))
+        assert "hop/two" not in keys(*frames)
+        assert frames[-1]["hops"] == 0
+        far.send("sync", [entry("hop/back")], hops=5)
+        eventually(lambda: second.data("hop/back"))
+
+
+@pytest.mark.parametrize("joined", [specified, native])
+def test_heartbeats_go_to_every_peer_at_their_interval(first: Client, joined: Any) -> None:
+    with joined(first, f"{joined.__name__}-hearer") as peer:
+        frames = read_to(peer, time.time() + 5 * HEARTBEAT)
+    beats = [frame["timestamp"] for frame in frames if frame["type"] == "heartbeat"]
+    assert HEARTBEAT * 0.9 <= usual_gap(beats) < HEARTBEAT * 2
+
+
+def test_a_peer_that_only_answers_is_counted_at_each_heartbeat(first: Client) -> None:
+    with native(first, "modest") as peer:
+        before = listed(first)["modest"]
+        for _ in range(4):
+            read_until(peer, lambda frame: frame["type"] == "heartbeat")
+            read_until(peer, lambda frame: exchange(frame) == "ping")
+            read_to(peer, time.time())
+        eventually(lambda: listed(first)["modest"]["heartbeatCount"] >= 4)
+        assert listed(first)["modest"]["lastSeen"] > before["lastSeen"]
+
+
+def test_a_silent_peer_is_suspected_after_the_suspicion_timeout(first: Client) -> None:
+    began = time.monotonic()
+    with native(first, "silent"):
+        eventually(lambda: first.statuses()["silent"] == "suspected", within=2 * SUSPICION)
+        assert time.monotonic() - began >= SUSPICION
+
+
+def test_an_inactive_peer_is_removed_after_the_cleanup_timeout(first: Client) -> None:
+    with specified(first, "gone") as peer:
+        began = time.monotonic()
+        peer.send("leave", {"reason": "shutdown"})
+        eventually(lambda: first.statuses()["gone"] == "inactive")
+    eventually(lambda: "gone" not in first.statuses())
+    assert time.monotonic() - began >= CLEANUP
+
+
+def test_the_history_remembers_so_many_message_ids(first: Client) -> None:
+    with specified(first, "repeater") as peer:
+        peer.send("gossip", entry("id/first"), messageId="same")
+        peer.send("gossip", entry("id/remembered"), messageId="same")
+        for _ in range(HISTORY):
+            peer.send("gossip", entry("id/first"))
+        peer.send("gossip", entry("id/forgotten"), messageId="same")
+        eventually(lambda: first.data("id/").keys() == {"id/first", "id/forgotten"})
+
+
+@pytest.mark.full
+def test_a_pause_takes_the_suspicion_timeout_and_a_crash_shows_at_once(tmp_path: Path) -> None:
+    with started(tmp_path) as (watching, watched):
+        node, processes = watching.clients[0], (*watched.web, *watched.workers)
+        for process in processes:
+            process.pause()
+        eventually(lambda: node.statuses() == {"second": "suspected"})
+        seen = datetime.fromisoformat(listed(node, "?status=all")["second"]["lastSeen"])
+        assert time.time() - seen.timestamp() >= SUSPICION
+        for process in processes:
+            process.resume()
+        eventually(lambda: node.statuses() == {"second": "active"})
+
+        watched.kill()
+        eventually(lambda: node.statuses() == {"second": "suspected"}, within=SUSPICION / 2)
+        assert node.stats()["totalPeers"] == 1
+        eventually(lambda: node.statuses() == {"second": "lost"})
+        assert (node.stats()["totalPeers"], list(listed(node))) == (0, ["first"])
+
+        with specified(node, "witness") as peer:
+            watching.workers[0].signal_stop()
+            read_until(peer, lambda frame: frame["type"] == "leave")
+
+
+# The seven endpoints; `/gossip/health` is below
+
+
+def test_peers_lists_the_active_nodes(first: Client) -> None:
+    peers = listed(first)
+    assert peers.keys() >= {"first", "second"}
+    assert {peer["status"] for peer in peers.values()} == {"active"}
+
+
+def test_stats_counts_peers_messages_and_rounds(first: Client) -> None:
+    before = first.stats()
+    assert before["totalPeers"] >= before["activePeers"] >= 1
+    counters = "messagesSent", "messagesReceived", "gossipRounds", "lastGossipTime"
+    eventually(lambda: all(first.stats()[name] > before[name] for name in counters))
+
+
+def test_posted_data_shows_at_another_node_by_key_in_the_list_and_in_the_state(
+    first: Client, second: Client
+) -> None:
+    value = {"status": "active", "timestamp": 1234567890}
+    before = second.get("/gossip/state").json["state"]
+    answer = first.post("node-status", value)
+    assert (answer.status, answer.json["success"]) == (201, True)
+    eventually(lambda: second.read("node-status").json == {"success": True, "data": value})
+    assert second.get("/gossip/data").json["data"]["node-status"] == value
+    state = second.get("/gossip/state").json["state"]
+    held = state["data"]["node-status"]
+    assert (state["nodeId"], held["value"]) == ("second", value)
+    assert held["version"] == answer.json["version"]
+    assert state["version"] > before["version"]
+    assert state["lastUpdated"] > before["lastUpdated"]
+
+
+# The three states of health
+
+
+def test_health_is_isolated_then_healthy_then_degraded(tmp_path: Path) -> None:
+    began = time.time()
+    # This timeout is beyond the default of the cleanup, and only a crash shows within the test.
+    with make(tmp_path, "lone", GOSSIP_SUSPICION_TIMEOUT="90000", GOSSIP_INTERVAL="10") as lone:
+        node = lone.clients[0]
+        health = node.health()
+        assert (health["status"], health["gossip"]["rounds"]) == ("isolated", 0)
+        assert health["connectivity"] == {"hasActivePeers": False, "isGossiping": False}
+        updated = node.get("/gossip/state").json["state"]["lastUpdated"]
+        assert began <= datetime.fromisoformat(updated).timestamp() <= time.time()
+        assert node.get("/health").status == 200
+
+        with native(node, "stays"):
+            eventually(lambda: node.health()["status"] == "healthy")
+            eventually(lambda: all(node.health()["connectivity"].values()))
+            for name in "crashes", "crashes-too":
+                with native(node, name, gossipEndpoint=f"ws://127.0.0.1:{free_port()}/ws"):
+                    pass
+            counts = {"total": 3, "active": 1, "suspected": 2}
+            eventually(lambda: node.health()["peers"] == counts)
+            assert node.health()["status"] == "degraded"

@@ -57,6 +57,7 @@ class Legacy:
         self._heartbeats = Heartbeats(context, self._bridges)
         self._updates = Updates(context, share, self._bridges, self.states)
         share.taken = self._updates.forward
+        share.grants = self._updates.grants
 
     # Messages
 

@@ -92,6 +92,8 @@ class Share:
         not count."""
         self.taken: Callable[[Entry, Link], None] = lambda _entry, _link: None
         """Called with each new entry of a peer, and its link."""
+        self.grants: Callable[[Entry, Link], bool] = lambda _entry, _link: True
+        """Whether an entry may be pushed on a link."""
 
     # Receiving
 
@@ -165,7 +167,7 @@ class Share:
         self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None
     ) -> None:
         """Queue an entry for these links."""
-        if chosen := [link.id for link in links]:
+        if chosen := [link.id for link in links if self.grants(entry, link)]:
             self._outbox.add(entry, hops, chosen, text)
             self._unflushed = True
 

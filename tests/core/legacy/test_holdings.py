@@ -44,6 +44,21 @@ def test_updates_and_deletes_go_on_but_no_new_keys() -> None:
     assert passed_on(outgrown(), *changes) == ["k0", "k1"]
 
 
+def test_so_it_is_with_local_writes() -> None:
+    subject = outgrown()
+    effects = subject.write("k0", b"2") + subject.write("k1", None) + subject.write("new", b"1")
+    effects += subject.wait(0.1)
+    assert (pushed(effects, 1), pushed(effects, NATIVE)) == (["k0", "k1"], ["k0", "k1", "new"])
+
+
+def test_a_key_that_was_written_here_below_the_bound_counts_as_held() -> None:
+    subject = Subject(legacy_state_bytes=BOUND)
+    subject.plain(1, "p")
+    effects = subject.write("k", b"1") + subject.write("large", LARGE.value) + subject.wait(0.1)
+    assert pushed(effects, 1) == ["k"]
+    assert pushed(subject.write("k", None) + subject.wait(0.1), 1) == ["k"]
+
+
 def test_rounds_bring_no_new_keys() -> None:
     assert set(pushed(alive(outgrown(), 25, 1), 1)) == {"k0", "k1"}
 

@@ -4,7 +4,7 @@ Each seed has a storm, in which a few kinds of faults overlap at random, and one
 of faults that chance would hardly produce. Clients read, watch and write at all nodes throughout.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
 from math import inf
@@ -43,8 +43,8 @@ from gossip.sim.scenario import (
     Write,
 )
 
-SIZES = (1, 2, 3, 5, 3, 2, 3, 5, 2, 12, 3)
-"""By seed. Twelve nodes are rare because they take as long as all other sizes together."""
+SIZES = (1, 2, 3, 5, 3, 2, 3, 5, 2, 12, 3, 1, 2, 3, 5, 3, 2, 3, 5, 2, 5, 3)
+"""By seed. Twelve nodes are rare because one such seed takes as long as ten others."""
 HOUR = 3_600_000
 DAY = 24 * HOUR
 STEPS = (
@@ -81,10 +81,11 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
         faults = ["clock" if fault == "clocks" else fault for fault in faults]
     if "clocks" in faults:
         faults = [fault for fault in faults if fault != "clock"]
-    parts = [_storm(rng, names, faults), story(rng, names)]
+    storm, story_part = _storm(rng, names, faults), story(rng, names)
+    parts: list[Iterable[Operation]] = [storm, story_part]
     if "limits" in settings and rng.random() < 0.7:
         # After a storm, nodes may keep all tombstones for ten minutes.
-        parts = [parts[1], iter([Run(10.0), Load(1.0)]), parts[0]]
+        parts = [story_part, [Run(10.0), Load(1.0)], storm]
     operations = (
         *(map(SetKey, names) if story is wrong_key else ()),
         *([AskForCopies()] if rng.random() < 0.3 else ()),

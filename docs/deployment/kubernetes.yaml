@@ -103,6 +103,8 @@ spec:
               value: http://$(POD).gossip-peers.$(NAMESPACE).svc:3001
             - name: GOSSIP_PUBLIC_URL
               value: ws://$(POD).gossip-peers.$(NAMESPACE).svc:3001/ws
+            - name: GOSSIP_MAX_STATE_BYTES
+              value: "480000000"
             # These three serve for any greater number of replicas too.
             - name: GOSSIP_BOOTSTRAP_PEERS
               value: >-
@@ -160,7 +162,7 @@ spec:
               cpu: 100m
               memory: 1Gi
             limits:
-              # Half of it is the default of GOSSIP_MAX_STATE_BYTES.
+              # Enough for the GOSSIP_MAX_STATE_BYTES above.
               memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false

@@ -9,7 +9,7 @@ from gossip.core.members.missing import Missing
 from gossip.core.members.probes import Probes
 from gossip.core.members.table import Table
 from gossip.core.posts.posts import Posts
-from gossip.core.replica.copies import Copies, Keeper
+from gossip.core.replica.copies import CopyRequests, Keeper
 from gossip.core.replica.handover import Handover
 from gossip.core.replica.repair import Repair
 from gossip.core.wire import messages
@@ -26,7 +26,7 @@ class Exchanges:
         sets: Mapping[str, Repair],
         *,
         handover: Handover,
-        copies: Copies,
+        copies: CopyRequests,
         keeper: Keeper,
         posts: Posts,
         probes: Probes,

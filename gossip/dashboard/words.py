@@ -306,6 +306,7 @@ REFUSED = {
     "heartbeat": "Heartbeats that were too many, too large or unsafe to forward",
     "id-taken": "Connections of legacy nodes with the id of a living member",
     "json": "Frames that are not JSON",
+    "keep-overloaded": "Requests for copies while too many were being stored",
     "key": "Keys that are too long or empty",
     "links": "Connections over the limit",
     "loopback-endpoint": "Members with a loopback address",

@@ -4,7 +4,7 @@ It returns the node's own entry objects, which never change, so other threads ma
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Protocol
 
@@ -196,7 +196,7 @@ class InProcessPort:
         if only_if is not None:
             await self._wait_for_catch_up()
         writes = (KeyWrite(key, value, only_if, lifetime),)
-        written = await self._driver.writers.write(writes, copies)
+        written = await self._write(writes, copies)
         return Written(written.result[0], written.copies)
 
     async def batch(
@@ -205,13 +205,21 @@ class InProcessPort:
         self._check_writable()
         if any(write.only_if is not None or write.skip_absent for write in writes):
             await self._wait_for_catch_up()
-        written = await self._driver.writers.write(writes, copies)
+        written = await self._write(writes, copies)
         return Written(list(written.result), written.copies)
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
         self._check_writable()
-        written = await self._driver.writers.write(entries, copies)
+        written = await self._write(entries, copies)
         return Written(len(written.result), written.copies)
+
+    async def _write(
+        self, writes: Sequence[KeyWrite | Entry], copies: Copies | None
+    ) -> Written[tuple[Entry, ...]]:
+        writers = self._driver.writers
+        if self._node.starting and (copies or writers.copies) != 1:
+            await self._wait_for_first_dials()
+        return await writers.write(writes, copies)
 
     def _check_writable(self) -> None:
         if self._shows:

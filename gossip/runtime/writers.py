@@ -55,7 +55,7 @@ class Writers:
         most: int,
         copies: Copies = 1,
     ) -> None:
-        self._copies = copies
+        self.copies = copies
         self._submit = submit
         self._refused = refused
         self._congested = congested
@@ -84,7 +84,7 @@ class Writers:
         Raises `WriteRefused`, `WriteUnconfirmed`, or `WriteUnanswered` if the node ends while the
         journal commits the batch. If the caller is cancelled, the batch may still be written.
         """
-        wanted = self._copies if copies is None else copies
+        wanted = self.copies if copies is None else copies
         if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value):
             reply = await self._replies[self._ask(writes, wanted)]
         else:

@@ -23,6 +23,7 @@ from tests.support.serving import SERVERS
 from tests.support.waiting import eventually
 
 KEY, OTHER_KEY = (write_key(new_key()) for _ in range(2))
+SOON = SETTINGS | {"GOSSIP_FOUND_AFTER": "1000"}
 
 
 @pytest.fixture
@@ -35,11 +36,12 @@ def start(tmp_path: Path) -> Iterator[Callable[..., NodeProcess]]:
         ) -> NodeProcess:
             port = free_port()
             directory = tmp_path / f"node-{port}"
-            node = NodeProcess(port, directory, launch=launch, settings=SETTINGS | settings)
+            node = NodeProcess(port, directory, launch=launch, settings=SOON | settings)
             give([node], key)
             ending.callback(node.kill)
             node.start()
-            node.wait_ready()
+            # A node that its bootstrap peer refuses is never ready.
+            eventually(lambda: node.client.is_ready() or "event=not_admitted" in node.tail())
             return node
 
         yield started

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from websockets.sync.client import connect
 
-from gossip.conf.cluster_key import new_key
+from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.replica.entries import Entry
 from tests.integration.test_admission import give
 from tests.support.client import Answer, Client
@@ -67,10 +67,9 @@ def test_the_first_read_at_a_new_node_waits_for_a_small_state(make: Make) -> Non
 
 def test_a_node_whose_bootstrap_peer_starts_later_founds_the_cluster(make: Make) -> None:
     later = make()
-    early = make(later)
-    early.start()
-    assert first_answer(lambda: create(early.client, "k")).status == 201
-    assert early.client.is_ready()
+    early = make(later, GOSSIP_FOUND_AFTER="1000")
+    early.bring_up()
+    assert create(early.client, "k").status == 201
     later.bring_up()
     eventually(lambda: later.client.read("k").status == 200)
 
@@ -134,8 +133,8 @@ def test_a_full_node_refuses_growth_and_opens_a_state_beyond_its_quota(make: Mak
 def test_a_node_with_a_wrong_key_denies_no_key_and_both_ends_say_why(make: Make) -> None:
     old = make()
     new = make(old, GOSSIP_NODE_NAME="replacement", GOSSIP_FOUND_AFTER="1000")
-    give([old], new_key())
-    give([new], new_key())
+    give([old], write_key(new_key()))
+    give([new], write_key(new_key()))
     old.bring_up()
     old.client.set("setting", "chosen")
     new.start()

@@ -5,9 +5,13 @@ from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
+from gossip.core.members.record import bound_id
+from gossip.core.members.rules import Admission
+from gossip.core.replica.standing import Standing
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.simulation.asking import denied, reasons, value, words
+from tests.support.meeting import KEY, rules
 
 GRACE = 120.0
 SETTINGS = {"tombstone_grace": GRACE, "tombstone_look": 10.0, "limits": Limits(tombstones=10)}
@@ -247,3 +251,52 @@ def test_a_newcomer_with_a_slow_clock_makes_nobody_withhold() -> None:
         cluster.run(0.2)
         assert all(host.node.ready for host in cluster.up)
     assert cluster.visible("own", b"1")
+
+
+def test_a_node_that_had_to_forget_its_own_deletes_still_revives_nothing() -> None:
+    cluster = Cluster(1, 3, settings=SETTINGS | {"max_state_bytes": 40_000, "lost_for": 100.0})
+    cluster.start(apart=1.0)
+    cluster.write("n000", "access", b"1")
+    cluster.run(700)
+    cluster.partition(["n002"], reset=True)
+    cluster.run(60)
+    forget_deletes(cluster, wait=False)
+    cluster.run(20)
+    for number in range(30):
+        cluster.write("n002", f"session {number}", None)
+        cluster.run(0.1)
+    cluster.run(2 * GRACE)
+    assert "n002" in {each.host for each in cluster.notices(NoticeKind.DELETES_FORGOTTEN)}
+    cluster.heal()
+    cluster.run(90)
+    assert [value(host, "access") for host in cluster.up] == [None, None, b"1"]
+
+
+def test_a_late_delete_of_an_owned_key_keeps_its_signature() -> None:
+    cluster = Cluster(1, 3, settings={"admission": rules(Admission.REQUIRE, KEY)})
+    for host in cluster.hosts.values():
+        host.disk.standing = Standing()
+    cluster.start(apart=1.0)
+    owner = cluster.hosts["n001"]
+    key = f"@{bound_id(bytes.fromhex(owner.node.overview(owner.clock()).me.node_key))}/status"
+    cluster.write("n001", key, b"1")
+    cluster.run(10)
+    assert cluster.visible(key, b"1")
+    cluster.partition(["n001"], reset=True)
+    cluster.write("n001", key, None)
+    cluster.run(100)
+    cluster.heal()
+    cluster.wait_for(lambda: cluster.visible(key, None), within=30, every=1)
+
+
+def test_a_stop_during_the_check_warns_that_keys_may_be_at_no_peer() -> None:
+    cluster = together(3)
+    cluster.partition(["n002"], reset=True)
+    cluster.write("n002", "only here", b"1")
+    forget_deletes(cluster)
+    cluster.world.network.conditions = Conditions(latency=0.05)
+    cluster.heal()
+    cluster.wait_for(lambda: not cluster.hosts["n002"].node.ready, within=90)
+    cluster.stop("n002")
+    cluster.run(2)
+    assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]

@@ -5,6 +5,7 @@ import pytest
 from gossip.core.effects import NoticeKind
 from gossip.core.events import RulesChanged
 from gossip.core.members.rules import Admission, Rules
+from gossip.core.replica.standing import Standing
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.support.meeting import KEY, OTHER_KEY, rules
@@ -90,7 +91,9 @@ def test_two_clusters_with_different_names_never_merge(keys: tuple) -> None:
     cluster = Cluster(1, 8, settings={"bootstrap": (url_of("n000"), url_of("n001"))})
     mode = Admission.REQUIRE if keys else Admission.OFF
     names = {name: "ab"[number % 2] for number, name in enumerate(cluster.hosts)}
-    for name in cluster.hosts:
+    for name, host in cluster.hosts.items():
+        # A node without the state founds nothing beside a bootstrap peer that refuses it.
+        host.disk.standing = Standing()
         cluster.start(name)
         change(cluster, name, Rules(cluster=names[name], mode=mode, keys=keys))
     cluster.run(60)

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
+from gossip.core.events import KeyWrite
 from gossip.core.members.rules import Admission, Rules
 from gossip.core.replica.conditions import Absent
 from gossip.sim.cluster import Cluster, url_of
@@ -196,3 +197,17 @@ def test_a_provisional_node_that_stops_warns_that_no_peer_has_its_writes() -> No
     cluster.stop("n002")
     cluster.run(2)
     assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]
+
+
+def test_a_restarted_node_takes_no_write_for_all_before_it_knows_all() -> None:
+    cluster = running(5)
+    cluster.world.network.conditions = Conditions(latency=0.02, jitter=0.05)
+    cluster.kill("n000")
+    cluster.run(80)
+    cluster.restart("n000")
+    host = cluster.hosts["n000"]
+    while not host.node.ready:
+        host.batch(KeyWrite("k", b"1"), copies="all")
+        cluster.run(0.005)
+    cluster.run(1)
+    assert value(host, "k") is None

@@ -134,7 +134,7 @@ def test_deleting_the_keys_that_filled_the_quota_makes_room_and_drops_no_tombsto
     write_all(cluster, "n000", first, None)
     assert (len(first), words(host)) == (164, [])
     second = fill("second")
-    assert len(second) == 81
+    assert len(second) == 82
     assert "164 remembered deletes" in reasons(host)[0]
     assert all(each.node.get(key) for key in first for each in cluster.up)
     cluster.run(grace + 20)

@@ -16,14 +16,14 @@ rest was deleted, or was acknowledged here and never spread. Nobody can tell whi
 stay *withheld*: a client of this node can read them, and no peer gets them until somebody writes
 them again.
 
-The store with the latest contact never withholds. So one node always serves the old entries, even
-if the whole cluster was off.
+The store with the latest contact does not withhold. So one node serves the old entries, even if the
+whole cluster was off.
 """
 
 from collections.abc import Iterator
 
 from gossip.core.context import Context
-from gossip.core.effects import NoticeKind
+from gossip.core.effects import ForgetEntry, NoticeKind
 from gossip.core.members.clocks import Clocks
 from gossip.core.naming import some
 from gossip.core.replica.entries import Entry
@@ -48,6 +48,7 @@ class Absence:
         self._clocks = clocks
         self._grace = int(context.config.tombstone_grace * 1000)
         self._margin = min(_MARGIN, self._grace // 4)
+        state.floor_lead = 2 * self._margin
         self.withheld: dict[str, Entry] = {}
         self.checking = False
         """Whether the withheld keys still include those that the peers have."""
@@ -66,14 +67,11 @@ class Absence:
         """Continue with what the last run stored."""
         standing = self._context.standing
         self._state.floor, self._state.contact = standing.floor, standing.contact or 0
-        if standing.floor:
-            # Earlier releases dropped tombstones beyond their contact.
-            self.cover(standing.floor)
         self.together = standing.together
         self._checked = standing.floor if standing.withheld else 0
         for entry in filter(None, map(self._state.get, standing.withheld)):
             # A later one was written just before the last run ended.
-            if entry.version <= self._state.contact:
+            if entry.version <= max(self._state.contact, standing.floor):
                 self._withhold(entry)
 
     # The contact
@@ -91,10 +89,6 @@ class Absence:
     def is_overdue(self, entry: Entry) -> bool:
         """Whether this is a tombstone that every peer should have by now."""
         return entry.value is None and entry.deleted_at < self._context.now.wall - self._margin
-
-    def cover(self, floor: int) -> None:
-        """Move the contact beyond a floor that this store has to have."""
-        self._state.contact = max(self._state.contact, floor + 2 * self._margin)
 
     def begin_contact(self) -> None:
         """Note that this store has met its cluster or founded one, unless it did so before."""
@@ -186,7 +180,8 @@ class Absence:
         floor = theirs.floor
         if theirs.stage is not Stage.COMPLETE or not self._state.contact:
             return False
-        if floor <= max(self.heard_until, self._state.floor, self._checked):
+        # Our own floor may be beyond our contact, and so may that of a peer that has copied us.
+        if floor <= max(self.heard_until, self._checked) or floor == self._state.floor:
             return False
         if floor > max(self._context.now.wall, self._clocks.of_peers()) - self._grace:
             # No sound node has such a floor.
@@ -194,7 +189,7 @@ class Absence:
         self.checking, self._checked = True, floor
         # Not in slices: the peer's next frame may ask for these entries.
         for entry in self._state.entries():
-            if entry.version <= floor and entry.lasts(self._context.now.wall):
+            if entry.version <= floor and not entry.deleted:
                 self._withhold(entry)
         return True
 
@@ -206,7 +201,7 @@ class Absence:
         """Note that we have caught up: tell the operator which keys no peer has."""
         if self.checking:
             self.checking = False
-            keys = list(self.withheld)
+            keys = self.kept()
             for first in range(0, len(keys), _A_LINE):
                 named = ", ".join(map(repr, keys[first : first + _A_LINE]))
                 self._context.notice(NoticeKind.KEYS_WITHHELD, f"{len(keys)} keys", named)
@@ -218,7 +213,8 @@ class Absence:
             return
         self._next_store = self._context.now.monotonic + _STORE_EVERY
         certain = self._clocks.certain()
-        self.withheld = {key: each for key, each in self.withheld.items() if each.lasts(certain)}
+        for expired in [each for each in self.withheld.values() if not each.lasts(certain)]:
+            self._context.emit(ForgetEntry(self.withheld.pop(expired.key)))
         self._context.remember(
             together=self.together,
             contact=self._state.contact or None,

@@ -88,7 +88,7 @@ class CatchUp:
         self._was_complete = False
         self._sources: dict[LinkId, _Source] = {}
         """By link, since a peer may return without its disk."""
-        self._waits = False
+        self._under_way = False
         """Whether a pull or a fetch of ours is under way."""
         self._storing = False
         """Whether we have everything, and wait for the store."""
@@ -114,7 +114,7 @@ class CatchUp:
         """`provisional` or `behind`, unless this node has the state."""
         if self.complete:
             return None
-        return "provisional" if self._stage is Stage.SEARCHING else "behind"
+        return "behind" if self._state.contact else "provisional"
 
     @property
     def unready(self) -> str | None:
@@ -227,7 +227,7 @@ class CatchUp:
 
     def _fetch(self) -> None:
         """Fetch from the next source, or end if none has more for us."""
-        if self._stage is not Stage.FETCHING or self._waits or self._storing:
+        if self._stage is not Stage.FETCHING or self._under_way or self._storing:
             return
         if self._replica.quota.short:
             return
@@ -255,7 +255,7 @@ class CatchUp:
             return
         # Stay with a source once we have pulled from it: under writes, each is the fullest in turn.
         link, source = max(wanted, key=lambda it: (-it[1].failures, it[1].pulls, it[1].entries))
-        self._waits = True
+        self._under_way = True
         self._repair.pull_from(link, partial(self._fetched, link, source))
 
     def _read(self, links: list[Link]) -> None:
@@ -264,13 +264,16 @@ class CatchUp:
         before = self._context.now.monotonic - _READ_AGAIN
         due = [(link, it) for link, it in sources if not it.pulls and it.failed_at <= before]
         if due:
-            self._waits = True
+            self._under_way = True
             self._read_legacy(due[0][0], partial(self._fetched, *due[0]))
-        elif sources and all(it.pulls for _, it in sources) and not self._dials.untried():
+            return
+        read = [it.pulls > 0 for _, it in sources]
+        # One that stays unreadable keeps its health reason, and is read in turns like the others.
+        if any(read) and (self._is_stalled() or (all(read) and not self._dials.untried())):
             self._end()
 
     def _fetched(self, link: Link, source: _Source, whole: bool) -> None:
-        self._waits = False
+        self._under_way = False
         if whole and not self._replica.quota.short:
             source.pulls += 1
             self._since = self._context.now.monotonic
@@ -297,7 +300,9 @@ class CatchUp:
             links = [link for link in context.links if link.id in self._sources]
             self._sources = {link.id: self._sources[link.id] for link in links}
             self._since = max([self._since, *(link.sync("data").gained_at for link in links)])
-            if self._was_complete and self._is_stalled() and not self._replica.absence.checking:
+            waited = context.now.monotonic - self._since
+            over = waited >= max(PATIENCE, context.config.found_after)
+            if over and self._was_complete and not self._replica.absence.checking:
                 # All nodes may have waited for one stranger, and none could complete the others.
                 self._found()
             self._fetch()

@@ -77,13 +77,13 @@ class _Write(msgspec.Struct, kw_only=True):
         return self.wanted <= self.stored
 
 
-class Copies:
+class CopyRequests:
     """The writer's end: asks peers to store entries, and counts their confirmations."""
 
     def __init__(
         self, context: Context, table: MemberList, replica: Replica, stale: Callable[[], str | None]
     ) -> None:
-        """`stale` returns `Node.stale`."""
+        """`stale` says why this node may not know all members, if so."""
         self._context = context
         self._table = table
         self._replica = replica

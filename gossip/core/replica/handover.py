@@ -19,6 +19,7 @@ from gossip.core.events import LinkId
 from gossip.core.links import Link
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
+from gossip.core.replica.absence import Absence
 from gossip.core.replica.copies import confirms
 from gossip.core.replica.repair import Repair
 from gossip.core.replica.roots import Root, Stage
@@ -35,7 +36,10 @@ _UNKNOWN = Root(0, "0", stage=Stage.SEARCHING)
 class Handover:
     """Both ends of a hand-over."""
 
-    def __init__(self, context: Context, table: MemberList, repair: Repair) -> None:
+    def __init__(
+        self, context: Context, table: MemberList, repair: Repair, absence: Absence
+    ) -> None:
+        self._absence = absence
         self._context = context
         self._table = table
         self._repair = repair
@@ -58,8 +62,8 @@ class Handover:
         """Ask the peers that need least time to store the rest. `HandedOver` follows."""
         self._leaving = True
         self._share.flush()
-        if withheld := self._context.standing.withheld:
-            detail = f"no peer has the {len(withheld)} withheld keys; keep the data directory"
+        if withheld := self._absence.withheld:
+            detail = f"{len(withheld)} withheld keys may be at no peer; keep the data directory"
             self._context.notice(NoticeKind.NOT_HANDED_OVER, self._context.config.node_id, detail)
         ours = self._share.state.root
         if ours.n == 0:

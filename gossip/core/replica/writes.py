@@ -18,7 +18,7 @@ from gossip.core.errors import WriteRefused
 from gossip.core.events import KEEP_EXPIRY, KeyWrite, RequestId, WriteRequested
 from gossip.core.members.clocks import Clocks
 from gossip.core.replica.conditions import Absent, All, Condition
-from gossip.core.replica.copies import Copies
+from gossip.core.replica.copies import CopyRequests
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import Replica, unsure_text
 from gossip.core.replica.roots import Stage
@@ -31,7 +31,9 @@ _NEW_ONLY = (Absent(), All((Absent(),)))
 class Writes:
     """Judges local writes, and keeps them until their commit ends."""
 
-    def __init__(self, context: Context, replica: Replica, clocks: Clocks, copies: Copies) -> None:
+    def __init__(
+        self, context: Context, replica: Replica, clocks: Clocks, copies: CopyRequests
+    ) -> None:
         self._context = context
         self._replica = replica
         self._state = replica.share.state

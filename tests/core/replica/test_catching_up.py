@@ -8,7 +8,7 @@ from gossip.core.replica.founding import SEARCH
 from gossip.core.replica.standing import NEW
 from tests.support.core import BOOTSTRAP, Subject, commits, dials, replies
 from tests.support.frames import WALL, exchange, join, root
-from tests.support.plain import STATE, alive, answer, fetches, keys, state
+from tests.support.plain import STATE, alive, answer, counting, fetches, keys, state
 
 
 def new() -> Subject:
@@ -98,3 +98,18 @@ def test_a_peer_that_asks_for_hand_overs_again_and_again_gets_one_pull() -> None
         subject.receive(1, exchange("a", "root", root=root(1), answer=True, leaving=True))
         subject.wait(6.0)
     assert subject.node.stats.pulls == 1
+
+
+def test_a_legacy_node_that_stays_unreadable_does_not_keep_a_new_node_behind() -> None:
+    subject = new()
+    subject.handle(DialFailed(BOOTSTRAP, refused=True))
+    subject.plain(1, "p")
+    subject.plain(2, "q")
+    subject.wait(0.3)
+    answer(subject, state(*keys(3), count=3))
+    for _ in range(0, int(PATIENCE) + 15, 5):
+        subject.receive(2, counting(1, "q"))
+        effects = answer(subject, None, url=STATE.replace("//p.", "//q.")) + alive(subject, 5, 3)
+        store(subject, effects)
+    assert subject.node.stale is None
+    assert subject.reasons()[0].startswith("fetch: q: ")

@@ -104,6 +104,7 @@ class Agreement:
             if peer in self._complete
             and faults.runs(peer, *span)
             and not case.says(peer, "withheld")
+            and not faults.during(peer, *span, Kind.WRONG_KEY)
         ]
         for key in [key for key, value in case.values[node].items() if value is None]:
             shown = [value for values in peers if (value := values.get(key)) is not None]

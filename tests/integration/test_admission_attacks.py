@@ -41,10 +41,17 @@ def start(tmp_path: Path) -> Iterator[Callable[..., NodeProcess]]:
             ending.callback(node.kill)
             node.start()
             # A node that its bootstrap peer refuses is never ready.
-            eventually(lambda: node.client.is_ready() or "event=not_admitted" in node.tail())
+            eventually(lambda: node.client.is_ready() or "refused: " in readiness(node))
             return node
 
         yield started
+
+
+def readiness(node: NodeProcess) -> str:
+    try:
+        return node.client.get("/readyz").body.decode()
+    except OSError:
+        return ""
 
 
 def url(port: int) -> str:

@@ -138,5 +138,5 @@ def test_deleting_the_keys_that_filled_the_quota_makes_room_and_drops_no_tombsto
     assert "164 remembered deletes" in reasons(host)[0]
     assert all(each.node.get(key) for key in first for each in cluster.up)
     cluster.run(grace + 20)
-    assert len(second + fill("third")) == 163
+    assert len(second + fill("third")) == 164
     assert cluster.equal()

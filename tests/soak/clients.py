@@ -95,7 +95,7 @@ class SoakClient:
             self._complain(key, answer)
         elif answer.status != 503 and time.monotonic() - began < PROMPT:
             value = _short(answer.json["data"]) if answer.status == 200 else None
-            self._recorder.add(Read(0.0, name, {key: value}), life)
+            self._recorder.add(Read(0.0, name, {key: value}, stale=_mark(answer)), life)
 
     def _write(self, key: str, value: object, ttl: int | None = None) -> None:
         name = self._node.name
@@ -126,10 +126,14 @@ class SoakClient:
         if answer.status == 200:
             health = answer.json["health"]
             healthy, reasons = health["status"] == "healthy", tuple(health["reasons"])
-            self._recorder.add(Health(0.0, name, ready, healthy, reasons), life)
+            self._recorder.add(Health(0.0, name, ready, healthy, reasons, _mark(answer)), life)
 
     def _complain(self, key: str, answer: Answer) -> None:
         self.odd.append(f"{key} at node {self._node.index}: {answer}")
+
+
+def _mark(answer: Answer) -> str | None:
+    return answer.headers.get("Gossip-Stale")
 
 
 def _short(value: Any) -> bytes | None:

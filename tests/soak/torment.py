@@ -8,7 +8,8 @@ from contextlib import ExitStack
 from datetime import datetime
 from random import Random
 
-from gossip.sim.history import Fault, Kind, Started
+from gossip.core.effects import NoticeKind
+from gossip.sim.history import Fault, Kind, Logged, Started
 from tests.soak.nodes import SoakNode
 from tests.soak.plan import STEPS, Disorder, Mishap, Wrong
 from tests.soak.recorder import Recorder
@@ -108,7 +109,10 @@ class Torment:
         add = self._recorder.add
         if mishap.wrong is Wrong.STOP:
             add(Fault(0.0, node.name, Kind.STOPPED))
+            logged = node.output.stat().st_size
             assert node.stop(STOPS_WITHIN) == 0, f"node {node.index} did not stop in order"
+            if b"not_handed_over" in node.output.read_bytes()[logged:]:
+                add(Logged(0.0, node.name, NoticeKind.NOT_HANDED_OVER))
             return
         add(Fault(0.0, node.name, Kind.KILLED))
         node.kill()

@@ -89,7 +89,10 @@ class Handover:
             self._share.say(link, RootExchange(self._share.state.root, answer=True, leaving=True))
         if self._asked:
             return
-        silent = any(map(self._table.being, (Status.SUSPECTED, Status.LOST)))
+        # A member whose link has just broken is not suspected yet.
+        linked = self._context.links.linked
+        unlinked = any(not linked(member.record.node_id) for member in self._table.native())
+        silent = unlinked or self._table.silent()
         # A store that is not complete may never have met its cluster.
         if self._received or self._broken or silent or not self._context.standing.complete:
             self._give_up()

@@ -41,7 +41,7 @@ def start(tmp_path: Path) -> Iterator[Callable[..., NodeProcess]]:
             ending.callback(node.kill)
             node.start()
             # A node that its bootstrap peer refuses is never ready.
-            eventually(lambda: node.client.is_ready() or "refused: " in readiness(node))
+            eventually(lambda: node.client.is_ready() or "refused" in readiness(node))
             return node
 
         yield started

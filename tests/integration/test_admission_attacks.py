@@ -23,6 +23,7 @@ from tests.support.serving import SERVERS
 from tests.support.waiting import eventually
 
 KEY, OTHER_KEY = (write_key(new_key()) for _ in range(2))
+SOON = SETTINGS | {"GOSSIP_FOUND_AFTER": "1000"}
 
 
 @pytest.fixture
@@ -35,14 +36,22 @@ def start(tmp_path: Path) -> Iterator[Callable[..., NodeProcess]]:
         ) -> NodeProcess:
             port = free_port()
             directory = tmp_path / f"node-{port}"
-            node = NodeProcess(port, directory, launch=launch, settings=SETTINGS | settings)
+            node = NodeProcess(port, directory, launch=launch, settings=SOON | settings)
             give([node], key)
             ending.callback(node.kill)
             node.start()
-            node.wait_ready()
+            # A node that its bootstrap peer refuses is never ready.
+            eventually(lambda: node.client.is_ready() or "refused" in readiness(node))
             return node
 
         yield started
+
+
+def readiness(node: NodeProcess) -> str:
+    try:
+        return node.client.get("/readyz").body.decode()
+    except OSError:
+        return ""
 
 
 def url(port: int) -> str:

@@ -149,7 +149,8 @@ REASONS = (
         " could die of it, so the named ones get only updates and deletes of the keys that they"
         " hold. They cannot take over from this node.",
         "Delete large values, or raise GOSSIP_LEGACY_MAX_STATE_BYTES on all nodes if the legacy"
-        " nodes have the memory. They then get the keys that they lack.",
+        " nodes have the memory. They then get the keys that they lack. Deleted and expired keys"
+        " count too, since a legacy node forgets none.",
     ),
     LOST,
     Word(

@@ -4,7 +4,7 @@ Theory of operation. A legacy node has no quota, and dies of a state that is too
 state is beyond `legacy_state_bytes`, it gets only the keys that it holds already: those that went
 to it before, and those that came from it.
 
-Each linked legacy node has one bit, and each key of our state at most one mask of these. So the
+Each listed legacy node has one bit, and each key of our state at most one mask of these. So the
 memory grows with our state, which has a quota, and not with what legacy nodes say.
 """
 
@@ -44,6 +44,10 @@ class Holdings:
         # While we fetch the state of native nodes, we do not know how large it is.
         context = self._context
         return self._too_large or (context.catching_up and bool(context.links.native()))
+
+    def peers(self) -> list[str]:
+        """The peers that hold or lack a key."""
+        return sorted(self._bits.keys() | self.lacking)
 
     def holds(self, peer: str, key: str) -> bool:
         """Whether this peer is known to hold the key."""

@@ -157,7 +157,7 @@ class Legacy:
         # Often it only opened another link. It may also have restarted, and lost all data.
         new = empty or len(self._context.links.to(record.node_id)) == 1
         self.introduce(link, record, new)
-        self.states.joined(record.node_id, new=new)
+        self.states.joined(record.node_id, new=new, empty=empty)
         if announced is not None and endpoint is None:
             why = f"it announces {announced} from another machine; set its GOSSIP_PUBLIC_URL"
             self.states.unreadable(record.node_id, why)

@@ -94,14 +94,15 @@ class LegacyStates:
 
     # Sending our state
 
-    def joined(self, node_id: str, *, new: bool) -> None:
-        """Send the whole state to a new legacy node."""
+    def joined(self, node_id: str, *, new: bool, empty: bool) -> None:
+        """Send the whole state to a new legacy node. `empty`: it says that it has no data."""
+        if empty:
+            self.holdings.forget(node_id)
         if new or node_id not in self._peers:
             peer = self._peers.setdefault(node_id, _Peer(iter(())))
-            self.holdings.forget(node_id)
             self.start_over(node_id)
             if self.holdings.restricted:
-                # It gets nothing until we have read which keys it holds.
+                # It gets no whole state, and may hold keys that we do not know of.
                 peer.new, peer.read = False, -1
                 self.holdings.lacking.add(node_id)
         self.send_rest(node_id)
@@ -189,6 +190,10 @@ class LegacyStates:
                 self._fetch(link, _PEERS)
         if not self._context.busy:
             self._read_due()
+        # A broken link alone proves no restart, and some peers cannot be read again.
+        for node_id in self.holdings.peers():
+            if self._table.get(node_id) is None:
+                self.holdings.forget(node_id)
         for node_id, peer in self._peers.items():
             if node_id in self.holdings.lacking and not (peer.new or self.holdings.restricted):
                 self._send_lacking(node_id, peer)
@@ -315,4 +320,3 @@ class LegacyStates:
         self._asked.discard(link.id)
         if link.peer is not None and not self._context.links.linked(link.peer):
             self._peers.pop(link.peer, None)
-            self.holdings.forget(link.peer)

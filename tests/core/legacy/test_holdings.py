@@ -114,3 +114,12 @@ def test_a_node_that_catches_up_sends_no_part_of_a_state_of_unknown_size() -> No
     subject.plain(1, "p")
     assert passed_on(subject, *keys(2)) == []
     assert (subject.node.catching_up, subject.value("k1")) == (True, b"1")
+
+
+def test_a_node_that_cannot_be_read_keeps_its_updates_over_a_new_link() -> None:
+    subject = outgrown()
+    subject.lose(1)
+    subject.accept(2)
+    subject.receive(2, plain_join("p") | {"version": 2})
+    changes = Entry("k0", 2, b"2"), Entry("k1", 2, None), Entry("new", 1, b"1")
+    assert passed_on(subject, *changes, link=2) == ["k0", "k1"]

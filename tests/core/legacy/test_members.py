@@ -3,8 +3,8 @@
 import pytest
 
 from gossip.core.context import CloseCode
-from gossip.core.effects import Effect, NoticeKind, SetTimer
-from gossip.core.events import DialFailed, ForgetRequested
+from gossip.core.effects import Effect, NoticeKind, SetTimer, StorePeer
+from gossip.core.events import DialFailed, ForgetRequested, Started
 from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, closed, dials, kinds, notices, sent
 from tests.support.frames import WALL, endpoint, heartbeat, join, message, names, row
@@ -261,3 +261,19 @@ def test_only_legacy_nodes_get_heartbeats() -> None:
     assert "heartbeat" not in kinds(effects, 1)
     assert subject.receive(2, heartbeat("p", ttl=1)) == []
     assert subject.receive(1, join("a")) == []
+
+
+def test_a_restarted_node_beside_signers_alone_ends_expired_keys() -> None:
+    first = Subject()
+    stored = [it.peer for it in first.plain(1, "p") if isinstance(it, StorePeer)]
+    subject = Subject(started=False)
+    day_ago = WALL - 86_400_000
+    subject.hold(Entry("k", day_ago, b"1", WALL - 5_000, day_ago))
+    subject.handle(Started(WALL, peers=tuple(stored)))
+    subject.plain(1, "p")
+    for _ in range(15):
+        signed = heartbeat("p", timestamp=subject.wall)
+        signed["data"]["auth"] = {"signature": "x"}
+        subject.receive(1, signed)
+        subject.wait(5)
+    assert subject.node.get("k").deleted

@@ -104,11 +104,14 @@ async def _events(
 def _event(kind: str, item: Message | Gap) -> bytes:
     if isinstance(item, Gap):
         return events.event("gap", {"from": item.sender})
-    about = {"from": item.sender, "topic": item.topic, "value": msgspec.Raw(item.value)}
+    about: dict[str, object] = {"from": item.sender, "topic": item.topic}
+    about["value"] = msgspec.Raw(item.value)
     if item.to:
         about["to"] = item.to
     if item.reply:
         about["reply"] = item.reply
+    if item.position:
+        about["position"] = item.position
     return events.event(kind, about)
 
 

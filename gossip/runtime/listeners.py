@@ -12,6 +12,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from gossip.core import posts
+from gossip.core.posts.items import Position
 from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
 from gossip.runtime.watchers import Kind, WatchCounts, Watchers
 
@@ -25,7 +26,7 @@ LISTENERS: Final = Kind("listener", descriptors=8)
 """Half as many as watchers if file descriptors are scarce, so that a quarter is left to others."""
 
 
-class Message(msgspec.Struct, frozen=True, weakref=True, tag=True):
+class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     """A message that reached this node."""
 
     sender: str
@@ -37,6 +38,22 @@ class Message(msgspec.Struct, frozen=True, weakref=True, tag=True):
     """The id of this node; None if the message is for all."""
     reply: str | None = None
     """The topic for replies, if the message is a query."""
+    position: Position | None = None
+    """Its place among the sender's messages for all. Equality does not depend on it."""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Message) and self._content == other._content
+
+    def __ne__(self, other: object) -> bool:
+        # The one that a `Struct` inherits compares identities.
+        return not self == other
+
+    def __hash__(self) -> int:
+        return hash(self._content)
+
+    @property
+    def _content(self) -> tuple[object, ...]:
+        return self.sender, self.topic, self.value, self.to, self.reply
 
     @property
     def data(self) -> Any:
@@ -131,4 +148,5 @@ def heard(item: posts.Message | posts.Gap) -> Message | Gap:
     """Return an item of the core as listeners get it."""
     if isinstance(item, posts.Gap):
         return Gap(item.sender)
-    return Message(item.sender, item.topic, item.value, item.to or None, item.reply or None)
+    to, reply = item.to or None, item.reply or None
+    return Message(item.sender, item.topic, item.value, to, reply, item.position)

@@ -28,6 +28,8 @@ WAIT: Final = 5.0
 SHORT_SILENCE: Final = 3.0 * HEARTBEAT
 """Seconds without a byte after which a listener of several nodes leaves one. It is longer than that
 of a watch, because a needless change loses messages."""
+RUNS: Final = 20_000
+"""Runs of senders whose last message a listener remembers: as many as a node lists members."""
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -73,6 +75,8 @@ class Listening(Hearing[Message | Gap]):
         self._urls = urls
         self._timeout = timeout
         self._is_connected = False
+        self._last: dict[tuple[str, int], list[int]] = {}
+        """By sender and run: the position of the last message."""
 
     def request(self) -> dict[str, Any]:
         has_others = self._nodes.count > 1
@@ -95,11 +99,26 @@ class Listening(Hearing[Message | Gap]):
             elif not self._is_connected:
                 raise UnexpectedAnswer(f"{self._urls[self._node]} sends events without a greeting")
             elif event.kind == "message":
-                yield _message(event, self._urls[self._node])
+                message = _message(event, self._urls[self._node])
+                if self._is_new(message.sender, event.data.get("position")):
+                    yield message
             elif event.kind == "gap":
                 yield Gap(event.data.get("from") or "")
             elif event.kind == "end":
                 raise Unavailable(_reason(event))
+
+    def _is_new(self, sender: str, position: list[int] | None) -> bool:
+        """Whether a message follows those that we have heard: the next node may lag."""
+        if not position:
+            return True
+        run = sender, position[0]
+        if position <= self._last.get(run, []):
+            return False
+        self._last.pop(run, None)
+        self._last[run] = position
+        if len(self._last) > RUNS:
+            del self._last[next(iter(self._last))]
+        return True
 
     def pause_after(self, error: Exception | None) -> float:
         error = error or Unavailable("the node ends the stream")

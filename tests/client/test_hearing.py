@@ -1,5 +1,7 @@
 """What a client makes of refusals and ends that a real node gives only under load or when old."""
 
+import json
+
 import pytest
 
 from gossipnode.client import AnswerLost, Congested, Gap, Unsupported, calls, messages
@@ -49,3 +51,18 @@ def test_a_query_that_the_node_cuts_short_is_not_sent_again() -> None:
         list(asking.receive(SLOW))
     with pytest.raises(AnswerLost):
         asking.pause_after(ended.value)
+
+
+def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> None:
+    def heard(*positions: tuple[int, int, int]) -> list[object]:
+        events = (
+            json.dumps({"from": "a", "topic": "t", "value": list(each), "position": each})
+            for each in positions
+        )
+        text = "".join(f"event: message\ndata: {each}\n\n" for each in events)
+        listening.begin()
+        return [tuple(each.value) for each in list(listening.receive(HELLO + text.encode()))[1:]]
+
+    listening = Listening("", ["http://a", "http://b"], 0, 10.0)
+    assert heard((7, 1, 0), (7, 2, 0)) == [(7, 1, 0), (7, 2, 0)]
+    assert heard((7, 1, 0), (7, 2, 0), (7, 2, 1), (9, 1, 0)) == [(7, 2, 1), (9, 1, 0)]

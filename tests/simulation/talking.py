@@ -3,6 +3,8 @@
 from collections import defaultdict
 from itertools import count
 
+from msgspec.structs import replace
+
 from gossip.core.posts import Gap, Message, Outgoing
 from gossip.sim.cluster import Cluster
 from gossip.sim.process import Process
@@ -17,6 +19,7 @@ class Talk:
         self._owed: defaultdict[Process, list[Message]] = defaultdict(list)
         """The messages that were sent while each listener was there."""
         self._sent: set[Message] = set()
+        self._positions = {}
         for host in cluster.up:
             self.heard(host.name).clear()
 
@@ -45,7 +48,11 @@ class Talk:
     def _judge(self, process: Process) -> int:
         heard, lost = process.messages, 0
         messages = [each for each in heard if isinstance(each, Message)]
-        assert self._sent.issuperset(messages), f"{process.name} got what nobody sent"
+        for each in messages:
+            content = replace(each, position=None)
+            assert content in self._sent, f"{process.name} got what nobody sent"
+            assert (each.position is None) == bool(each.to)
+            assert self._positions.setdefault(content, each.position) == each.position
         for sender, to in {(each.sender, each.to) for each in [*messages, *self._owed[process]]}:
             places = {
                 int(each.value): place

@@ -5,6 +5,9 @@ import msgspec
 CAPABILITY = "post1"
 """In the record of a node that receives and forwards messages."""
 
+Position = tuple[int, int, int]
+"""The run of the sender, the number of its frame, and the index in that: equal at every node."""
+
 
 class Outgoing(msgspec.Struct, frozen=True, gc=False):
     """A message of a local client. The caller has checked topics like keys."""
@@ -27,6 +30,8 @@ class Message(msgspec.Struct, frozen=True, gc=False):
     value: bytes
     to: str = ""
     reply: str = ""
+    position: Position | None = None
+    """None unless the message is for all."""
 
 
 class Gap(msgspec.Struct, frozen=True, gc=False):

@@ -20,7 +20,7 @@ from gossip.core.members.record import NodeKey, is_signed
 from gossip.core.members.rules import Admission
 from gossip.core.members.table import Table
 from gossip.core.posts.destinations import Destination, Destinations
-from gossip.core.posts.items import CAPABILITY, Message, Outgoing
+from gossip.core.posts.items import CAPABILITY, Message, Outgoing, Position
 from gossip.core.posts.routes import Routes
 from gossip.core.posts.senders import FRESH, Senders, is_borrowed
 from gossip.core.replica import values
@@ -95,15 +95,22 @@ class Posts:
             elif each.to != me:
                 item = Item(each.topic, Raw(each.value), each.reply)
                 by_destination.setdefault(each.to, []).append(to_json(item))
-        for to, items in by_destination.items():
-            self._send_items(to, items)
-        ours = (each for each in outgoing if each.to in ("", me))
-        self._senders.deliver(Message(me, m.topic, m.value, m.to, m.reply) for m in ours)
+        positions = {to: self._send_items(to, items) for to, items in by_destination.items()}
+        of_all = iter(positions.get("", ()))
+        self._senders.deliver(
+            Message(me, m.topic, m.value, m.to, m.reply, None if m.to else next(of_all, None))
+            for m in outgoing
+            if m.to in ("", me)
+        )
 
-    def _send_items(self, to: str, items: list[bytes]) -> None:
+    def _send_items(self, to: str, items: list[bytes]) -> list[Position]:
+        positions: list[Position] = []
         for start in range(0, len(items), MOST_POSTED):
             for page in pages(items[start : start + MOST_POSTED], self._limits.frame_sent - _NAMES):
-                self._route(self._post(to, self._destinations.advance(to), map(Raw, page)))
+                post = self._post(to, self._destinations.advance(to), map(Raw, page))
+                positions += ((post.run, post.n, index) for index in range(len(post.items)))
+                self._route(post)
+        return positions
 
     def _post(self, to: str, stream: Destination, items: Iterable[Raw] = ()) -> Post:
         """Return the frame that follows the last one of this stream; without items, its mark."""
@@ -220,7 +227,7 @@ class Posts:
         """Check the messages of a frame. Raises `FrameFault`: no node forwards an invalid one."""
         sender, limits, messages = member.record.node_id, self._limits, []
         try:
-            for text in map(bytes, post.items):
+            for index, text in enumerate(map(bytes, post.items)):
                 # Unknown fields are forwarded too, so they must be UTF-8 and of bounded depth.
                 item = _item(text.decode())
                 if values.depth_exceeds(text, limits.depth + 1):
@@ -228,7 +235,8 @@ class Posts:
                 if not all(fields.is_text(t, limits.key) for t in (item.topic, item.reply or "-")):
                     raise FrameFault("post")
                 value = values.normalise(bytes(item.value), limits)
-                messages.append(Message(sender, item.topic, value, post.to, item.reply))
+                position = None if post.to else (post.run, post.n, index)
+                messages.append(Message(sender, item.topic, value, post.to, item.reply, position))
         except (EntryFault, *MALFORMED):
             raise FrameFault("post") from None
         return tuple(messages)

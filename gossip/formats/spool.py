@@ -6,13 +6,15 @@ sound. The database also finds a key that comes twice. SQLite deletes it when it
 
 import sqlite3
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Final
 
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.steps import BULK_BYTES, in_steps
 from gossip.formats.scanning import refuse
 
 BATCH: Final = 200
-"""Entries in one query: 26 MB of the largest values."""
+"""Most entries in one query."""
 
 _COLUMNS: Final = "key, version, value, expires_at, timestamp, origin, signature"
 """In the order of the fields of `Entry`."""
@@ -79,5 +81,6 @@ class Spool:
         self._database.close()
 
     def _select(self, condition: str, key: str) -> list[Entry]:
-        query = f"SELECT {_COLUMNS} FROM entry WHERE {condition} ORDER BY key LIMIT {BATCH}"  # noqa: S608
-        return [Entry(*row) for row in self._database.execute(query, (key,))]
+        query = f"SELECT {_COLUMNS} FROM entry WHERE {condition} ORDER BY key"  # noqa: S608
+        with closing(self._database.execute(query, (key,))) as rows:
+            return next(in_steps((Entry(*row) for row in rows), BATCH, BULK_BYTES), [])

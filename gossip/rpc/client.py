@@ -320,6 +320,8 @@ async def _opened(place: Address, path: str) -> ClientConnection:
         "additional_headers": {"Authorization": authorization(place.secret)},
         "compression": None,
         "max_size": None,
+        # The library counts messages. What a slow reader has not taken must wait at the worker.
+        "max_queue": 1 if path == calls.STREAM else 16,
         "open_timeout": None,
         "close_timeout": CONNECT_WITHIN,
         "ping_interval": PING_INTERVAL,

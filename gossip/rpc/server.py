@@ -3,7 +3,7 @@
 import asyncio
 import errno
 import logging
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
 from functools import partial
 from hmac import compare_digest
@@ -28,8 +28,6 @@ from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
 from gossip.transport.client import SocketWire, carry
 from gossip.utils.log import get_logger
 
-_PART: Final = 1_048_576
-"""Bytes of values that end one message of a listing; the last value may exceed them."""
 STOP_WITHIN: Final = 0.5
 """Seconds that a stop waits until the answers are sent."""
 
@@ -217,8 +215,7 @@ class RpcServer:
 
     async def _entries(self, prefix: str, after: str) -> AsyncGenerator[list[Entry], None]:
         async for step in self._port.entries(prefix, after):
-            for part in _parts(step):
-                yield part
+            yield step
 
     async def _changes(
         self, interest: Interest, after: str | None
@@ -251,20 +248,6 @@ class RpcServer:
 def authorization(secret: str) -> str:
     """Return the header with which a process opens each connection."""
     return f"Bearer {secret}"
-
-
-def _parts(step: list[Entry]) -> Iterator[list[Entry]]:
-    """Split a step into messages of a megabyte: it may have fifty."""
-    part: list[Entry] = []
-    size = 0
-    for entry in step:
-        part.append(entry)
-        size += len(entry.value or b"")
-        if size >= _PART:
-            yield part
-            part, size = [], 0
-    if part:
-        yield part
 
 
 # At `INFO`, websockets would tell a host site's log of each client that comes and goes.

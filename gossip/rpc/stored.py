@@ -10,6 +10,7 @@ from django.db import connections
 
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.steps import STEP_BYTES
 from gossip.runtime.ports import STEP, Unavailable
 from gossip.stores.gaps import gap
 from gossip.stores.loading import load_entries, load_entry
@@ -44,7 +45,7 @@ class StoredEntries:
 
     async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`."""
-        steps = load_entries(STEP, prefix=prefix, after=after, alias=self._alias)
+        steps = load_entries(STEP, size=STEP_BYTES, prefix=prefix, after=after, alias=self._alias)
         while (step := await self._answer(partial(self._step, steps, prefix, after))) is not None:
             yield list(step)
             after = step[-1].key

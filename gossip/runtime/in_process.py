@@ -5,7 +5,6 @@ It returns the node's own entry objects, which never change, so other threads ma
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
-from itertools import islice
 from typing import Protocol
 
 import msgspec
@@ -17,6 +16,7 @@ from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
+from gossip.core.replica.steps import STEP_BYTES, in_steps
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
@@ -250,6 +250,6 @@ class InProcessPort:
 
 
 async def _steps(entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:
-    while step := list(islice(entries, STEP)):
+    for step in in_steps(entries, STEP, STEP_BYTES):
         yield step
         await asyncio.sleep(0)

@@ -22,6 +22,8 @@ SMALL_KEYS: Final = 50
 """Keys of a batch that needs no turn, unless it is larger than a single value may be."""
 LARGE_WAITING: Final = 100
 """Full batches that may wait for their answer; beyond it one is refused as `overloaded`."""
+SUBMITTED: Final = 128 * 1_048_576
+"""Bytes of all writes that the node has not answered: room for small ones beside the large."""
 PAUSE: Final = 0.5
 """Seconds that a full batch waits for congested links: a frozen peer must not stop an import."""
 _POLL: Final = 0.005
@@ -61,6 +63,9 @@ class Writers:
         self._congested = congested
         self._most = most
         self._replies: dict[RequestId, _Answer] = {}
+        self._sizes: dict[RequestId, int] = {}
+        self._submitted = 0
+        """The sum of `_sizes`. A write counts until its reply, even if its writer has left."""
         self._request_ids = count(1)
         self._turns = asyncio.Lock()
         self._turn: tuple[RequestId, asyncio.Future[None]] | None = None
@@ -103,6 +108,7 @@ class Writers:
         """Give a writer the answer of the node."""
         self.committing.discard(effect.request)
         self._made.discard(effect.request)
+        self._submitted -= self._sizes.pop(effect.request)
         reply = self._replies.pop(effect.request)
         if reply.done():  # the writer was cancelled
             return
@@ -163,7 +169,10 @@ class Writers:
 
     def _ask(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> RequestId:
         self._check(len(self._replies), self._most)
+        self._check(self._submitted, SUBMITTED)
         request = RequestId(next(self._request_ids))
+        self._sizes[request] = size = batch_size(writes)
+        self._submitted += size
         self._replies[request] = asyncio.get_running_loop().create_future()
         self._submit(WriteRequested(request, tuple(writes), copies))
         return request

@@ -13,10 +13,10 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
+from gossip.runtime.ports import STEP
 from gossip.runtime.writers import Written
-from gossip.services import asking
+from gossip.services import asking, listing
 from gossip.services.checks import LIMITS, checked_copies, checked_key, lifetime, value_text
-from gossip.services.listing import aslices, slices
 
 T = TypeVar("T")
 
@@ -107,16 +107,26 @@ async def adelete_prefix(
     and a key that is written meanwhile may stay. Raises what `aentries` and `abatch` raise.
     """
     count, copies = 0, checked_copies(copies)
-    async for step in aslices(prefix=_checked_prefix(prefix)):
-        count += len(step) if dry_run else _done(await abatch(_deletes(step), copies=copies))
-    return count
+    keys: list[str] = []
+
+    async def delete() -> int:
+        return len(keys) if dry_run else _done(await abatch(_deletes(keys), copies=copies))
+
+    # Keys are gathered, because a step of a listing may have a single large value.
+    async for entry in listing.aentries(prefix=_checked_prefix(prefix)):
+        keys.append(entry.key)
+        if len(keys) == STEP:
+            count += await delete()
+            keys.clear()
+    return count + await delete() if keys else count
 
 
 def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None = None) -> int:
     """`adelete_prefix` for threads."""
     asking.refuse_own_loop(asking.serving_port(), "adelete_prefix")
     copies = checked_copies(copies)
-    steps = slices(prefix=_checked_prefix(prefix))
+    keys = (entry.key for entry in listing.entries(prefix=_checked_prefix(prefix)))
+    steps = iter(lambda: list(islice(keys, STEP)), [])
     return sum(
         len(step) if dry_run else _done(batch(_deletes(step), copies=copies)) for step in steps
     )
@@ -142,8 +152,8 @@ async def _merge(entries: list[Entry], copies: Copies | None) -> Written[int]:
     return await asking.write(port, port.merge(entries, copies))
 
 
-def _deletes(entries: list[Entry]) -> list[Write]:
-    return [Write(entry.key, delete=True) for entry in entries]
+def _deletes(keys: list[str]) -> list[Write]:
+    return [Write(key, delete=True) for key in keys]
 
 
 def _done(results: list[Entry | None]) -> int:

@@ -23,7 +23,7 @@ class Listing(NamedTuple):
 def aslices(
     *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
 ) -> AsyncIterator[list[Entry]]:
-    """Like `aentries`, in steps of up to a few hundred entries, with `tombstones` or without.
+    """Like `aentries`, in steps of up to 500 entries or about 64 KiB, with `tombstones` or not.
 
     Other tasks run between two steps. In the event loop of a node in this process, the first step
     has the keys at the time of this call, so that they match what was read just before.

@@ -17,7 +17,7 @@ from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
 from gossip.stores.checking import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.rows import upsert_entries
-from gossip.stores.scanning import Placed, delete_row, select_keys, select_rows
+from gossip.stores.scanning import Placed, delete_row, select_behind, select_keys
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -26,14 +26,14 @@ _AT_ONCE: Final = 500
 """Rows in one query."""
 
 
-def move_aside(alias: str, rows: Iterable[Placed]) -> list[Entry]:
-    """Move the damaged ones of these rows aside; return the entries of the others."""
-    sound = []
+def move_aside(alias: str, rows: Iterable[Placed]) -> set[str]:
+    """Move the damaged ones of these rows aside; return the keys of the others."""
+    sound = set()
     for place, row in rows:
         if (entry := _sound_or_kept(alias, row)) is None:
             delete_row(alias, place)
         else:
-            sound.append(entry)
+            sound.add(entry.key)
     return sound
 
 
@@ -43,10 +43,7 @@ def replace_damaged(alias: str, entries: Sequence[Entry]) -> int:
     Returns how many they were.
     """
     keys = list({entry.key: None for entry in entries})
-    sound: set[str] = set()
-    for start in range(0, len(keys), _AT_ONCE):
-        rows = select_keys(alias, keys[start : start + _AT_ONCE])
-        sound.update(entry.key for entry in move_aside(alias, rows))
+    sound = move_aside(alias, select_keys(alias, keys))
     return upsert_entries(alias, [entry for entry in entries if entry.key not in sound])
 
 
@@ -90,8 +87,9 @@ def mend_index(alias: str) -> None:
             raise DatabaseError(f"the file is malformed: {indexed - copied:,} rows are missing")
         # Without a condition SQLite empties table and index, and does not compare them.
         cursor.execute("DELETE FROM gossip_entry")
-        for start in range(0, copied, _AT_ONCE):
-            rows = select_rows(alias, "WHERE rowid > %s LIMIT %s", (start, _AT_ONCE), "gossip_copy")
+        last = None
+        while rows := select_behind(alias, last, _AT_ONCE, "gossip_copy"):
+            last = rows[-1]
             upsert_entries(alias, filter(None, [_sound_or_kept(alias, row) for _, row in rows]))
         cursor.execute("DROP TABLE gossip_copy")
 

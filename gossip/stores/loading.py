@@ -16,6 +16,7 @@ from django.db import connections, transaction
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
+from gossip.core.replica.steps import BULK_BYTES
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.stores.checking import Row, RowDamaged, entry_from_row, key_of
@@ -29,7 +30,7 @@ from gossip.utils.log import get_logger
 log = get_logger()
 
 BATCH = 1_000
-"""Entries loaded at a time, so that the caller can pause in between."""
+"""Most entries loaded at a time, so that the caller can pause in between."""
 
 
 class Life(NamedTuple):
@@ -61,17 +62,20 @@ def load_damaged(*, alias: str = "default") -> tuple[str, ...]:
 
 
 def load_entries(
-    batch: int = BATCH, *, prefix: str = "", after: str = "", alias: str = "default"
+    batch: int = BATCH,
+    *,
+    size: int = BULK_BYTES,
+    prefix: str = "",
+    after: str = "",
+    alias: str = "default",
 ) -> Iterator[tuple[Entry, ...]]:
-    """Yield all entries with their hashes, tombstones included, ordered by key, `batch` at a time:
-    those whose keys have this prefix and follow `after`.
+    """Yield the entries whose keys have this prefix and follow `after`, ordered by key.
 
-    Each step is a separate query, and may run in a different thread.
+    They have their hashes, and include tombstones. A step ends at `batch` entries or `size` bytes.
+    Each is a separate query, and may run in a different thread.
     """
-    while entries := _batch(prefix, after, batch, alias):
+    while entries := _batch(prefix, after, batch, size, alias):
         yield entries
-        if len(entries) < batch:
-            return
         after = entries[-1].key
 
 
@@ -141,10 +145,10 @@ def _sound_behind(last: Placed | None, limit: int, alias: str) -> tuple[list[Ent
     return [], None
 
 
-def _batch(prefix: str, after: str, limit: int, alias: str) -> tuple[Entry, ...]:
+def _batch(prefix: str, after: str, most: int, size: int, alias: str) -> tuple[Entry, ...]:
     with _reading(alias):
-        clauses = "WHERE key >= %s AND key > %s ORDER BY key LIMIT %s"
-        rows = select_rows(alias, clauses, (prefix, after, limit))
+        clauses = "WHERE key >= %s AND key > %s ORDER BY key"
+        rows = select_rows(alias, clauses, (prefix, after), most, size=size)
     # The keys are in order, so those with the prefix come first.
     wanted = takewhile(lambda placed: str(placed[1][0]).startswith(prefix), rows)
     return tuple(_entry(row, alias) for _, row in wanted)

@@ -4,21 +4,32 @@ import sqlite3
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from operator import length_hint
 from typing import Any, Final
 
 from django.db import connections
 
 from gossip.columns import escaped, unescaped
+from gossip.core.replica.steps import BULK_BYTES, first_step
 from gossip.stores.checking import Row
 from gossip.stores.rows import ENTRY_COLUMNS
 
 _COLUMNS: Final = ", ".join((*ENTRY_COLUMNS, "signature"))
 
-# `textsend` returns the bytes of a text without looking at them.
-_ON_SERVER: Final = (
-    "textsend(key), version, textsend(value), expires_at, timestamp, textsend(origin), value_hash,"
-    " entry_hash, textsend(signature)"
-)
+# The driver fetches a whole result, so the server has to end the step. `octet_length` reads no
+# value, and `textsend` returns the bytes of a text without looking at them.
+_ON_SERVER: Final = """
+    SELECT place::text, textsend(key), version, textsend(value), expires_at, timestamp,
+        textsend(origin), value_hash, entry_hash, textsend(signature)
+    FROM (
+        SELECT *, sum(octet_length(key) + coalesce(octet_length(value), 0))
+            OVER (ORDER BY key ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS ahead
+        FROM (SELECT ctid AS place, * FROM {table} {clauses} LIMIT %s) AS chosen
+    ) AS measured
+    WHERE coalesce(ahead, 0) < %s ORDER BY key
+"""
+_KEYS: Final = 500
+"""Keys in one query: old versions of SQLite take 999 parameters."""
 
 lenient: Final = partial(str, encoding="utf-8", errors="surrogateescape")
 """Decodes any bytes; those that are not UTF-8 become lone surrogates."""
@@ -28,37 +39,51 @@ Placed = tuple[Any, Row]
 
 
 def select_rows(
-    alias: str, clauses: str, parameters: Sequence[str | int] = (), table: str = "gossip_entry"
+    alias: str,
+    clauses: str,
+    parameters: Sequence[str | int],
+    most: int,
+    *,
+    size: int = BULK_BYTES,
+    table: str = "gossip_entry",
 ) -> list[Placed]:
-    """Return the rows that these clauses of SQL select, such as `WHERE key = %s`."""
+    """Return the first step of the rows that these clauses of SQL select: see `first_step`.
+
+    Only an empty step says that no row is left.
+    """
     connection = connections[alias]
     with connection.cursor() as cursor:
         if connection.vendor == "sqlite":
             with _leniently(connection.connection):
                 cursor.execute(f"SELECT rowid, {_COLUMNS} FROM {table} {clauses}", parameters)  # noqa: S608
-                return [(row[0], row[1:]) for row in cursor.fetchall()]
+                return [(row[0], row[1:]) for row in first_step(iter(cursor), most, size, _length)]
         stored = [escaped(each) if isinstance(each, str) else each for each in parameters]
-        cursor.execute(f"SELECT ctid::text, {_ON_SERVER} FROM {table} {clauses}", stored)  # noqa: S608
+        cursor.execute(_ON_SERVER.format(table=table, clauses=clauses), [*stored, most, size])
         return [_from_server(*row) for row in cursor.fetchall()]
 
 
-def select_behind(alias: str, last: Placed | None, limit: int) -> list[Placed]:
+def select_behind(
+    alias: str, last: Placed | None, most: int, table: str = "gossip_entry"
+) -> list[Placed]:
     """Return the rows that follow a sound one, or the first rows, in the order that is fastest."""
     if connections[alias].vendor == "sqlite":
         # In the order of the file: by key, SQLite would read most pages many times.
-        return select_rows(
-            alias, "WHERE rowid > %s ORDER BY rowid LIMIT %s", (last[0] if last else 0, limit)
-        )
-    return select_rows(
-        alias, "WHERE key > %s ORDER BY key LIMIT %s", (last[1][0] if last else "", limit)
-    )
+        clauses, behind = "WHERE rowid > %s ORDER BY rowid", last[0] if last else 0
+    else:
+        clauses, behind = "WHERE key > %s ORDER BY key", last[1][0] if last else ""
+    return select_rows(alias, clauses, (behind,), most, table=table)
 
 
-def select_keys(alias: str, keys: Sequence[str]) -> list[Placed]:
-    """Return the rows of these keys, at most 999 of them."""
-    if not keys:
-        return []
-    return select_rows(alias, f"WHERE key IN ({', '.join(['%s'] * len(keys))})", keys)
+def select_keys(alias: str, keys: Sequence[str]) -> Iterator[Placed]:
+    """Yield the rows of these keys. The caller may write between two of them."""
+    for start in range(0, len(keys), _KEYS):
+        left = set(keys[start : start + _KEYS])
+        while left:
+            clauses = f"WHERE key IN ({', '.join(['%s'] * len(left))})"
+            rows = select_rows(alias, clauses, sorted(left), _KEYS)
+            yield from rows
+            found = left.intersection(row[0] for _, row in rows)
+            left = left - found if found else set()
 
 
 def delete_row(alias: str, place: Any) -> None:
@@ -76,6 +101,12 @@ def _leniently(driver: sqlite3.Connection) -> Iterator[None]:
         yield
     finally:
         driver.text_factory = usual
+
+
+def _length(placed: Sequence[Any]) -> int:
+    """Return the length of key and value, which in a damaged row may be numbers."""
+    _, key, _, value, *_ = placed
+    return length_hint(key) + length_hint(value)
 
 
 def _from_server(place: str, *row: Any) -> Placed:

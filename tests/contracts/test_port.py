@@ -302,6 +302,13 @@ async def test_a_read_in_steps_returns_each_lasting_key_once_despite_new_writes(
     assert changed in await held(port)
 
 
+async def test_a_step_of_a_read_of_a_real_node_has_few_large_values() -> None:
+    async with in_process() as subject:
+        for number in range(5):
+            await subject.port.write(f"k{number}", b'"%b"' % (b"x" * 40_000))
+        assert [len(step) async for step in subject.port.entries()] == [2, 2, 1]
+
+
 async def test_other_tasks_have_their_turn_between_two_steps_of_a_read(port: NodePort) -> None:
     await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(2 * STEP)))
     reading, turn = port.entries(), asyncio.Event()

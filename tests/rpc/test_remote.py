@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from django.db import connections
 from pytest_django.plugin import DjangoDbBlocker
 
 from gossip.core.errors import WriteUnanswered, WriteUnconfirmed
@@ -273,3 +274,10 @@ async def test_a_node_is_found_before_its_first_dials_have_settled(
     assert world.remote.client.connected
     await world.stop()
     await world.remote.close()
+
+
+async def test_a_listing_from_the_database_has_few_large_values_in_a_step(world, alias):
+    large = [Entry(f"large{number}", 1, b'"%b"' % (b"x" * 40_000)) for number in range(5)]
+    await asyncio.to_thread(lambda: (upsert_entries(alias, large), connections[alias].close()))
+    await world.stop()
+    assert [len(step) async for step in world.remote.entries("large")] == [2, 2, 1]

@@ -86,3 +86,22 @@ async def test_a_stop_tells_each_writer_how_far_its_write_got() -> None:
     writers.dismiss()
     errors = await asyncio.gather(*tasks, return_exceptions=True)
     assert list(map(type, errors)) == [WriteUnconfirmed, WriteUnanswered, WriteRefused]
+
+
+async def test_single_writes_are_bounded_in_bytes_even_if_their_writers_leave(monkeypatch):
+    monkeypatch.setattr(module, "SUBMITTED", 2_000)
+    asked = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    write = [KeyWrite("k", b"1" * 1_000)]
+    tasks = [asyncio.create_task(writers.write(write)) for _ in range(2)]
+    await until(lambda: len(asked) == 2)
+    tasks[0].cancel()
+    await asyncio.wait(tasks[:1])
+    with pytest.raises(WriteRefused, match="too many"):
+        await asyncio.wait_for(writers.write(write), 5)
+    writers.reply(Reply(asked[0].request))
+    tasks.append(asyncio.create_task(writers.write(write)))
+    await until(lambda: len(asked) == 3)
+    for each in asked[1:]:
+        writers.reply(Reply(each.request))
+    await asyncio.gather(*tasks[1:])

@@ -6,7 +6,7 @@ two keys that differ must look different.
 
 import json
 import re
-from typing import Final
+from typing import Final, Protocol
 
 _CONTROLS: Final = (
     r"\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff\ud800-\udfff"
@@ -25,6 +25,18 @@ _is_blank: Final = re.compile(
 _escapes: Final = re.compile(
     r"\\ud[89ab][0-9a-f]{2}\\ud[c-f][0-9a-f]{2}|\\u(?!d[89a-f])[0-9a-f]{4}"
 ).sub
+
+
+class _Stream(Protocol):
+    def isatty(self) -> bool: ...
+
+
+def for_stream(text: str, stream: _Stream) -> str:
+    """Return what to write to this stream: `in_text` for a terminal, else the exact text.
+
+    Whatever a command prints of keys, values, files or nodes passes here, or `in_line`.
+    """
+    return in_text(text) if stream.isatty() else text
 
 
 def in_text(text: str) -> str:

@@ -4,19 +4,22 @@ import json
 import time
 from argparse import Namespace
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import groupby, takewhile
 from typing import Final, cast
 
 from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
+from gossip.core.replica.entries import MAX_VERSION, Entry
+from gossip.core.replica.owners import OWNED, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.management.terminating import exit_at_sigterm
 from gossip.management.transfer.options import STANDARD, Options
-from gossip.management.transfer.plan import Plan, owner_of
+from gossip.management.transfer.plan import Plan
 from gossip.management.transfer.progress import Progress
 from gossip.management.transfer.sources import checked
-from gossip.management.transfer.targets import replacing
+from gossip.management.transfer.targets import replacing, writer
 from gossipnode.cli.asking import node, parsed_copies
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.text import tell
@@ -42,6 +45,8 @@ _LONGEST_TTL: Final = 3_155_760_000
 """Seconds that a node takes at most."""
 _DAMAGED: Final = "is damaged, and no peer has replaced it yet"
 """Tells the 503 for one damaged key from that of a node that cannot answer at all."""
+_AHEAD: Final = "is too far ahead"
+"""Likewise for a version that the node does not take."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -66,8 +71,9 @@ def transfer(name: str, given: Namespace) -> None:
 def _export(client: Client, file: str, prefix: str) -> str:
     progress, count = Progress("exported"), 0
     with replacing(file) as target:
+        write = writer(target)
         for line in client.export(prefix):
-            target.write(line)
+            write(line)
             count += _is_entry(line)
             progress.at(count)
     return f"exported {count:,} entries"
@@ -81,9 +87,10 @@ def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
     if not plan.spool:
         # A wrong URL is an error even with nothing to write.
         client.health()
-    elif plan.merges and plan.options.dry_run:
-        _compare_versions(client, plan)
-    elif not plan.merges and (plan.options.dry_run or not plan.options.overwrite):
+    elif plan.options.dry_run:
+        client.check_writable(merge=plan.merges, copies=copies)
+        (_try_merge if plan.merges else _try_writes)(client, plan)
+    elif not plan.merges and not plan.options.overwrite:
         _compare_values(client, plan)
     if plan.options.dry_run:
         return plan.print_dry_run()
@@ -96,13 +103,57 @@ def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
     return plan.finish(changed)
 
 
-def _compare_versions(client: Client, plan: Plan) -> None:
+# Only the node knows its mode of admission. So a dry run asks it, with batches that cannot change
+# anything: each has a version that no node ever takes or holds.
+
+
+def _try_merge(client: Client, plan: Plan) -> None:
+    """Drop the entries that are not newer, and raise what the node would refuse."""
+    if (key := _compare_versions(client, plan)) is None:
+        return
+    try:
+        client.merge([encode_entry(Entry(key, MAX_VERSION, b"null"))], copies=1)
+    except Unavailable as error:
+        # A node looks at the signature first. So this one asks for none.
+        if _AHEAD not in str(error):
+            raise
+
+
+def _try_writes(client: Client, plan: Plan) -> None:
+    """Drop the entries that would not be written, and raise what the node would refuse."""
+    _compare_values(client, plan)
+    for owner, entries in groupby(plan.spool.entries(OWNED), lambda entry: owner_of(entry.key)):
+        if owner is None:
+            continue
+        key = next(entries).key
+        never = Write(f"{owner}-" if key == owner else owner, None, if_version=MAX_VERSION)
+        try:
+            with suppress(ConditionFailed):
+                client.batch([Write(key, None), never])
+        except Refused as error:
+            if not _is_for_owner(error):
+                raise
+            plan.drop_owned(owner)
+
+
+def _is_for_owner(error: Refused) -> bool:
+    """Return whether a batch of one node's keys was refused because they belong to that node."""
+    return error.key is not None and not isinstance(error, StateFull)
+
+
+def _compare_versions(client: Client, plan: Plan) -> str | None:
+    """Drop the entries that are not newer. Return a key that lacks the signature of its owner."""
+    forged, wall = None, int(time.time() * 1_000)
     lines = client.export(_common_prefix(*plan.spool.span()))
     for line in Progress("compared").through(lines):
         if _is_entry(line):
             held = decode_entry(line, Limits())
             if (entry := plan.spool.get(held.key)) is not None:
                 plan.compare(entry, held)
+                if forged is None and is_forged(entry, held, wall):
+                    forged = entry.key
+    unsigned = (entry.key for entry in plan.spool.entries(OWNED) if is_forged(entry, None, wall))
+    return forged or next(unsigned, None)
 
 
 def _compare_values(client: Client, plan: Plan) -> None:
@@ -189,7 +240,7 @@ class _Sender:
                 for batch in in_batches(writes):
                     self._write_batch(batch)
             except Refused as error:
-                if owner is None or error.key is None or isinstance(error, StateFull):
+                if owner is None or not _is_for_owner(error):
                     raise
                 self._plan.drop_owned(owner)
                 self._open = 0

@@ -65,6 +65,11 @@ def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
     return Call(read, "POST", "gossip/batch", body=_body(b"entries", lines, copies), copies=copies)
 
 
+def empty(copies: Copies | None, *, merges: bool) -> Call[Any]:
+    """Write or merge nothing. The node checks token and copies all the same."""
+    return merge((), copies) if merges else batch((), copies)
+
+
 def checked_prefix(prefix: str) -> str:
     """Return the prefix of keys to delete. Raises `BadRequest`."""
     if not prefix:

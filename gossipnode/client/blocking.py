@@ -129,6 +129,10 @@ class Client:
         """
         return self._call(batches.merge(lines, copies)) if lines else 0
 
+    def check_writable(self, *, merge: bool = False, copies: Copies | None = None) -> None:
+        """Raise what any `batch` would raise now, or with `merge` any merge. Writes nothing."""
+        self._call(batches.empty(copies, merges=merge))
+
     def export(self, prefix: str = "") -> Iterator[bytes]:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
         export = batches.Export(prefix)

@@ -107,6 +107,10 @@ class AsyncClient:
         """Merge one batch of the entries of an export; return how many were newer."""
         return await self._call(batches.merge(lines, copies)) if lines else 0
 
+    async def check_writable(self, *, merge: bool = False, copies: Copies | None = None) -> None:
+        """See `Client.check_writable`."""
+        await self._call(batches.empty(copies, merges=merge))
+
     async def export(self, prefix: str = "") -> AsyncIterator[bytes]:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
         export = batches.Export(prefix)

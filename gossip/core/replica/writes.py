@@ -20,6 +20,7 @@ from gossip.core.members.clocks import Clocks
 from gossip.core.replica.conditions import Absent, All, Condition
 from gossip.core.replica.copies import CopyRequests
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.owners import forgery
 from gossip.core.replica.replica import Replica, unsure_text
 from gossip.core.replica.roots import Stage
 from gossip.core.replica.state import size_of
@@ -141,7 +142,7 @@ class Writes:
             return None
         match self._replica.objection(entry, held):
             case "owner":
-                raise WriteRefused("owner", f"{key!r} lacks the signature of its owner", key)
+                raise forgery(key)
             case "version":
                 raise WriteRefused("clock", f"the version of {key!r} is too far ahead", key)
             case "floor":

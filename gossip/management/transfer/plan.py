@@ -1,6 +1,5 @@
 """What an import is going to write, and how it tells the operator."""
 
-import re
 import sys
 import time
 from collections import Counter
@@ -8,21 +7,15 @@ from typing import Final
 
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.owners import owner_of
 from gossip.formats.spool import Spool
 from gossip.management.transfer.options import Options
 from gossip.utils.escaping import in_line
 
-_owned = re.compile("@0x[0-9a-f]{64}/").match
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
 _NAMED: Final = 100
 """Damaged keys that a message names."""
-
-
-def owner_of(key: str) -> str | None:
-    """Return the prefix of a key that belongs to a node; None for any other key."""
-    found = _owned(key)
-    return found[0] if found else None
 
 
 class DamagedKeys:

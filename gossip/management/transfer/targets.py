@@ -1,7 +1,7 @@
 """The file that an export writes."""
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import NamedTemporaryFile
@@ -9,6 +9,7 @@ from typing import BinaryIO
 
 from gossip.management.transfer.options import STANDARD
 from gossip.stores.files import sync, sync_path
+from gossip.utils.escaping import in_text
 
 
 @contextmanager
@@ -39,3 +40,13 @@ def replacing(file: str) -> Iterator[BinaryIO]:
     # A directory that we may write to but not list cannot be flushed.
     with suppress(PermissionError):
         sync_path(path.parent)
+
+
+def writer(target: BinaryIO) -> Callable[[bytes], object]:
+    """Return what writes lines of an export: exactly, or for a terminal with more escapes.
+
+    JSON allows some control characters in a string. Their escapes mean the same.
+    """
+    if not target.isatty():
+        return target.write
+    return lambda lines: target.write(in_text(lines.decode(errors="surrogateescape")).encode())

@@ -1,0 +1,68 @@
+"""Every way to import agrees on a key that belongs to another node."""
+
+import json
+
+import pytest
+
+from gossip.conf.cluster_key import new_key, write_key
+from tests.support.asked_node import url
+from tests.support.command import Script
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+
+KEY = f"@0x{'ab' * 32}/status"
+UNSIGNED = json.dumps(
+    [
+        {"format": "gossipnode-state", "release": 1},
+        {"key": KEY, "value": "edited", "version": 5},
+        {"key": "plain", "value": 1, "version": 5},
+        {"entries": 2},
+    ]
+)
+
+
+@pytest.fixture(scope="module")
+def strict(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("strict")
+    (directory / "keys").write_text(write_key(new_key()))
+    settings = {"GOSSIP_CLUSTER_KEYS_FILE": str(directory / "keys")}
+    with NodeProcess(free_port(), directory / "node", settings=settings) as node:
+        yield node
+
+
+@pytest.fixture
+def local(strict, tmp_path):
+    return Script("", tmp_path, GOSSIP_DATA_DIR=str(tmp_path / "local"), **strict.settings)
+
+
+@pytest.mark.parametrize("dry", [[], ["--dry-run"]])
+def test_an_unsigned_entry_is_refused_locally_and_by_url(strict, local, dry):
+    for way in ([], ["--url", url(strict)]):
+        done = local("import", "-", *way, *dry, given=UNSIGNED)
+        assert done.code != 0
+        assert f"{KEY!r} lacks the signature of its owner" in done.errors
+    assert strict.client.data(KEY) == {}
+    assert "value" not in local("export", "-").output
+
+
+def test_a_signed_entry_is_imported_locally(strict, local):
+    own = Script("", local.directory, GOSSIP_DATA_DIR=str(strict.data_dir))
+    key = f"@{own('identity').output.split()[0]}/status"
+    assert local("--url", url(strict), "set", key, "signed", "--ttl", "600").code == 0
+    export = local("export", "-", "--url", url(strict)).output
+    assert "1 were newer" in local("import", "-", "--prefix", key, given=export).errors
+
+
+def test_a_dry_run_of_a_restore_leaves_out_what_the_restore_leaves_out(strict, local):
+    for way in ([], ["--url", url(strict)]):
+        done = local("import", "-", "--restore", "--dry-run", *way, given=UNSIGNED)
+        assert (done.output, "only their own node" in done.errors) == ("plain\n", True)
+
+
+@pytest.mark.parametrize("how", [[], ["--restore"]])
+def test_a_dry_run_passes_where_nobody_asks_for_signatures_and_writes_nothing(node, script, how):
+    asked = ("import", "-", "--dry-run", *how, "--url", url(node))
+    done = script(*asked, given=UNSIGNED)
+    assert (done.code, done.output) == (0, f"{KEY}\nplain\n")
+    assert "2 copies were asked for" in script(*asked, "--copies", "2", given=UNSIGNED).errors
+    assert node.client.data() == {}

@@ -4,7 +4,6 @@ Our own events come from structlog, those of libraries from `logging`; both get 
 """
 
 import logging
-import sys
 from typing import Any, Final
 
 import structlog
@@ -12,6 +11,7 @@ from structlog.typing import EventDict, Processor
 
 from gossip.utils.escaping import in_line
 from gossip.utils.log import NAME
+from gossip.utils.stderr import unblocked
 
 _LEVELS_OF_LIBRARIES: Final = {
     # Logs a line for each connection or refused request, so strangers could fill the log.
@@ -75,7 +75,7 @@ def _show_own_events(level: str) -> None:
 
 def _handler(*for_records: Processor) -> logging.Handler:
     """Return a handler for standard error; `for_records` make events of plain records."""
-    handler = logging.StreamHandler(sys.stderr)
+    handler = logging.StreamHandler(unblocked())
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
             foreign_pre_chain=for_records,

@@ -4,6 +4,8 @@ import subprocess
 import sys
 from ast import literal_eval
 
+import pytest
+
 from tests.support.serving import ROOT
 
 
@@ -108,3 +110,44 @@ def test_a_handler_of_the_project_is_the_only_one_for_the_nodes_events() -> None
         "log.info('peer_joined'); log.warning('peer_lost')"
     )
     assert done.stderr == "shop: event=peer_lost\n"
+
+
+def flooding(embedded, then):
+    """Start a process that logs 3 MB, and then prints how many lines it has dropped."""
+    code = (
+        "from gossip.runtime import logs; from gossip.utils.stderr import STDERR\n"
+        "from gossip.utils.log import get_logger; log = get_logger()\n"
+        f"logs.configure('info', embedded={embedded})\n"
+        "for number in range(300): log.info('flood', text='x' * 10_000)\n"
+        f"log.error('last'); print(STDERR.dropped, flush=True); {then}"
+    )
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    return subprocess.Popen([sys.executable, "-c", code], cwd=ROOT, text=True, **pipes)
+
+
+@pytest.mark.parametrize("embedded", [False, True])
+def test_a_reader_that_stalls_loses_old_lines_learns_how_many_and_gets_the_last(embedded):
+    with flooding(embedded, "input()") as process:
+        dropped = int(process.stdout.readline())
+        lines = process.communicate("\n", timeout=60)[1].splitlines()
+    [notice] = [line for line in lines if "event=flood" not in line][:-1]
+    assert notice.endswith(f" level=warning event=log_lines_dropped count={dropped}")
+    assert len(lines) - 2 + dropped == 300
+    assert lines[-1].endswith("event=last")
+
+
+@pytest.mark.parametrize("closes", [False, True])
+def test_a_process_ends_although_its_log_is_never_read(closes):
+    with flooding(False, "") as process:
+        if closes:
+            process.stderr.close()
+        assert process.wait(60) == 0
+        assert int(process.stdout.read()) > 0
+
+
+def test_a_log_that_flows_has_the_last_line_of_a_process_that_ends_at_once():
+    [line] = logged(
+        "import os; from gossip.utils import stderr; stderr.PATIENCE = 60\n"
+        "log.error('last'); os._exit(0)"
+    )
+    assert line.endswith("event=last")

@@ -31,6 +31,7 @@ from redis.exceptions import RedisError
 from gossip.conf.variables import FIELDS
 from gossip.core.errors import ConfigurationError
 from gossip.stores.redis_server import SOCKET, socket_url
+from gossip.utils.escaping import for_stream
 
 NODES: Final = 3
 PORTS: Final = 4
@@ -308,7 +309,7 @@ def _endpoint(port: int) -> str:
 
 
 def _say(text: str) -> None:
-    sys.stdout.write(f"{text}\n")
+    sys.stdout.write(for_stream(f"{text}\n", sys.stdout))
     sys.stdout.flush()
 
 
@@ -317,7 +318,7 @@ def main() -> int:
     try:
         run(FIELDS["port"].read(os.environ))
     except ConfigurationError as error:
-        sys.stderr.write(f"gossipnode: {error}\n")
+        sys.stderr.write(for_stream(f"gossipnode: {error}\n", sys.stderr))
         return 1
     return 0
 

@@ -13,6 +13,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from gossip.core.errors import GossipError
+from gossip.utils.escaping import for_stream
 
 SILENT: Final = {"makemigrations", "rungossip"}
 """`makemigrations` writes source files; `rungossip` checks its database itself, and logs it."""
@@ -48,7 +49,12 @@ def run(arguments: list[str]) -> None:
     except (DatabaseFailure, GossipError) as error:
         if "--traceback" in arguments:
             raise
-        sys.exit(f"gossipnode: {_explained(error)}")
+        sys.exit(for_stream(f"gossipnode: {_explained(error)}", sys.stderr))
+    except SystemExit as ending:
+        # The settings end a command this way, and may quote a file.
+        if isinstance(ending.code, str):
+            ending.code = for_stream(ending.code, sys.stderr)
+        raise
 
 
 def _look(*, needs_tables: bool) -> None:
@@ -73,4 +79,4 @@ def _explained(error: Exception) -> str:
 
 
 def _tell(line: str) -> None:
-    sys.stderr.write(f"gossipnode: {line}\n")
+    sys.stderr.write(for_stream(f"gossipnode: {line}\n", sys.stderr))

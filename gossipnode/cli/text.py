@@ -5,7 +5,7 @@ import sys
 from collections.abc import Mapping
 from typing import Any, Final
 
-from gossip.utils.escaping import in_line, in_text
+from gossip.utils.escaping import for_stream, in_line
 from gossipnode.cli.codes import Code, Failure
 
 LONGEST_INPUT: Final = 4 * 1_048_576
@@ -52,14 +52,13 @@ def tag_list(tags: Mapping[str, str]) -> str:
 
 def say(line: str) -> None:
     """Write a line to standard output now: a script may wait for it."""
-    sys.stdout.write(f"{line}\n")
+    sys.stdout.write(for_stream(f"{line}\n", sys.stdout))
     sys.stdout.flush()
 
 
 def say_value(value: Any) -> None:
     """Write a value to standard output: exactly in a pipe, with escapes on a terminal."""
-    text = as_text(value)
-    say(in_text(text) if sys.stdout.isatty() else text)
+    say(as_text(value))
 
 
 def tell(line: str) -> None:

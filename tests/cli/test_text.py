@@ -6,7 +6,7 @@ import pytest
 
 from gossipnode.cli.text import as_json, in_line
 from tests.support.asked_node import url
-from tests.support.command import environment, on_terminal
+from tests.support.command import Script, environment, on_terminal
 from tests.support.process import NodeProcess
 
 HOSTILE = "\x1b[31m\x1b]0;title\x07\u009b2J\x7f[bold]b[/bold] :smile: \u202etxt\u2028"
@@ -47,3 +47,20 @@ def test_no_command_sends_control_characters_of_keys_or_values_to_a_terminal(
         shown = on_terminal(asked, *arguments).output
         assert "[bold]b[/bold]" in shown.replace("\r\n", "").replace(" ", "")
         assert [control for control in OBEYED if control in shown] == []
+
+
+def test_exports_and_errors_about_files_are_escaped_on_a_terminal_and_exact_in_a_pipe(
+    node, tmp_path
+):
+    node.client.set(f"exported/{HOSTILE}", HOSTILE)
+    local = Script("", tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
+    named = str(tmp_path / HOSTILE.replace("/", ""))
+    for arguments in (
+        ["export", "-"],
+        ["export", "/dev/stdout", "--url", url(node)],
+        ["import", named, "--dry-run"],
+    ):
+        shown = on_terminal(local.environment | {"DJANGO_COLORS": "nocolor"}, *arguments).output
+        assert "\\u009b2J" in shown
+        assert [control for control in OBEYED if control in shown] == []
+    assert "\u009b2J" in local("export", "-").output

@@ -31,6 +31,7 @@ OPERATIONS: Final = {
     "import": Operation(("gossip", "import"), "Write the keys of a file or backup to the node."),
     "key": Operation(("gossip", "key"), "Print a new key for the cluster."),
     "keys": Operation(("gossip", "keys"), "Show who accepts which key of the cluster."),
+    "token": Operation(("gossip", "token"), "Print a new token, and its table of rights."),
     "identity": Operation(("gossip", "identity"), "Print the line that lets this node in."),
     "simulate": Operation(("simulategossip",), "Simulate a cluster in virtual time."),
 }

@@ -235,7 +235,7 @@ def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_p
     "arguments",
     [
         *(
-            [option, "x", name, *["new"] * (name == "backup")]
+            [option, "x", name, *["new"] * (name in {"backup", "token"})]
             for option in ("--url", "--token")
             for name in OPERATIONS
             if name not in BY_URL

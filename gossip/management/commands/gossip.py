@@ -12,6 +12,7 @@ from gossip.core.errors import GossipError
 from gossip.management.archiving import export_state, import_state
 from gossip.management.backup import back_up
 from gossip.management.holders import holders
+from gossip.management.tokens import new_token, token_name
 from gossip.management.transfer.options import (
     EXPORT,
     IMPORT,
@@ -20,12 +21,17 @@ from gossip.management.transfer.options import (
     add_export_options,
     add_import_options,
 )
+from gossip.utils.escaping import for_stream
 
 BACKUP = (
     "Copy the directory of this node to a new one, for its owner alone: the state, the node's key,"
     " the users of the admin. The node may run meanwhile. `rungossip --offline` shows the copy."
 )
 KEY = "Print a new key for the cluster, a line of the file that GOSSIP_CLUSTER_KEYS_FILE names."
+TOKEN = (
+    "Make a token with a scope. Its table goes to standard output, to be appended to the file that"  # noqa: S105
+    " GOSSIP_TOKENS_FILE names. The token itself is the last line on standard error."
+)
 IDENTITY = (
     "Show the id and the public key of this node, and print the line that lets it in where"
     " GOSSIP_MEMBERS_FILE is used. A node that never ran gets its key now."
@@ -40,14 +46,12 @@ KEYS = (
 class Command(BaseCommand):
     """Writes the state of a node to files and reads it, and prints keys and identities."""
 
-    help = (
-        "Back up, export or import the state of a node; make a key of the cluster; show who it is."
-    )
+    help = "Back up, export or import the state of a node; make a key or a token; show who it is."
     requires_system_checks = ()
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Add a subcommand for each task."""
-        metavar = "backup|export|import|key|keys|identity"
+        metavar = "backup|export|import|key|keys|token|identity"
         verbs = parser.add_subparsers(dest="verb", metavar=metavar, required=True)
         backup: ArgumentParser = verbs.add_parser("backup", help=BACKUP, description=BACKUP)
         backup.add_argument("file", metavar="directory", help="it must not exist yet")
@@ -55,6 +59,8 @@ class Command(BaseCommand):
         add_import_options(verbs.add_parser("import", help=IMPORT, description=IMPORT))
         verbs.add_parser("key", help=KEY, description=KEY)
         verbs.add_parser("keys", help=KEYS, description=KEYS)
+        token: ArgumentParser = verbs.add_parser("token", help=TOKEN, description=TOKEN)
+        token.add_argument("name", type=token_name, help="for logs and refusals")
         verbs.add_parser("identity", help=IDENTITY, description=IDENTITY)
 
     def handle(self, *_args: Any, verb: str, file: str = STANDARD, **options: Any) -> None:
@@ -73,14 +79,16 @@ class Command(BaseCommand):
                     self._print_key()
                 case "keys":
                     self._print("\n".join(holders()))
+                case "token":
+                    self._print_token(options["name"])
                 case _:
                     self._print_identity()
         except GossipError as error:
-            raise CommandError(str(error)) from error
+            raise CommandError(for_stream(str(error), self.stderr)) from error
         except BrokenPipeError as error:
             raise CommandError(error.strerror) from error
         except OSError as error:
-            raise CommandError(f"{file}: {error.strerror}") from error
+            raise CommandError(for_stream(f"{file}: {error.strerror}", self.stderr)) from error
 
     def _say_local(self) -> None:
         if os.environ.get("GOSSIP_URL"):
@@ -94,6 +102,25 @@ class Command(BaseCommand):
         key = new_key()
         self._tell(f"made the key {key.name}")
         self._print(write_key(key))
+
+    def _print_token(self, name: str) -> None:
+        if self._has_one_file():
+            raise GossipError(
+                "the token would be stored beside its hash: redirect only standard output"
+            )
+        token, table = new_token(name)
+        self._print(table)
+        self._tell(f"the token {name}, which is stored nowhere; list its rights in the table:")
+        self.stderr.write(token, str)
+
+    def _has_one_file(self) -> bool:
+        """Return whether both outputs lead to the same file or pipe, as after `2>&1`."""
+        try:
+            same = os.path.sameopenfile(self.stdout.fileno(), self.stderr.fileno())
+        except (OSError, AttributeError):
+            # A program that calls the command may give it streams without a descriptor.
+            return False
+        return same and not self.stdout.isatty()
 
     def _print_identity(self) -> None:
         from gossip.stores.admission import member_line
@@ -109,10 +136,10 @@ class Command(BaseCommand):
         self._print(line)
 
     def _print(self, line: str) -> None:
-        self.stdout.write(line)
+        self.stdout.write(for_stream(line, self.stdout))
         # Raises an error for a full disk here, and not when the process ends.
         self.stdout.flush()
 
     def _tell(self, text: str) -> None:
         # On standard error, because standard output may be the exported file.
-        self.stderr.write(text, self.style.SUCCESS)
+        self.stderr.write(for_stream(text, self.stderr), self.style.SUCCESS)

@@ -1,0 +1,41 @@
+"""`gossipnode token`."""
+
+import subprocess
+import tomllib
+from hashlib import sha256
+
+import pytest
+
+from tests.support.command import COMMAND, Script, environment
+
+
+@pytest.fixture
+def command(tmp_path):
+    return Script("", tmp_path)
+
+
+def test_tables_can_be_appended_to_one_file_which_has_no_token(command):
+    made = {name: command("token", name) for name in ("shop", "web-2")}
+    tokens = {name: done.errors.splitlines()[-1] for name, done in made.items()}
+    text = "# a last line without its end" + "".join(done.output for done in made.values())
+    rights = {right: [] for right in ("read", "write", "send", "listen", "tags")}
+    assert tomllib.loads(text) == {
+        name: {"sha256": sha256(token.encode()).hexdigest(), **rights}
+        for name, token in tokens.items()
+    }
+    assert len({token for token in tokens.values() if token not in text}) == 2
+
+
+@pytest.mark.parametrize("name", ["", "a.b]", "a\n", "x" * 65])
+def test_a_name_that_would_break_the_file_is_refused(command, name):
+    done = command("token", name)
+    assert (done.code, done.output, "ASCII letters" in done.errors) == (2, "", True)
+
+
+def test_no_token_is_made_if_it_would_land_in_the_file(tmp_path):
+    file = tmp_path / "tokens.toml"
+    with file.open("a") as both:
+        command = [*COMMAND, "token", "shop"]
+        code = subprocess.call(command, cwd=tmp_path, env=environment(), stdout=both, stderr=both)
+    [line] = file.read_text().splitlines()
+    assert (code, line.endswith("redirect only standard output")) == (1, True)

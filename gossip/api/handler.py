@@ -5,7 +5,7 @@ The stock handler starts a thread for each request. There it sends the signals `
 database. The two signals would cost more than all the rest of a request, and 1,000
 waiting writes would hold 1,000 threads.
 
-This handler has its own two middlewares, both coroutines. The setting `MIDDLEWARE` is for the stock
+This handler has its own middlewares, all coroutines. The setting `MIDDLEWARE` is for the stock
 handler, which serves the admin.
 """
 
@@ -25,12 +25,12 @@ from django.urls import resolve, set_script_prefix, set_urlconf
 
 from gossip.api.batches import MAX_BATCH
 from gossip.api.exceptions import RETRY_AFTER
-from gossip.api.middleware import Cors, HostCheck, readable
+from gossip.api.middleware import Cors, HostCheck, LocalCheck, readable
 from gossip.api.parsers import MAX_BODY
 from gossip.api.responses import failure
 from gossip.utils.asgi import Message, Receive, Scope, Send
 
-MIDDLEWARE = (Cors, HostCheck)
+MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 """Outermost first."""
 
 LINGER: Final = 2.0

@@ -1,6 +1,6 @@
-"""The middleware in front of every view: a check of `Host`, and the headers of CORS.
+"""The middleware in front of every view: checks of the client and of `Host`, and the headers of CORS.
 
-Both are coroutines, so that no request needs a thread for them.
+All are coroutines, so that no request needs a thread for them.
 """
 
 import re
@@ -16,16 +16,18 @@ from django.http.response import HttpResponseBase
 from django.utils.cache import patch_vary_headers
 
 from gossip.api.responses import STALE, empty, failure
+from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
 # A host with or without a port. Django's `split_domain_port` accepts no underscore.
 _NAMED = re.compile(r"([A-Za-z0-9._-]+|\[[A-Fa-f0-9:.]+\])(?::[0-9]*)?", re.ASCII).fullmatch
 
-ANY_NAME = frozenset({"/health", "/healthz", "/readyz", "/ws"})
-"""Paths that accept any `Host`: peers and orchestrators use names that we cannot know."""
+PROBES = frozenset({"/health", "/healthz", "/readyz", "/ws"})
+"""Paths for peers and orchestrators, who come from anywhere, by names that we cannot know."""
 HEALTH = "/gossip/health"
-"""The same, but only for reads."""
+"""It accepts any `Host` too, but only for reads."""
+NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOSSIP_HTTP_ACCESS"
 
 PERMISSIONS = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, DELETE",
@@ -50,6 +52,20 @@ class _Middleware(ABC):
     async def __call__(self, request: HttpRequest) -> HttpResponseBase: ...
 
 
+class LocalCheck(_Middleware):
+    """With `GOSSIP_HTTP_ACCESS=local`, refuses other machines, even for paths that do not exist."""
+
+    def __init__(self, get_response: GetResponse) -> None:
+        super().__init__(get_response)
+        if not settings.GOSSIP.local_http:
+            raise MiddlewareNotUsed
+
+    async def __call__(self, request: HttpRequest) -> HttpResponseBase:
+        if is_local(request) or request.path_info.removesuffix("/") in PROBES:
+            return await self.get_response(request)
+        return failure(403, NOT_LOCAL)
+
+
 class HostCheck(_Middleware):
     """Refuses a `Host` that is not ours, because DNS rebinding makes a browser a local client."""
 
@@ -63,7 +79,7 @@ class HostCheck(_Middleware):
 class Cors(_Middleware):
     """Lets pages of `GOSSIP_CORS_ORIGINS` read our answers. Without that setting it is not used.
 
-    It is the outermost middleware, so that pages can read refusals too, not just a network error.
+    It comes before `HostCheck`, so that pages can read refusals too, not just a network error.
     """
 
     def __init__(self, get_response: GetResponse) -> None:
@@ -91,6 +107,12 @@ def readable(request: HttpRequest, response: HttpResponseBase) -> HttpResponseBa
     return response
 
 
+def is_local(request: HttpRequest) -> bool:
+    """Whether a process of this machine asks for itself."""
+    address = request.META.get("REMOTE_ADDR", "")
+    return is_loopback_address(address) and not is_forwarded(request.headers)
+
+
 def is_ours(host: str | None) -> bool:
     """Whether the node answers to this `Host`."""
     if host is None:
@@ -102,4 +124,4 @@ def is_ours(host: str | None) -> bool:
 
 def _reached_by_any_name(request: HttpRequest) -> bool:
     path = request.path_info.removesuffix("/")
-    return path in ANY_NAME or (path == HEALTH and request.method in {"GET", "HEAD"})
+    return path in PROBES or (path == HEALTH and request.method in {"GET", "HEAD"})

@@ -22,7 +22,7 @@ from rest_framework.permissions import SAFE_METHODS, BasePermission
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from gossip.api.middleware import is_ours
+from gossip.api.middleware import NOT_LOCAL, is_local, is_ours
 from gossip.conf import NodeSettings
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
@@ -67,6 +67,7 @@ def admit_listener(request: HttpRequest, node: NodeSettings) -> None:
 
 def admit_reader(request: HttpRequest, node: NodeSettings) -> None:
     """Return if this request may read, else raise `NotAuthenticated`, to answer with `LOGIN`."""
+    _admit_machine(request, node)
     if not node.reads_need_token:
         return
     tokens = node.api_tokens | node.read_tokens
@@ -84,6 +85,7 @@ def admit(request: HttpRequest, node: NodeSettings) -> None:
 
     Raises `NotAuthenticated` or `PermissionDenied`.
     """
+    _admit_machine(request, node)
     origin = request.headers.get("Origin")
     if origin is not None and not _is_ours(origin, request, node):
         raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
@@ -94,12 +96,12 @@ def admit(request: HttpRequest, node: NodeSettings) -> None:
             raise NotAuthenticated(
                 f"Writing needs a bearer token of GOSSIP_API_TOKENS{_instead(request)}"
             )
-    elif not (node.binds_itself or node.host_given or node.embedded):
+    elif not (node.local_http or node.binds_itself or node.host_given or node.embedded):
         raise PermissionDenied(
             "This server does not tell where it listens: set HOST to the address that it binds,"
             " or GOSSIP_API_TOKENS to write"
         )
-    elif not node.bound_to_loopback:
+    elif not (node.local_http or node.bound_to_loopback):
         why = "This site" if node.embedded else "This node (HOST, PUBLIC_URL, GOSSIP_PUBLIC_URL)"
         raise PermissionDenied(
             f"{why} may be reachable from other machines: set GOSSIP_API_TOKENS to write"
@@ -111,6 +113,11 @@ def admit(request: HttpRequest, node: NodeSettings) -> None:
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
     elif is_forwarded(request.headers):
         raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
+
+
+def _admit_machine(request: HttpRequest, node: NodeSettings) -> None:
+    if node.local_http and not is_local(request):
+        raise PermissionDenied(NOT_LOCAL)
 
 
 def has_write_token(request: HttpRequest, node: NodeSettings) -> bool:

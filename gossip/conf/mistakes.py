@@ -6,6 +6,7 @@ from typing import Final
 from gossip.conf.fields import text_of
 from gossip.conf.settings import NodeSettings
 from gossip.conf.variables import NAMES, suggest
+from gossip.core.wire.addresses import names_loopback
 from gossip.utils.loopback import is_loopback
 
 _SHORT_TOKEN: Final = 16
@@ -20,7 +21,8 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     """Yield one line for each."""
     yield from _deprecated_names(environ)
     yield from _unknown_names(environ)
-    yield from _exposure(environ, node)
+    yield from _announced(environ, node)
+    yield from _exposure(node)
     yield from _tokens(node)
 
 
@@ -41,16 +43,31 @@ def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
             yield f"{name} is not a variable of this node{suggest(name)}"
 
 
-def _exposure(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
-    if not is_loopback(node.host):
-        for name in ("GOSSIP_PUBLIC_URL", "PUBLIC_URL"):
-            if not text_of(environ, name):
-                yield (
-                    f"{name} is not set and names localhost, while HOST={node.host} is"
-                    " open to other machines: peers there cannot reach this node by it"
-                )
-    if not node.api_tokens and not node.bound_to_loopback:
+def _announced(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
+    if is_loopback(node.host):
+        return
+    urls = {"GOSSIP_PUBLIC_URL": node.gossip_public_url}
+    if not node.local_http:
+        urls["PUBLIC_URL"] = node.public_url
+    for name, url in urls.items():
+        if url and names_loopback(url):
+            says = "names" if text_of(environ, name) else "is not set and names"
+            yield (
+                f"{name} {says} localhost, while HOST={node.host} is"
+                " open to other machines: peers there cannot reach this node by it"
+            )
+
+
+def _exposure(node: NodeSettings) -> Iterator[str]:
+    if node.bound_to_loopback or node.local_http:
+        return
+    if not node.api_tokens:
         yield "no GOSSIP_API_TOKENS, and the node is not on loopback alone: writes are refused"
+    if node.cluster_keys_file and not node.reads_need_token:
+        yield (
+            "cluster keys protect only the links, and other machines can read all data over HTTP:"
+            " set GOSSIP_HTTP_ACCESS=local or GOSSIP_READ_ACCESS=token"
+        )
 
 
 def _tokens(node: NodeSettings) -> Iterator[str]:

@@ -295,6 +295,12 @@ class NodeSettings:
         unset="SQLite in `GOSSIP_DATA_DIR`",
         secret=True,
     )
+    local_http: bool = variable(
+        "GOSSIP_HTTP_ACCESS",
+        parsers.mapping({"open": False, "local": True}),
+        "`local`: other machines get only `/ws` and the probes of liveness and readiness.",
+        default="open",
+    )
     api_tokens: frozenset[str] = variable(
         "GOSSIP_API_TOKENS",
         parsers.set_of(parsers.token()),

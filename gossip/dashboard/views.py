@@ -8,7 +8,7 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
 from django.http.response import HttpResponseBase
 from django.templatetags.static import static
-from rest_framework.exceptions import NotAuthenticated
+from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 import gossip
 from gossip import services
@@ -81,6 +81,8 @@ def _refused_request(request: HttpRequest) -> HttpResponseBase | None:
     except NotAuthenticated as refusal:
         refused = failure(401, str(refusal), headers=HEADERS | {"WWW-Authenticate": LOGIN})
         return empty(401, refused.headers) if request.method == "HEAD" else refused
+    except PermissionDenied as refusal:
+        return failure(403, str(refusal), headers=HEADERS)
     return None
 
 

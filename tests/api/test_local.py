@@ -1,0 +1,64 @@
+"""`GOSSIP_HTTP_ACCESS=local`."""
+
+from pathlib import Path
+
+import httpx
+import pytest
+
+from gossip.conf import load
+from tests.api.conftest import Configure
+from tests.support.fake_port import FakePort
+from tests.support.process import NodeProcess
+
+SAFE = {
+    "HOST": "0.0.0.0",
+    "GOSSIP_PUBLIC_URL": "ws://node.example:3001/ws",
+    "GOSSIP_CLUSTER_KEYS_FILE": "keys",
+    "GOSSIP_HTTP_ACCESS": "local",
+}
+
+
+async def test_this_machine_writes_without_a_token_although_the_node_listens_for_others(
+    configure: Configure, port: FakePort
+) -> None:
+    client = configure(local_http=True, host="0.0.0.0")
+    assert (await client.put("/gossip/data/k", json=1)).status_code == 201
+    for header, status in (("Origin", 403), ("Host", 400), ("Via", 403)):
+        answer = await client.put("/gossip/data/k", json=2, headers={header: "other.example"})
+        assert answer.status_code == status
+    guarded = configure(local_http=True, api_tokens=frozenset({"writer"}))
+    assert (await guarded.put("/gossip/data/k", json=1)).status_code == 401
+
+
+def test_a_real_node_keeps_its_admin_and_its_files_from_others(
+    tmp_path: Path, unused_tcp_port: int
+) -> None:
+    closed = ("/", "/admin/login/", "/static/gossip/icon.svg", "/metrics", "/gossip/data")
+    settings = {"GOSSIP_HTTP_ACCESS": "local"}
+    with (
+        NodeProcess(unused_tcp_port, tmp_path / "node", settings=settings) as node,
+        httpx.Client(base_url=f"http://127.0.0.1:{node.port}", timeout=30) as client,
+    ):
+        assert {client.get(path).status_code for path in closed} == {200}
+        client.headers["X-Forwarded-For"] = "192.0.2.7"
+        assert {client.get(path).status_code for path in (*closed, "/unknown")} == {403}
+        probes = ("/health", "/healthz", "/readyz/", "/ws")
+        assert [client.get(path).status_code for path in probes] == [200, 200, 200, 426]
+
+
+def test_a_safe_node_starts_without_a_warning(tmp_path: Path) -> None:
+    assert load(SAFE, tmp_path).warnings == ()
+
+
+@pytest.mark.parametrize(
+    ("change", "warned"),
+    [
+        ({"GOSSIP_HTTP_ACCESS": "open"}, "other machines can read all data"),
+        ({"GOSSIP_PUBLIC_URL": ""}, "GOSSIP_PUBLIC_URL is not set and names localhost"),
+        ({"GOSSIP_PUBLIC_URL": "ws://localhost:3001/ws"}, "GOSSIP_PUBLIC_URL names localhost"),
+    ],
+)
+def test_a_node_warns_of_what_is_missing(
+    tmp_path: Path, change: dict[str, str], warned: str
+) -> None:
+    assert any(warned in warning for warning in load(SAFE | change, tmp_path).warnings)

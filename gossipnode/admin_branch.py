@@ -10,11 +10,11 @@ from importlib import import_module
 from typing import Any, Final
 
 from django.conf import settings
-from django.core.exceptions import RequestAborted, RequestDataTooBig
-from django.core.handlers.asgi import ASGIRequest
+from django.core.handlers.asgi import ASGIHandler, ASGIRequest
 
-from gossip.api.handler import BoundedHandler
+from gossip.api.uploads import Budget, Upload
 from gossip.host.lazy import Lazy
+from gossip.host.local import is_kept_out
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.loopback import is_loopback_address
 
@@ -22,6 +22,8 @@ PATH: Final = f"{settings.GOSSIP.path_prefix}/admin"
 URLS: Final = "gossip.admin.urls"
 AT_ONCE: Final = 4
 """Requests that run at the same time, each in a thread of its own; others wait."""
+BODIES: Final = 8 * 1_048_576
+"""Bytes of all bodies under way. They come before the login, so the API has room of its own."""
 
 
 class AdminBranch:
@@ -34,7 +36,7 @@ class AdminBranch:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
         path = scope["path"]
-        admin = path == PATH or path.startswith(f"{PATH}/")
+        admin = (path == PATH or path.startswith(f"{PATH}/")) and not is_kept_out(scope)
         await (self._admin if admin else self._application)(scope, receive, send)
 
 
@@ -65,28 +67,28 @@ class AdminRequest(ASGIRequest):
         return "https" if by_tls else str(super().scheme)
 
 
-class AdminHandler(BoundedHandler):
+class AdminHandler(ASGIHandler):
     """Looks up paths in the URLs of the admin."""
 
     request_class = AdminRequest
-    max_body = settings.DATA_UPLOAD_MAX_MEMORY_SIZE
 
     def __init__(self) -> None:
         super().__init__()
         self._turns = asyncio.Semaphore(AT_ONCE)
+        self._budget = Budget(BODIES)
         self._answering: set[asyncio.Task[list[Message]]] = set()
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         """Answer one request. A slow client does not delay the others."""
-        try:
-            body = await self.read_body(receive)
-        except RequestAborted:
-            return
-        except RequestDataTooBig:
-            await self.send_response(self.too_large(), send)
-            return
+        with Upload(scope, receive, settings.DATA_UPLOAD_MAX_MEMORY_SIZE, self._budget) as upload:
+            if (refused := await upload.read()) is None:
+                await self._serve(scope, upload.body.getvalue(), send)
+            elif not upload.aborted:
+                await self.send_response(refused, upload.sender(refused, send))
+
+    async def _serve(self, scope: Any, body: bytes, send: Send) -> None:
         # Shielded: the thread cannot be stopped, so it keeps its turn if the client leaves.
-        task = asyncio.create_task(self._answer(scope, body.read()))
+        task = asyncio.create_task(self._answer(scope, body))
         self._answering.add(task)
         task.add_done_callback(self._answering.discard)
         for message in await asyncio.shield(task):

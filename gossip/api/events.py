@@ -7,7 +7,9 @@ from typing import Final
 import msgspec
 
 from gossip import services
+from gossip.api import scopes
 from gossip.api.responses import iso
+from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.services import Change, ChangeKind, Watch
 from gossip.services.cluster import mark
 
@@ -49,6 +51,7 @@ async def stream(
     heartbeat: float = HEARTBEAT,
     *,
     key: str | None = None,
+    rights: Rights = UNLIMITED,
 ) -> AsyncIterator[bytes]:
     """Yield the lines of a stream that begins behind the event with the id `after`.
 
@@ -57,8 +60,9 @@ async def stream(
     async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
         yield await _opening(watch, after)
         try:
-            while True:
-                yield await _next(watch, heartbeat)
+            with scopes.while_valid(rights, watch):
+                while True:
+                    yield await _next(watch, heartbeat, rights)
         except services.WatchEnded as ended:
             yield end(ended.reason, str(ended))
 
@@ -96,10 +100,10 @@ async def _opening(watch: Watch, after: str | None) -> bytes:
     return opened + event("gap", {"message": message})
 
 
-async def _next(watch: Watch, heartbeat: float) -> bytes:
+async def _next(watch: Watch, heartbeat: float, rights: Rights) -> bytes:
     try:
         async with asyncio.timeout(heartbeat):
-            changes = await watch.batch()
+            changes = await scopes.batch(rights, "read", watch)
     except TimeoutError:
         return comment()
     return b"".join(map(_texts.of, changes))

@@ -5,12 +5,10 @@ from typing import Any, ClassVar, cast
 from django.http import HttpRequest, HttpResponse
 from rest_framework.exceptions import (
     APIException,
-    MethodNotAllowed,
-    NotAuthenticated,
+    PermissionDenied,
     UnsupportedMediaType,
     ValidationError,
 )
-from rest_framework.views import APIView
 
 from gossip.api.responses import failure
 from gossip.core.errors import (
@@ -47,6 +45,14 @@ class BodyTooLarge(APIException):
     default_code = "too_large"
 
 
+class OutOfScope(PermissionDenied):
+    """The token lacks a right; `key` names the key for which it does."""
+
+    def __init__(self, detail: str, key: str | None = None) -> None:
+        super().__init__(detail)
+        self.key = key
+
+
 class CompressedBody(UnsupportedMediaType):
     """The body has a content coding, and none is supported (RFC 9110, 15.5.16)."""
 
@@ -65,7 +71,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             status, message = 400, f"`{name}` {messages[0]}"
         case APIException():
             status, message = error.status_code, str(error.detail)
-            headers = _headers(error, context["view"])
+            headers = dict(getattr(error, "headers", {}))
         case EntryFault():
             status = 413 if error.reason in {"value-size", "batch-size"} else 400
         case UnknownKey() | UnknownMember():
@@ -99,20 +105,10 @@ def _fields(error: Exception) -> dict[str, object]:
     """Return the copies of an unconfirmed write, or the key for which a write was refused."""
     if isinstance(error, WriteUnconfirmed):
         return {"copies": error.copies}
-    if isinstance(error, EntryFault | WriteRefused) and error.key is not None:
+    if isinstance(error, EntryFault | WriteRefused | OutOfScope) and error.key is not None:
         return {"key": error.key}
     return {}
 
 
 def _has_precondition(request: HttpRequest) -> bool:
     return "If-Match" in request.headers or "If-None-Match" in request.headers
-
-
-def _headers(error: APIException, view: APIView) -> dict[str, str]:
-    match error:
-        case MethodNotAllowed():
-            return {"Allow": ", ".join(view.allowed_methods)}
-        case NotAuthenticated():
-            return {"WWW-Authenticate": view.get_authenticate_header(view.request) or ""}
-        case _:
-            return dict(getattr(error, "headers", {}))

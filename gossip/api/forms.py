@@ -13,7 +13,6 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
 from gossip.api import parsers
-from gossip.api.permissions import has_write_token
 
 MEDIA_TYPE: Final = "application/x-www-form-urlencoded"
 _CHARSETS: Final = ("utf-8", "iso-8859-1")
@@ -32,7 +31,8 @@ def write(request: HttpRequest) -> parsers.Write:
     if body.lstrip().startswith(b"{"):
         # curl declares every body as a form unless it is told otherwise.
         raise UnsupportedMediaType(MEDIA_TYPE, parsers.NOT_JSON)
-    if not has_write_token(request, settings.GOSSIP):
+    # With tokens, the guard has let only a bearer token through.
+    if not settings.GOSSIP.has_tokens:
         why = f"{parsers.NOT_JSON}; a form needs a bearer token of GOSSIP_API_TOKENS"
         raise UnsupportedMediaType(MEDIA_TYPE, why)
     fields = _fields(body, (request.content_params or {}).get("charset", "utf-8").lower())

@@ -16,7 +16,7 @@ from io import BytesIO
 from typing import Any, Final
 
 from django.conf import settings
-from django.core.exceptions import MiddlewareNotUsed, RequestAborted, RequestDataTooBig
+from django.core.exceptions import MiddlewareNotUsed
 from django.core.handlers.asgi import ASGIHandler, get_script_prefix
 from django.core.handlers.exception import convert_exception_to_response
 from django.http import HttpRequest, HttpResponse
@@ -27,62 +27,28 @@ from gossip.api.batches import MAX_BATCH
 from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.middleware import Cors, HostCheck, LocalCheck, readable
 from gossip.api.parsers import MAX_BODY
+from gossip.api.permissions import guard_of
 from gossip.api.responses import failure
-from gossip.utils.asgi import Message, Receive, Scope, Send
+from gossip.api.uploads import Budget, Upload
+from gossip.utils.asgi import Receive, Scope
 
 MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 """Outermost first."""
 
-LINGER: Final = 2.0
-"""Seconds for which the rest of a refused body is read and dropped. A socket that closes with
-unread data resets the connection, and a client that is still sending never sees the 413."""
-LINGER_BYTES: Final = 16 * 1_048_576
-"""At most this much is dropped: more than a file that somebody sends by mistake."""
+BODIES: Final = 32 * 1_048_576
+"""Bytes of all bodies under way: more batches than get their turn in time (`gossip.api.turns`)."""
+_UPLOAD: Final = "gossip.upload"
+"""The key in `META` by which the end of the chain finds the body."""
 
 
-class BodyOverLimit(RequestDataTooBig):
-    """The body is too large; `more` says whether the client has more of it to send."""
-
-    def __init__(self, *, more: bool) -> None:
-        super().__init__()
-        self.more = more
-
-
-class BoundedHandler(ASGIHandler):
-    """Django's handler with a limit on bodies: the stock one writes bodies of any size to disk."""
-
-    max_body: int
-
-    async def read_body(self, receive: Receive, most: int | None = None) -> BytesIO:
-        """Return the body. Raises `BodyOverLimit` as soon as it exceeds `most`, or `max_body`."""
-        body = BytesIO()
-        while True:
-            message = await receive()
-            if message["type"] == "http.disconnect":
-                raise RequestAborted
-            chunk, more = message.get("body", b""), message.get("more_body", False)
-            if body.tell() + len(chunk) > (most or self.max_body):
-                raise BodyOverLimit(more=more)
-            body.write(chunk)
-            if not more:
-                body.seek(0)
-                return body
-
-    def too_large(self, most: int | None = None) -> HttpResponse:
-        """Return 413 and close the connection, or the rest of the body would be a request."""
-        message = f"The body is larger than {most or self.max_body} bytes"
-        return failure(413, message, headers={"Connection": "close"})
-
-
-class ApiHandler(BoundedHandler):
+class ApiHandler(ASGIHandler):
     """An ASGI application for HTTP, whose views are coroutines. Create it once Django is set up."""
-
-    max_body = MAX_BODY
 
     def __init__(self, urlconf: str | None = None) -> None:
         """`urlconf` replaces `ROOT_URLCONF`."""
         super().__init__()
         self._urlconf = urlconf
+        self._budget = Budget(BODIES)
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
         """Put `MIDDLEWARE` of this module around the views."""
@@ -94,33 +60,28 @@ class ApiHandler(BoundedHandler):
 
     # Django's stubs have a type for each scope and message; ours are plain mappings.
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        most = MAX_BATCH if _takes_many(scope) else self.max_body
-        try:
-            _check_length(scope, most)
-            body = await self.read_body(receive, most)
-        except RequestAborted:
-            return
-        except BodyOverLimit as refusal:
-            lingering = _lingering(receive, send) if refusal.more else send
-            await self.send_response(self._readable(scope, self.too_large(most)), lingering)
-            return
-        try:
-            response = await self._respond(scope, body)
-        except asyncio.CancelledError:
-            # A server that ends cancels its last requests, and would answer them with 500.
-            await self.send_response(self._readable(scope, _stopping(scope)), send)
-            raise
-        sending = self.send_response(response, send)
-        # A write goes on when its client has gone. A stream ends, because nobody reads it.
-        await (_send_while_connected(sending, receive) if response.streaming else sending)
+        most = MAX_BATCH if _takes_many(scope) else MAX_BODY
+        with Upload(scope, receive, most, self._budget) as upload:
+            try:
+                response = await self._respond(scope, upload)
+            except asyncio.CancelledError:
+                # A server that ends cancels its last requests, and would answer them with 500.
+                await self.send_response(self._readable(scope, _stopping(scope)), send)
+                raise
+            if upload.aborted:
+                return
+            sending = self.send_response(response, upload.sender(response, send))
+            # A write goes on when its client has gone. A stream ends, because nobody reads it.
+            await (_send_while_connected(sending, receive) if response.streaming else sending)
 
-    async def _respond(self, scope: Scope, body: BytesIO) -> HttpResponseBase:
+    async def _respond(self, scope: Scope, upload: Upload) -> HttpResponseBase:
         set_script_prefix(get_script_prefix(scope))
         # Django looks there for the views of errors as well.
         set_urlconf(self._urlconf or settings.ROOT_URLCONF)
-        request, _refusal = self.create_request(scope, body)
+        request, _refusal = self.create_request(scope, upload.body)
         if request is None:
             return self._readable(scope, failure(400, "The query string is not valid UTF-8"))
+        request.META[_UPLOAD] = upload
         response: HttpResponseBase = await self._chain(request)
         return response
 
@@ -142,39 +103,23 @@ def _takes_many(scope: Scope) -> bool:
     return path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"}
 
 
-def _check_length(scope: Scope, most: int) -> None:
-    """Raise `BodyOverLimit` if `Content-Length` announces a body of more than `most` bytes."""
-    for name, value in scope["headers"]:
-        if name == b"content-length" and value.isdigit() and float(value) > most:
-            raise BodyOverLimit(more=True)
-
-
 async def _call_view(request: HttpRequest) -> HttpResponseBase:
+    """Receive the body only for a request that has passed all checks of its head."""
+    upload: Upload = request.META[_UPLOAD]
+    if (refused := upload.too_large()) is not None:
+        return refused
     found = request.resolver_match = resolve(request.path_info)
+    if (guard := guard_of(found.func)) is None:
+        return failure(403, "This route does not say which rights it needs")
+    # Whoever may only read must not use up the room for bodies.
+    has_body = request.method in {"POST", "PUT"}
+    # The view asks its guard again: the token may be revoked while the body arrives.
+    if has_body and (refused := guard.refusal(request)) is not None:
+        return refused
+    if (refused := await upload.read(keep=has_body)) is not None:
+        return refused
     response: HttpResponseBase = await found.func(request, *found.args, **found.kwargs)
     return response
-
-
-def _lingering(receive: Receive, send: Send) -> Send:
-    """Return a `send` that sends the whole answer at once, but ends it only behind the request."""
-
-    async def sending(message: Message) -> None:
-        if message["type"] != "http.response.body" or message.get("more_body"):
-            await send(message)
-            return
-        await send({**message, "more_body": True})
-        with suppress(TimeoutError):
-            async with asyncio.timeout(LINGER):
-                await _drop_body(receive)
-        await send({"type": "http.response.body"})
-
-    return sending
-
-
-async def _drop_body(receive: Receive) -> None:
-    dropped = 0
-    while dropped < LINGER_BYTES and (message := await receive()).get("more_body"):
-        dropped += len(message.get("body", b""))
 
 
 async def _send_while_connected(sending: Awaitable[None], receive: Receive) -> None:

@@ -1,7 +1,8 @@
 """Reads the body of `POST /gossip/messages`, and writes messages as server-sent events."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -9,10 +10,11 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.api import conditions, events, parsers, turns
+from gossip.api import conditions, events, parsers, scopes, turns
 from gossip.api.batches import MAX_BATCH
 from gossip.api.responses import iso
-from gossip.services import Gap, Listener, Message, Outgoing, Subscription
+from gossip.conf.tokens import UNLIMITED, Rights
+from gossip.services import Gap, Message, Outgoing
 
 
 class _Message(msgspec.Struct, forbid_unknown_fields=True):
@@ -65,31 +67,36 @@ async def read(request: HttpRequest) -> Sending:
     return Sending([_outgoing(single)], wait)
 
 
-async def stream(prefix: str, heartbeat: float) -> AsyncIterator[bytes]:
+async def stream(prefix: str, heartbeat: float, rights: Rights = UNLIMITED) -> AsyncIterator[bytes]:
     """Yield the lines for a listener. Only the first step raises what `alisten` raises."""
     async with services.alisten(prefix) as listener:
         now = await services.aoverview()
         yield events.event("hello", {"nodeId": now.me.node_id, "startedAt": iso(now.started)})
-        async for text in _events(listener, "message", heartbeat):
-            yield text
+        with scopes.while_valid(rights, listener):
+            heard = partial(scopes.batch, rights, "listen", listener)
+            async for text in _events(heard, "message", heartbeat):
+                yield text
 
 
-async def replies(query: Outgoing, wait: float, heartbeat: float) -> AsyncIterator[bytes]:
+async def replies(
+    query: Outgoing, wait: float, heartbeat: float, rights: Rights
+) -> AsyncIterator[bytes]:
     """Send a query and yield the lines of its replies. Only the first step raises."""
     async with services.aask(query.topic, query.value, to=query.to, wait=wait) as listener:
         # Some servers and proxies send the status only with the first bytes of the body.
         yield events.comment()
-        async for text in _events(listener, "reply", heartbeat):
-            yield text
+        with scopes.while_valid(rights, listener):
+            async for text in _events(listener.batch, "reply", heartbeat):
+                yield text
 
 
 async def _events(
-    listener: Listener | Subscription[Message], kind: str, heartbeat: float
+    batch: Callable[[], Awaitable[Sequence[Message | Gap]]], kind: str, heartbeat: float
 ) -> AsyncIterator[bytes]:
     while True:
         try:
             async with asyncio.timeout(heartbeat):
-                items = await listener.batch()
+                items = await batch()
         except TimeoutError:
             yield events.comment()
         except services.WatchEnded as ended:

@@ -1,4 +1,4 @@
-"""The middleware in front of every view: checks of the client and of `Host`, and the headers of CORS.
+"""The middleware in front of every view: checks of the client and of `Host`, and CORS.
 
 All are coroutines, so that no request needs a thread for them.
 """

@@ -1,29 +1,38 @@
-"""The rules for reading and writing over HTTP.
+"""Who may do what over HTTP: the one check that every route passes.
 
-Writing needs a token of `GOSSIP_API_TOKENS`. If there are none, only this machine may write, and
-only while no other machine reaches the node. So a first try with curl just works, and an exposed
-node, or one behind a proxy, is not open to the world. Pages of other sites may not write, even with
-a token, unless `GOSSIP_CORS_ORIGINS` has their origin.
+A route says what each of its methods needs, and `Guard` lets no other method through. It decides by
+the head of a request, so a refused body is never kept. The view then asks `demand` for each key,
+topic or tag that the request names, and leaves out of its lists what `rights_of` does not cover.
 
-Everybody may read; with `GOSSIP_READ_ACCESS=token`, reading needs a token as well: one of those, or
-one of `GOSSIP_READ_TOKENS`, which cannot write.
+Writing needs a token once the node has any. Without, only this machine may write, and only while
+no other machine reaches the interface. So a first try with curl just works, and an exposed node, or
+one behind a proxy, is not open to the world. Pages of other sites may not write, even with a token,
+unless `GOSSIP_CORS_ORIGINS` has their origin. Listening follows the rules of writing: messages are
+meant for the programs of the cluster.
 
-Listening to messages needs the right to write: they are meant for the programs of the cluster.
+Everybody may read everything, unless `GOSSIP_READ_ACCESS=token`.
 """
 
 import base64
 import binascii
 import hmac
+from collections.abc import Awaitable, Callable, Mapping
+from enum import Enum, auto
+from functools import wraps
+from typing import Any, Final, TypeAlias
 
 from django.conf import settings
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
-from rest_framework.permissions import SAFE_METHODS, BasePermission
-from rest_framework.request import Request
-from rest_framework.views import APIView
 
+from gossip.api.exceptions import RETRY_AFTER, OutOfScope
 from gossip.api.middleware import NOT_LOCAL, is_local, is_ours
+from gossip.api.responses import empty, failure
 from gossip.conf import NodeSettings
+from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
+from gossip.core.errors import ConfigurationError
+from gossip.services import LIMITS
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 CHALLENGE = 'Bearer realm="gossip"'
@@ -32,97 +41,208 @@ LOGIN = 'Basic realm="gossip", charset="UTF-8"'
 load, events included: scripts cannot set a header on an `EventSource`. A cookie would need a login
 page, and browsers would send it with requests from other sites."""
 
-
-class Access(BasePermission):
-    """Checks reads with `admit_reader`, and writes with `admit`."""
-
-    def has_permission(self, request: Request, view: APIView) -> bool:  # noqa: ARG002
-        check = admit_reader if request.method in SAFE_METHODS else admit
-        check(request, settings.GOSSIP)
-        return True
+View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
 
-class MessageAccess(Access):
-    """Checks listeners with `admit_listener`, and all else like `Access`."""
+class Need(Enum):
+    """What a method of a route needs."""
 
-    def has_permission(self, request: Request, view: APIView) -> bool:
-        if request.method not in {"GET", "HEAD"}:
-            return super().has_permission(request, view)
-        admit_listener(request, settings.GOSSIP)
-        return True
+    PROBE = auto()
+    """Nothing, even from another machine."""
+    NOTHING = auto()
+    READ = auto()
+    """Any token, if reading needs one. The view checks the keys."""
+    READ_ALL = auto()
+    """A token without a scope, if reading needs one."""
+    WRITE = auto()
+    WRITE_ALL = auto()
+    SEND = auto()
+    LISTEN = auto()
+    TAGS = auto()
 
 
-def admit_listener(request: HttpRequest, node: NodeSettings) -> None:
-    """Return if this request may listen to messages. Raises like `admit`."""
+_READS: Final = frozenset({Need.READ, Need.READ_ALL})
+_ONE_OF: Final[Mapping[Need, tuple[Right, ...]]] = {
+    Need.WRITE: ("write",),
+    # A listener may reply.
+    Need.SEND: ("send", "listen"),
+    Need.LISTEN: ("listen",),
+    Need.TAGS: ("tags",),
+}
+_ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
+_RIGHTS: Final = "gossip.rights"
+"""The key in `META`. No header can set it: those begin with `HTTP_`."""
+
+
+class Guard:
+    """Checks the requests of one route."""
+
+    def __init__(self, needs: Mapping[str, Need], headers: Mapping[str, str]) -> None:
+        """`needs` by method; `HEAD` needs what `GET` does. `headers` are for refusals."""
+        self._needs = {**needs, "HEAD": needs["GET"]} if "GET" in needs else needs
+        self._headers = {"Cache-Control": "no-cache", **headers}
+
+    def refusal(self, request: HttpRequest) -> HttpResponse | None:
+        """Return the answer if the request may not go on. Otherwise `rights_of` has its rights."""
+        node, need = settings.GOSSIP, self._needs.get(request.method or "")
+        if node.local_http and need is not Need.PROBE and not is_local(request):
+            return self._refuse(request, 403, NOT_LOCAL)
+        if need is None:
+            allowed = {"Allow": ", ".join(sorted(self._needs, key=_ORDER.index))}
+            return self._refuse(request, 405, f'Method "{request.method}" not allowed.', allowed)
+        try:
+            request.META[_RIGHTS] = _admit(request, need, node)
+        except NotAuthenticated as error:
+            challenge = {"WWW-Authenticate": LOGIN if need in _READS else CHALLENGE}
+            return self._refuse(request, 401, str(error), challenge)
+        except PermissionDenied as error:
+            return self._refuse(request, 403, str(error))
+        except ConfigurationError:
+            # Only in a site, which goes on without its node. The log of the node has the reason.
+            return self._refuse(request, 503, "GOSSIP_TOKENS_FILE cannot be used", RETRY_AFTER)
+        return None
+
+    def _refuse(
+        self, request: HttpRequest, status: int, why: str, headers: Mapping[str, str] | None = None
+    ) -> HttpResponse:
+        refused = failure(status, why, headers={**self._headers, **(headers or {})})
+        return empty(status, refused.headers) if request.method == "HEAD" else refused
+
+
+def guarded(
+    view: Callable[..., Any], needs: Mapping[str, Need], headers: Mapping[str, str] | None = None
+) -> View:
+    """Return the view behind a `Guard`, which `guard_of` finds."""
+    guard = Guard(needs, headers or {})
+
+    @wraps(view)
+    async def checked(request: HttpRequest, **arguments: str) -> HttpResponseBase:
+        if (refused := guard.refusal(request)) is not None:
+            return refused
+        response: HttpResponseBase = await view(request, **arguments)
+        return response
+
+    vars(checked)["guard"] = guard
+    return checked
+
+
+def guard_of(view: Callable[..., Any]) -> Guard | None:
+    """Return the guard of a view; None if it does not say what it needs."""
+    return getattr(view, "guard", None)
+
+
+def rights_of(request: HttpRequest) -> Rights:
+    """Return the rights with which the guard let this request through."""
+    rights: Rights = request.META[_RIGHTS]
+    return rights
+
+
+def demand(request: HttpRequest, right: Right, subject: str) -> None:
+    """Raise `OutOfScope` unless the request has this right for this key, topic or tag."""
+    rights = rights_of(request)
+    if not rights.allows(right, subject):
+        shown = subject[: LIMITS.key]
+        key = shown if right in {"read", "write"} else None
+        raise OutOfScope(f"Token '{rights.name}' lacks the right `{right}` for '{shown}'", key)
+
+
+def demand_all(request: HttpRequest) -> None:
+    """Raise `OutOfScope` if the token of the request has a scope."""
+    _unscoped(rights_of(request))
+
+
+def _admit(request: HttpRequest, need: Need, node: NodeSettings) -> Rights:
+    if need in {Need.PROBE, Need.NOTHING}:
+        return UNLIMITED
+    if need in _READS:
+        rights = _reader(request, node)
+    else:
+        rights = _listener(request, node) if need is Need.LISTEN else _writer(request, node)
+    if need in {Need.READ_ALL, Need.WRITE_ALL}:
+        _unscoped(rights)
+    if need in _ONE_OF and not any(map(rights.has, _ONE_OF[need])):
+        raise OutOfScope(f"Token '{rights.name}' lacks the right `{_ONE_OF[need][0]}`")
+    return rights
+
+
+def _unscoped(rights: Rights) -> None:
+    if rights.scope is not None:
+        raise OutOfScope(f"Token '{rights.name}' has a scope: this needs a token without one")
+
+
+def _reader(request: HttpRequest, node: NodeSettings) -> Rights:
+    if not node.reads_need_token:
+        return UNLIMITED
+    token = _bearer(request) or _password(request)
+    if _is_one_of(token, node.api_tokens | node.read_tokens):
+        return UNLIMITED
+    if rights := _scoped(token, node):
+        return rights
+    raise NotAuthenticated(
+        f"Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_or_file(node)}, as"
+        f" bearer token or as the password of any user{_instead(request)}"
+    )
+
+
+def _listener(request: HttpRequest, node: NodeSettings) -> Rights:
     # A browser sends no `Origin` for an image or a frame. The page could not read the stream, but
     # it would take the place of a listener.
     foreign = request.headers.get("Sec-Fetch-Site") in {"cross-site", "same-site"}
     if foreign and "Origin" not in request.headers:
         raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
     try:
-        admit(request, node)
+        return _writer(request, node)
     except (NotAuthenticated, PermissionDenied) as refusal:
         raise type(refusal)(f"Listening needs the right to write. {refusal.detail}") from None
 
 
-def admit_reader(request: HttpRequest, node: NodeSettings) -> None:
-    """Return if this request may read, else raise `NotAuthenticated`, to answer with `LOGIN`."""
-    _admit_machine(request, node)
-    if not node.reads_need_token:
-        return
-    tokens = node.api_tokens | node.read_tokens
-    if not (_has_token(request, tokens) or _has_password(request, tokens)):
-        raise NotAuthenticated(
-            "Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS, as bearer token or"
-            f" as the password of any user{_instead(request)}"
-        )
-
-
-def admit(request: HttpRequest, node: NodeSettings) -> None:
-    """Return if this request may write, else raise an error that says which variable to set.
-
-    A password is not enough: browsers send it by themselves, for pages of any site.
-
-    Raises `NotAuthenticated` or `PermissionDenied`.
-    """
-    _admit_machine(request, node)
+def _writer(request: HttpRequest, node: NodeSettings) -> Rights:
+    """A password is not enough here: browsers send it by themselves, for pages of any site."""
     origin = request.headers.get("Origin")
     if origin is not None and not _is_ours(origin, request, node):
         raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
-    if node.read_tokens and _has_token(request, node.read_tokens):
+    if not node.has_tokens:
+        _admit_without_token(request, node)
+        return UNLIMITED
+    token = _bearer(request)
+    if _is_one_of(token, node.api_tokens):
+        return UNLIMITED
+    if _is_one_of(token, node.read_tokens):
         raise PermissionDenied("This token can only read: writing needs one of GOSSIP_API_TOKENS")
-    if node.api_tokens:
-        if not has_write_token(request, node):
-            raise NotAuthenticated(
-                f"Writing needs a bearer token of GOSSIP_API_TOKENS{_instead(request)}"
-            )
-    elif not (node.local_http or node.binds_itself or node.host_given or node.embedded):
+    if rights := _scoped(token, node):
+        return rights
+    raise NotAuthenticated(
+        f"Writing needs a bearer token of GOSSIP_API_TOKENS{_or_file(node)}{_instead(request)}"
+    )
+
+
+def _admit_without_token(request: HttpRequest, node: NodeSettings) -> None:
+    if not (node.local_http or node.binds_itself or node.host_given or node.embedded):
         raise PermissionDenied(
             "This server does not tell where it listens: set HOST to the address that it binds,"
             " or GOSSIP_API_TOKENS to write"
         )
-    elif not (node.local_http or node.bound_to_loopback):
+    if not (node.local_http or node.bound_to_loopback):
         why = "This site" if node.embedded else "This node (HOST, PUBLIC_URL, GOSSIP_PUBLIC_URL)"
         raise PermissionDenied(
             f"{why} may be reachable from other machines: set GOSSIP_API_TOKENS to write"
         )
-    elif not is_loopback_address(request.META.get("REMOTE_ADDR", "")):
+    if not is_loopback_address(request.META.get("REMOTE_ADDR", "")):
         raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
-    elif not is_ours(request.headers.get("Host")):
+    if not is_ours(request.headers.get("Host")):
         # `HostCheck` has refused this already, unless a project has middleware of its own.
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
-    elif is_forwarded(request.headers):
+    if is_forwarded(request.headers):
         raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
 
 
-def _admit_machine(request: HttpRequest, node: NodeSettings) -> None:
-    if node.local_http and not is_local(request):
-        raise PermissionDenied(NOT_LOCAL)
+def _scoped(token: bytes, node: NodeSettings) -> Rights | None:
+    file = tokens_file(node)
+    return file.find(token) if file else None
 
 
-def has_write_token(request: HttpRequest, node: NodeSettings) -> bool:
-    """Whether the request has a bearer token of `GOSSIP_API_TOKENS`."""
-    return _has_token(request, node.api_tokens)
+def _or_file(node: NodeSettings) -> str:
+    return " or GOSSIP_TOKENS_FILE" if node.tokens_file else ""
 
 
 def _is_ours(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
@@ -144,18 +264,17 @@ def _instead(request: HttpRequest) -> str:
             return ": `Authorization` holds something else, perhaps the login of a proxy"
 
 
-def _has_token(request: HttpRequest, tokens: frozenset[str]) -> bool:
+def _bearer(request: HttpRequest) -> bytes:
     scheme, given = _authorization(request)
-    return scheme == "bearer" and _is_one_of(given.encode(), tokens)
+    return given.encode() if scheme == "bearer" else b""
 
 
-def _has_password(request: HttpRequest, tokens: frozenset[str]) -> bool:
+def _password(request: HttpRequest) -> bytes:
     scheme, given = _authorization(request)
     try:
-        _user, _, password = base64.b64decode(given.encode()).partition(b":")
+        return base64.b64decode(given.encode()).partition(b":")[2] if scheme == "basic" else b""
     except binascii.Error:
-        return False
-    return scheme == "basic" and _is_one_of(password, tokens)
+        return b""
 
 
 def _authorization(request: HttpRequest) -> tuple[str, str]:

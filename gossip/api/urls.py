@@ -4,6 +4,7 @@ from typing import Final
 
 from django.urls import URLPattern, re_path
 
+from gossip.api.permissions import Need, guarded
 from gossip.api.views import bulk, cluster, data, docs, events, messages, operation, tags
 from gossip.api.views.base import NodeView, outside_transactions
 
@@ -46,7 +47,9 @@ def _pattern(route: str) -> str:
 
 def served(route: str, view: type[NodeView]) -> URLPattern:
     """Return a pattern without a name, which could replace the same name in a host project."""
-    return re_path(_pattern(route), outside_transactions(view.as_view()))
+    options = Need.PROBE if Need.PROBE in view.needs.values() else Need.READ
+    checked = guarded(view.as_view(), {"OPTIONS": options, **view.needs})
+    return re_path(_pattern(route), outside_transactions(checked))
 
 
 urlpatterns = [served(route, view) for route, view in VIEWS.items()]

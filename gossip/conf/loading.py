@@ -121,8 +121,8 @@ def _check_companions(node: NodeSettings) -> None:
     if node.admission is Admission.REQUIRE and not (node.cluster_keys_file or node.members_file):
         why = "needs GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE: nobody could get in"
         raise refusal("GOSSIP_ADMISSION", "require", why)
-    if node.reads_need_token and not (node.api_tokens or node.read_tokens):
-        why = "needs GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS: nobody could read"
+    if node.reads_need_token and not node.has_tokens:
+        why = "needs GOSSIP_API_TOKENS, GOSSIP_READ_TOKENS or GOSSIP_TOKENS_FILE: nobody could read"
         raise refusal("GOSSIP_READ_ACCESS", "token", why)
     if node.read_tokens & node.api_tokens:
         why = "shares a token with GOSSIP_API_TOKENS, which could write"

@@ -61,7 +61,7 @@ def _announced(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
 def _exposure(node: NodeSettings) -> Iterator[str]:
     if node.bound_to_loopback or node.local_http:
         return
-    if not node.api_tokens:
+    if not node.has_tokens:
         yield "no GOSSIP_API_TOKENS, and the node is not on loopback alone: writes are refused"
     if node.cluster_keys_file and not node.reads_need_token:
         yield (
@@ -82,3 +82,7 @@ def _tokens(node: NodeSettings) -> Iterator[str]:
             )
     if node.read_tokens and not node.reads_need_token:
         yield "GOSSIP_READ_TOKENS has no effect: reading is open without GOSSIP_READ_ACCESS=token"
+    if node.read_tokens and not (node.api_tokens or node.tokens_file):
+        yield "there are only GOSSIP_READ_TOKENS: writes are refused without GOSSIP_API_TOKENS"
+    if node.tokens_file and not node.reads_need_token:
+        yield "GOSSIP_TOKENS_FILE limits no reads: reading is open without GOSSIP_READ_ACCESS=token"

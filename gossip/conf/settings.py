@@ -314,6 +314,11 @@ class NodeSettings:
         "Tokens that can only read, separated by commas; for `GOSSIP_READ_ACCESS=token`.",
         secret=True,
     )
+    tokens_file: Path | None = variable(
+        "GOSSIP_TOKENS_FILE",
+        parsers.optional(parsers.path()),
+        "TOML file of tokens with a scope; the node reads it again when it changes.",
+    )
     reads_need_token: bool = variable(
         "GOSSIP_READ_ACCESS",
         parsers.mapping({"open": False, "token": True}),
@@ -498,6 +503,11 @@ class NodeSettings:
         known = self.binds_itself or (self.host_given and not self.embedded)
         urls = (self.public_url, self.gossip_public_url)
         return known and is_loopback(self.host) and all(names_loopback(url) for url in urls if url)
+
+    @property
+    def has_tokens(self) -> bool:
+        """Whether any token is set, or a file for them. Then nobody writes without one."""
+        return bool(self.api_tokens or self.read_tokens or self.tokens_file)
 
     @property
     def admits_strangers(self) -> bool:

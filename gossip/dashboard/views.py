@@ -5,16 +5,13 @@ from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from django.conf import settings
-from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.http.response import HttpResponseBase
 from django.templatetags.static import static
-from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 import gossip
 from gossip import services
-from gossip.api.permissions import LOGIN, admit_reader
 from gossip.api.policy import own_sources
-from gossip.api.responses import empty, failure
 from gossip.core.stats import MemberView, Overview
 from gossip.dashboard import chronicle, figures, queries, words
 from gossip.dashboard.headline import headline
@@ -51,8 +48,6 @@ async def status(request: HttpRequest) -> HttpResponseBase:
     if request.method == "OPTIONS":
         # The health check of HAProxy, unless another is configured.
         return HttpResponse(status=204, headers={"Allow": "GET, HEAD"})
-    if refused := _refused_request(request):
-        return refused
     try:
         reading = await _read(queries.parse(request.GET))
     except (services.NoEngine, services.Unavailable) as error:
@@ -65,25 +60,12 @@ async def status(request: HttpRequest) -> HttpResponseBase:
 async def explained(request: HttpRequest) -> HttpResponseBase:
     """`GET /help`: every kind of trouble, with what to do."""
     context = {"reasons": (words.SUSPECTED, *words.REASONS)}
-    return _refused_request(request) or _page(request, "gossip/help.html", context)
+    return _page(request, "gossip/help.html", context)
 
 
 async def icon(_request: HttpRequest) -> HttpResponseBase:
     """`GET /favicon.ico`."""
     return HttpResponseRedirect(static("gossip/icon.svg"))
-
-
-def _refused_request(request: HttpRequest) -> HttpResponseBase | None:
-    if request.method not in {"GET", "HEAD"}:
-        return HttpResponseNotAllowed(["GET", "HEAD"])
-    try:
-        admit_reader(request, settings.GOSSIP)
-    except NotAuthenticated as refusal:
-        refused = failure(401, str(refusal), headers=HEADERS | {"WWW-Authenticate": LOGIN})
-        return empty(401, refused.headers) if request.method == "HEAD" else refused
-    except PermissionDenied as refusal:
-        return failure(403, str(refusal), headers=HEADERS)
-    return None
 
 
 def _page(

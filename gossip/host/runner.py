@@ -45,13 +45,14 @@ from typing import Any, Final, TypeVar
 
 from gossip import background
 from gossip.conf import NodeSettings
+from gossip.conf.tokens import tokens_file
 from gossip.core.errors import GossipError
 from gossip.host import client, descriptors, memory, signals
 from gossip.host.election import Election, Role, election_of
 from gossip.host.parts import Builder
 from gossip.layer import publisher
 from gossip.rpc.remote import RemoteNode
-from gossip.runtime import serving
+from gossip.runtime import following, serving
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
@@ -155,6 +156,10 @@ class Runner:
 
     async def _take_part(self) -> None:
         settings = self._settings
+        if settings.tokens_file and (
+            tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
+        ):
+            following.report(tokens.problems)
         async with AsyncExitStack() as held:
             if settings.redis_url is not None and self._role is not Role.WORKER:
                 # With Redis, only workers stand for election.

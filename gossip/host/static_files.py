@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from django.conf import settings
 
 from gossip.host.lazy import Lazy
+from gossip.host.local import is_kept_out
 from gossip.utils.asgi import Application, Receive, Scope, Send
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ class StaticFiles:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
-        if not (self._prefix and scope["path"].startswith(self._prefix)):
+        if not (self._prefix and scope["path"].startswith(self._prefix)) or is_kept_out(scope):
             await self._application(scope, receive, send)
             return
         await self._serve(scope, receive, send)

@@ -22,7 +22,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
 from gossip.runtime import serving
 from gossip.runtime.driver import Core, Driver, JournalFactory
-from gossip.runtime.following import RulesFiles, follow
+from gossip.runtime.following import RulesFiles, follow, problems_of_the_process
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessPort
 from gossip.runtime.ports import Dialer, Fetcher, Guard, Hub, NodePort, TakenOver
@@ -128,7 +128,7 @@ class Engine:
     @property
     def reasons(self) -> tuple[str, ...]:
         """Human-readable problems around the node."""
-        reasons = [*self._conditions, *self._wrong()]
+        reasons = [*self._conditions, *self._wrong(), *problems_of_the_process()]
         if unready := self._parts.node.unready:
             # Only the word: no other thread may ask the core how far it is.
             reasons.append(unready)

@@ -22,6 +22,20 @@ class RulesFiles(Protocol):
         """Return new rules if a file has changed. Blocks as long as the disk does."""
 
 
+_of_the_process: Callable[[], tuple[str, ...]] = tuple
+
+
+def report(problems: Callable[[], tuple[str, ...]]) -> None:
+    """Make health name the problems of a file that each process reads for itself."""
+    global _of_the_process  # noqa: PLW0603
+    _of_the_process = problems
+
+
+def problems_of_the_process() -> tuple[str, ...]:
+    """Return what the function given to `report` returns now."""
+    return _of_the_process()
+
+
 async def follow(files: RulesFiles, changed: Callable[[Rules], None]) -> None:
     """Look at the files, and report changes, until cancelled."""
     while True:

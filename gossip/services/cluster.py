@@ -8,6 +8,7 @@ from gossip.core.errors import WriteUnanswered
 from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime import serving
+from gossip.runtime.following import problems_of_the_process
 from gossip.runtime.history import Record
 from gossip.runtime.ports import NodePort
 from gossip.runtime.vitals import Vitals
@@ -92,7 +93,7 @@ def forget(node_id: str) -> None:
 async def aoverview() -> Overview:
     """Return an overview of this node now."""
     port = serving_port()
-    return await read(port, port.overview())
+    return await read(port, _overview(port))
 
 
 def overview() -> Overview:
@@ -221,8 +222,15 @@ def _find(members: list[MemberView], node_id: str) -> MemberView | None:
     return next((view for view in members if view.record.node_id == node_id), None)
 
 
-async def _health(port: NodePort) -> Health:
+async def _overview(port: NodePort) -> Overview:
     now = await port.overview()
+    # A web process may have another copy of a file than its worker.
+    own = [problem for problem in problems_of_the_process() if problem not in now.reasons]
+    return msgspec.structs.replace(now, reasons=(*now.reasons, *own)) if own else now
+
+
+async def _health(port: NodePort) -> Health:
+    now = await _overview(port)
     peers = PeerCounts(now.listed, now.active, now.suspected)
     return Health(status=_status(peers, now.reasons), peers=peers, overview=now)
 

@@ -16,7 +16,7 @@ from gossip.runtime.watchers import WatchCounts
 from gossip.services import asking
 from gossip.services.asking import read, serving_port
 from gossip.services.checks import checked_topic
-from gossip.services.sending import asend_checked, checked_message
+from gossip.services.sending import Outgoing, asend_checked, checked_message
 from gossip.services.watching import opened
 
 LONGEST_WAIT: Final = 300
@@ -70,6 +70,11 @@ def ask(
     """`aask` for threads. This call sends the query."""
     query = _query(topic, value, to, wait)
     return asking.wait("aask", lambda: _blocking(_send_query(query), wait), WriteUnanswered)
+
+
+def is_reply(message: Outgoing) -> bool:
+    """Whether this has the form of a reply. Its topic is random, and known only from the query."""
+    return message.to is not None and message.topic.startswith(REPLIES)
 
 
 def listener_counts() -> WatchCounts:

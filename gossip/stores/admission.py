@@ -10,16 +10,16 @@ stays in force, so that a typo or a missing volume shuts nobody out.
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from stat import S_IROTH, S_ISREG
-from typing import Final, Generic, TypeAlias, TypeVar
+from stat import S_IROTH
+from typing import Final, TypeAlias, TypeVar
 
 from gossip.conf import NodeSettings
 from gossip.conf.cluster_key import read_key
+from gossip.conf.files import FollowedFile, Unusable
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.members.rules import ClusterKey, Rules
 from gossip.stores.identity import Identity
-from gossip.utils.texts import Undecodable, utf8
 
 T = TypeVar("T")
 
@@ -29,8 +29,6 @@ KEYS: Final = 16
 """Maximum keys in a file: replacing one needs two, and every handshake carries their names."""
 MEMBERS: Final = 2 * Limits().members
 """Maximum members in a file: an id is listed twice while its key changes."""
-LONGEST: Final = 16 * 1024 * 1024
-"""Maximum bytes of a file: enough for `MEMBERS` with the longest ids and a short comment each."""
 
 _KEY_LINE: Final = re.compile(r"(\S+)(\s+#.*)?")
 # An id may contain spaces and `#`, but not begin with them. The bounds keep matching fast.
@@ -109,54 +107,15 @@ def member_line(node_id: str, node_key: str) -> str:
     line = f"{node_id} {node_key}"
     try:
         is_read_again = _members(line) == {(node_id, node_key)}
-    except _Unusable:
+    except Unusable:
         is_read_again = False
     if not is_read_again:
         raise ConfigurationError(f"no members file can name {node_id!r}: set another NODE_ID")
     return line
 
 
-class _File(Generic[T]):
-    """A file whose last usable content counts."""
-
-    def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
-        """`name` is the environment variable. Raises `ConfigurationError`."""
-        self._name = f"{name}={path}"
-        self._path = path
-        self._parse = parse
-        # Taken before reading, so that a write in between counts as a change.
-        self._seen = self._read = _stamp(path)
-        self.content = self._content()
-        self.problem = ""
-
-    def look(self) -> bool:
-        """Read the file if it has changed; return whether its content has."""
-        before, self._seen = self._seen, _stamp(self._path)
-        if self._seen != before or (before == self._read and not self.problem):
-            return False
-        try:
-            content = self._content()
-        except ConfigurationError as error:
-            self.problem = f"{error}; what it held before stays in force"
-            return False
-        self._read, self.problem = before, ""
-        changed = content != self.content
-        self.content = content
-        return changed
-
-    def _content(self) -> T:
-        try:
-            return self._parse(_text(self._path))
-        except _Unusable as unusable:
-            raise ConfigurationError(f"{self._name}: {unusable}") from None
-
-
-class _Unusable(Exception):
-    """Why a file cannot be used, without quoting it."""
-
-
-def _opened(name: str, path: Path | None, parse: Callable[[str], T]) -> _File[T] | None:
-    return None if path is None else _File(name, path, parse)
+def _opened(name: str, path: Path | None, parse: Callable[[str], T]) -> FollowedFile[T] | None:
+    return None if path is None else FollowedFile(name, path, parse)
 
 
 def _is_open(path: Path) -> bool:
@@ -167,44 +126,18 @@ def _is_open(path: Path) -> bool:
         return False
 
 
-def _stamp(path: Path) -> tuple[int, ...] | None:
-    """Return what changes when a file is written, replaced or made readable; None if missing."""
-    try:
-        now = path.stat()
-    except OSError:
-        return None
-    return now.st_dev, now.st_ino, now.st_size, now.st_mtime_ns, now.st_ctime_ns
-
-
-def _text(path: Path) -> str:
-    try:
-        # Reading a pipe may block for ever, and finds nothing the second time.
-        if not S_ISREG(path.stat().st_mode):
-            raise _Unusable("it is not a regular file")
-        with path.open("rb") as file:
-            data = file.read(LONGEST + 1)
-    except OSError as error:
-        raise _Unusable(f"it cannot be read ({error.strerror})") from None
-    if len(data) > LONGEST:
-        raise _Unusable(f"it has more than {LONGEST:,} bytes")
-    try:
-        return utf8(data).decode()
-    except Undecodable as error:
-        raise _Unusable(str(error)) from None
-
-
 def _keys(text: str) -> tuple[ClusterKey, ...]:
     keys: dict[ClusterKey, None] = {}
     for number, line in _lines(text):
         found = _KEY_LINE.fullmatch(line)
         key = None if found is None else read_key(found[1])
         if key is None:
-            raise _Unusable(f"line {number} is no whole key as `manage.py gossip key` prints it")
+            raise Unusable(f"line {number} is no whole key as `manage.py gossip key` prints it")
         keys[key] = None
         if len(keys) > KEYS:
-            raise _Unusable(f"line {number} is one key too many: there may be {KEYS}")
+            raise Unusable(f"line {number} is one key too many: there may be {KEYS}")
     if not keys:
-        raise _Unusable("there is no key in it: `manage.py gossip key` prints one")
+        raise Unusable("there is no key in it: `manage.py gossip key` prints one")
     return tuple(keys)
 
 
@@ -213,14 +146,14 @@ def _members(text: str) -> Members:
     for number, line in _lines(text):
         found = _MEMBER_LINE.fullmatch(line)
         if found is None or not _is_id(found[1]):
-            raise _Unusable(
+            raise Unusable(
                 f"line {number} is no id with a node key as `manage.py gossip identity` prints it"
             )
         members.add((found[1], found[2].lower()))
         if len(members) > MEMBERS:
-            raise _Unusable(f"line {number} is one member too many: there may be {MEMBERS:,}")
+            raise Unusable(f"line {number} is one member too many: there may be {MEMBERS:,}")
     if not members:
-        raise _Unusable("there is no member in it: `manage.py gossip identity` prints one")
+        raise Unusable("there is no member in it: `manage.py gossip identity` prints one")
     return frozenset(members)
 
 

@@ -6,8 +6,9 @@ from typing import Any
 import pytest
 from django.core.handlers.asgi import ASGIHandler
 
-from gossip.api.handler import LINGER_BYTES, ApiHandler
+from gossip.api.handler import ApiHandler
 from gossip.api.parsers import MAX_BODY
+from gossip.api.uploads import LINGER_BYTES
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
@@ -74,7 +75,7 @@ async def test_an_endless_body_is_dropped_only_up_to_a_bound(port: FakePort) -> 
 async def test_a_refusal_ends_although_the_announced_body_never_comes(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossip.api.handler.LINGER", 0)
+    monkeypatch.setattr("gossip.api.uploads.LINGER", 0)
     client = Upload(0)
     request = scope("POST", b"/gossip/data", headers={"content-length": str(MAX_BODY + 1)})
     async with asyncio.timeout(10):

@@ -7,11 +7,11 @@ import pytest
 
 from gossip.conf import load
 from gossip.conf.cluster_key import new_key, read_key, write_key
+from gossip.conf.files import LONGEST
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.rules import Admission, ClusterKey, Rules
 from gossip.stores.admission import (
     KEYS,
-    LONGEST,
     MEMBERS,
     AdmissionFiles,
     concerns,

@@ -18,6 +18,7 @@ from rest_framework.serializers import CharField, DictField, JSONField
 
 from gossip.api import serializers
 from gossip.api.fields import CountField
+from gossip.api.permissions import Need
 from gossip.api.responses import STALE
 from gossip.api.schema import bodies
 from gossip.api.schema.bodies import ErrorSerializer, TrueField, success
@@ -311,7 +312,8 @@ class NodeSchema(AutoSchema):
 
     def get_auth(self) -> list[dict[str, Any]]:
         # The settings of a node decide whether it needs the token.
-        return [{}, {"token": []}] if self.view.permission_classes else []
+        view: Any = self.view
+        return [] if view.needs[self.method] is Need.PROBE else [{}, {"token": []}]
 
     def get_override_parameters(self) -> list[Any]:
         view: Any = self.view

@@ -1,22 +1,20 @@
 """The base class of all views."""
 
-from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any, Final, TypeAlias
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from typing import Any, ClassVar, Final, TypeAlias
 
 from django.core.handlers.asgi import ASGIRequest
 from django.db import connections
 from django.db.transaction import non_atomic_requests
 from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
-from rest_framework.exceptions import MethodNotAllowed
-from rest_framework.permissions import SAFE_METHODS
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from gossip import services
 from gossip.api.exceptions import EXPECTED, exception_handler
-from gossip.api.permissions import CHALLENGE, LOGIN, Access
+from gossip.api.permissions import Need
 from gossip.api.renderers import FirstRenderer, JSONRenderer
 from gossip.api.responses import STALE, empty, json_text
 from gossip.services.cluster import mark
@@ -43,7 +41,7 @@ class NodeView(APIView):
 
     # Each policy is set here, so that `REST_FRAMEWORK` of a host project does not apply.
     authentication_classes = ()
-    permission_classes: tuple[type[Access], ...] = (Access,)
+    permission_classes = ()
     throttle_classes = ()
     parser_classes = ()
     renderer_classes = (JSONRenderer,)
@@ -52,6 +50,8 @@ class NodeView(APIView):
     # The OpenAPI document of a host project leaves our views out.
     schema = None
 
+    needs: ClassVar[Mapping[str, Need]] = {}
+    """What each method needs. `gossip.api.urls` serves no other method."""
     tells_age = True
     """Whether the answer is data of the node, which may be old in another process."""
     marked = True
@@ -64,12 +64,9 @@ class NodeView(APIView):
     ) -> HttpResponseBase:
         self.request = self.initialize_request(request, *args, **kwargs)
         self.headers: dict[str, str] = {}
-        admitted = False
         try:
-            # Before the permissions: an unknown method is 405 for everybody.
-            handler = self._handler(request.method or "")
+            handler: Handler = getattr(self, (request.method or "").lower())
             self.initial(self.request, *args, **kwargs)
-            admitted = True
             response = await handler(self.request, *args, **kwargs)
             if isinstance(response, Response):
                 response = _rendered(self.finalize_response(self.request, response))
@@ -79,7 +76,7 @@ class NodeView(APIView):
                 _tell_age(response)
         except EXPECTED as error:
             response = self.handle_exception(error)
-        if admitted and self.marked:
+        if self.marked:
             listing = self.lists_keys and request.method in {"GET", "HEAD"}
             if word := mark(listing=listing):
                 response.headers[STALE] = word
@@ -97,18 +94,8 @@ class NodeView(APIView):
     def perform_authentication(self, request: Request) -> None:
         """Do nothing: users would need Django's apps for them."""
 
-    def get_authenticate_header(self, request: Request) -> str:
-        return LOGIN if request.method in SAFE_METHODS else CHALLENGE
-
     def get_exception_handler(self) -> Callable[..., HttpResponse | None]:
         return exception_handler
-
-    def _handler(self, method: str) -> Handler:
-        if method not in self.allowed_methods:
-            # DRF's own message would be in the language of a host project.
-            raise MethodNotAllowed(method, f'Method "{method}" not allowed.')
-        handler: Handler = getattr(self, method.lower())
-        return handler
 
 
 def _rendered(response: Response) -> HttpResponse:

@@ -1,12 +1,14 @@
 """Many keys in one request: batches of writes, and the export of the state."""
 
 from collections.abc import AsyncIterator, Iterable
+from typing import ClassVar
 
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import batches, parsers
+from gossip.api import batches, parsers, scopes
+from gossip.api.permissions import Need, demand, demand_all, rights_of
 from gossip.api.responses import acknowledged, begin, chunked
 from gossip.api.serializers import ExportQuerySerializer
 from gossip.api.views.base import NodeView
@@ -19,15 +21,20 @@ from gossip.services.batches import abatch_counted, amerge_counted
 class BatchView(NodeView):
     """`/gossip/batch`."""
 
+    needs: ClassVar = {"POST": Need.WRITE}
+
     async def post(self, request: Request) -> HttpResponseBase:
         """Write or merge many keys in one commit: all or none at this node."""
         batch = await batches.read(request)
         copies = parsers.given(batch.copies)
         if batch.writes is None:
+            demand_all(request)
             merged = await amerge_counted(batch.entries or (), copies)
             return acknowledged(merged, newer=merged.result)
         # One more than the limit is enough for the refusal.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
+        for write in writes:
+            demand(request, "write", write.key)
         written = await abatch_counted(writes, copies)
         return acknowledged(written, results=list(map(_result, writes, written.result)))
 
@@ -35,13 +42,16 @@ class BatchView(NodeView):
 class ExportView(NodeView):
     """`/gossip/export`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     query = ExportQuerySerializer()
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries and tombstones, as the file that `gossipnode export` writes."""
         parsers.refuse_options(request, *self.query.fields)
-        found = await begin(services.aslices(**self.query.read(request), tombstones=True))
+        found = await begin(
+            scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
+        )
         if damaged := (await services.aoverview()).damaged:
             raise services.Unavailable(f"the export would lack keys that are damaged: {damaged}")
         return chunked(_lines(found), "application/x-ndjson")

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from django.conf import settings
 from rest_framework.request import Request
@@ -11,6 +11,7 @@ from rest_framework.serializers import Serializer
 
 from gossip import services
 from gossip.api import discovery, parsers, serializers
+from gossip.api.permissions import Need
 from gossip.api.views.base import NodeView
 from gossip.core.stats import MemberView
 
@@ -24,6 +25,7 @@ _DEPRECATED = "@1795305600"
 class PeersView(NodeView):
     """`/gossip/peers`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     query = serializers.PeersQuerySerializer()
     serializer = serializers.PeerSerializer()
 
@@ -43,6 +45,8 @@ class PeersView(NodeView):
 class PeerView(NodeView):
     """`/gossip/peers/:id`."""
 
+    needs: ClassVar = {"DELETE": Need.WRITE_ALL}
+
     async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (as in the path)
         """Forget a member that will not come back."""
         node_id = parsers.key_in_path(request, id)
@@ -53,6 +57,7 @@ class PeerView(NodeView):
 class StatsView(NodeView):
     """`/gossip/stats`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     serializer = serializers.StatsSerializer()
 
     async def get(self, _request: Request) -> Response:
@@ -65,6 +70,7 @@ class StatsView(NodeView):
 class HealthView(NodeView):
     """`/gossip/health`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     serializer = serializers.HealthSerializer()
 
     async def get(self, _request: Request) -> Response:
@@ -76,6 +82,7 @@ class HealthView(NodeView):
 class HistoryView(NodeView):
     """`/gossip/history`."""
 
+    needs: ClassVar = {"GET": Need.READ_ALL}
     query = serializers.HistoryQuerySerializer()
     serializer = serializers.RecordSerializer()
 
@@ -88,6 +95,7 @@ class HistoryView(NodeView):
 class OldPeersView(NodeView):
     """`/p2p/peers`, deprecated."""
 
+    needs: ClassVar = {"GET": Need.READ}
     serializer = serializers.OldPeerSerializer()
 
     async def get(self, _request: Request) -> Response:
@@ -99,6 +107,7 @@ class OldPeersView(NodeView):
 class OldStatsView(NodeView):
     """`/p2p/stats`, deprecated."""
 
+    needs: ClassVar = {"GET": Need.READ}
     serializer = serializers.OldStatsSerializer()
 
     async def get(self, _request: Request) -> Response:

@@ -5,7 +5,7 @@ the memory that is left.
 """
 
 from functools import partial
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 import msgspec
 from django.conf import settings
@@ -14,7 +14,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import conditions, forms, parsers
+from gossip.api import conditions, forms, parsers, scopes
+from gossip.api.permissions import Need, demand, rights_of
 from gossip.api.responses import acknowledged, begin, empty, failure, iso, stream, success
 from gossip.api.serializers import PageQuerySerializer
 from gossip.api.views.base import NodeView
@@ -31,18 +32,20 @@ _text = msgspec.json.Encoder().encode
 class DataView(NodeView):
     """`/gossip/data`."""
 
+    needs: ClassVar = {"GET": Need.READ, "POST": Need.WRITE}
     query = PageQuerySerializer()
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All keys with a value, in their order."""
         parsers.refuse_options(request, *self.query.fields)
-        found = services.aslices(**self.query.read(request))
+        found = scopes.slices(rights_of(request), **self.query.read(request))
         return stream(b'{"success":true,"data":{', await begin(found), _value_member, b"}}")
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write a key."""
         wanted = forms.write(request) if forms.is_form(request) else parsers.write(request)
+        demand(request, "write", wanted.key)
         only_if = conditions.condition(request, wanted.if_version)
         copies = parsers.given(wanted.copies)
         return _written(
@@ -53,10 +56,13 @@ class DataView(NodeView):
 class KeyView(NodeView):
     """`/gossip/data/:key`."""
 
+    needs: ClassVar = {"GET": Need.READ, "PUT": Need.WRITE, "DELETE": Need.WRITE}
+
     async def get(self, request: Request, key: str) -> HttpResponseBase:
         """Read a key."""
         parsers.refuse_options(request)
         name = services.checked_key(parsers.key_in_path(request, key))
+        demand(request, "read", name)
         entry = await services.aget(name)
         if entry is None or entry.value is None:
             status = 200 if settings.GOSSIP.compat_missing_200 else 404
@@ -73,6 +79,7 @@ class KeyView(NodeView):
         terms = parsers.terms(request, "ttl", "ifVersion", "copies")
         only_if = conditions.condition(request, terms.if_version)
         name = parsers.key_in_path(request, key)
+        demand(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
         copies = parsers.given(parsers.copies(request.GET))
         return _written(await aset_counted(name, value, terms.lifetime, only_if, copies))
@@ -82,6 +89,7 @@ class KeyView(NodeView):
         terms = parsers.terms(request, "ifVersion", "copies")
         only_if = conditions.condition(request, terms.if_version)
         name = services.checked_key(parsers.key_in_path(request, key))
+        demand(request, "write", name)
         written = await adelete_counted(name, only_if, parsers.given(parsers.copies(request.GET)))
         message = f"Data deleted for key '{name}'"
         return acknowledged(written, message=message, version=written.result.version)
@@ -89,6 +97,8 @@ class KeyView(NodeView):
 
 class AsideView(NodeView):
     """`/gossip/aside`, deprecated."""
+
+    needs: ClassVar = {"GET": Need.READ}
 
     async def get(self, request: Request) -> HttpResponseBase:
         """Always empty: a node defers no update."""
@@ -99,23 +109,29 @@ class AsideView(NodeView):
 class AsideKeyView(NodeView):
     """`/gossip/aside/:key`, deprecated."""
 
+    needs: ClassVar = {"DELETE": Need.WRITE}
+
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Always 404: a node defers no update."""
         parsers.refuse_options(request)
         name = services.checked_key(parsers.key_in_path(request, key))
+        demand(request, "write", name)
         return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
 
 
 class StateView(NodeView):
     """`/gossip/state`, from which peers pull."""
 
+    needs: ClassVar = {"GET": Need.READ}
     query = PageQuerySerializer()
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries with their versions; a deleted key has no value."""
         parsers.refuse_options(request, *self.query.fields)
-        found = await begin(services.aslices(**self.query.read(request), tombstones=True))
+        found = await begin(
+            scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
+        )
         # The first step may wait for the node to catch up. An earlier count would not fit the list.
         now = await services.aoverview()
         head: dict[str, Any] = {

@@ -1,6 +1,6 @@
 """`GET /api/schema` and the page that shows it, `GET /api/docs`."""
 
-from typing import Final
+from typing import ClassVar, Final
 from urllib.parse import quote
 
 import msgspec
@@ -11,6 +11,7 @@ from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 import gossip
+from gossip.api.permissions import Need
 from gossip.api.policy import own_sources
 from gossip.api.responses import failure, json_text
 from gossip.api.schema import document
@@ -33,6 +34,7 @@ PAGE_HEADERS: Final = {
 class SchemaView(NodeView):
     """`/api/schema`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     tells_age = False
     marked = False
 
@@ -49,6 +51,7 @@ class SchemaView(NodeView):
 class DocsView(NodeView):
     """`/api/docs`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     tells_age = False
     marked = False
 

@@ -1,7 +1,7 @@
 """What happens to the data and the members, as server-sent events."""
 
 from collections.abc import AsyncIterator
-from typing import Final
+from typing import ClassVar, Final
 
 from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
@@ -9,6 +9,7 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import events
+from gossip.api.permissions import Need, demand, rights_of
 from gossip.api.responses import Begun, empty, failure
 from gossip.api.serializers import EventsQuerySerializer
 from gossip.api.views.base import NodeView
@@ -26,15 +27,23 @@ HEADERS: Final = {
 class EventsView(NodeView):
     """`/gossip/events`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     query = EventsQuerySerializer()
     tells_age = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         """What happens, as server-sent events, without end."""
         query = self.query.read(request)
+        if query["key"] is not None:
+            demand(request, "read", query["key"])
         after = request.headers.get("Last-Event-ID") or None
         stream = events.stream(
-            query["types"], query["prefix"], after, query["heartbeat"], key=query["key"]
+            query["types"],
+            query["prefix"],
+            after,
+            query["heartbeat"],
+            key=query["key"],
+            rights=rights_of(request),
         )
         return await event_stream(request, stream)
 

@@ -1,27 +1,31 @@
 """Messages and queries to the members, and the messages that this node gets."""
 
+from typing import ClassVar
+
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import messages
-from gossip.api.permissions import CHALLENGE, MessageAccess
+from gossip.api.permissions import Need, demand, rights_of
 from gossip.api.responses import empty, success
 from gossip.api.serializers import MessagesQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.api.views.events import HEADERS, event_stream
+from gossip.services.listening import is_reply
 
 
 class MessagesView(NodeView):
     """`/gossip/messages`."""
 
-    permission_classes = (MessageAccess,)
+    needs: ClassVar = {"GET": Need.LISTEN, "POST": Need.SEND}
     query = MessagesQuerySerializer()
     tells_age = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         """Listen to messages, as server-sent events, without end."""
-        return await event_stream(request, messages.stream(**self.query.read(request)))
+        stream = messages.stream(**self.query.read(request), rights=rights_of(request))
+        return await event_stream(request, stream)
 
     async def head(self, _request: Request) -> HttpResponseBase:
         return empty(200, HEADERS)
@@ -29,13 +33,13 @@ class MessagesView(NodeView):
     async def post(self, request: Request) -> HttpResponseBase:
         """Send messages, or send a query and stream its replies."""
         sending = await messages.read(request)
+        rights = rights_of(request)
+        for message in sending.messages:
+            if not (sending.wait is None and is_reply(message) and rights.has("listen")):
+                demand(request, "send", message.topic)
         if sending.wait is None:
             await services.asend_many(sending.messages)
             return success(status=202, sent=len(sending.messages))
         heartbeat = self.query.read(request)["heartbeat"]
-        replies = messages.replies(sending.messages[0], sending.wait, heartbeat)
+        replies = messages.replies(sending.messages[0], sending.wait, heartbeat, rights)
         return await event_stream(request, replies)
-
-    def get_authenticate_header(self, request: Request) -> str:  # noqa: ARG002  (DRF's signature)
-        # A browser would ask for a password, which cannot listen.
-        return CHALLENGE

@@ -1,5 +1,7 @@
 """What orchestrators, monitors and proxies ask."""
 
+from typing import ClassVar
+
 from django.http import HttpResponse
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -7,6 +9,7 @@ from rest_framework.response import Response
 from gossip import services
 from gossip.api import metrics
 from gossip.api.exceptions import RETRY_AFTER
+from gossip.api.permissions import Need
 from gossip.api.responses import failure
 from gossip.api.views.base import NodeView
 
@@ -14,7 +17,7 @@ from gossip.api.views.base import NodeView
 class AliveView(NodeView):
     """`/healthz`."""
 
-    permission_classes = ()
+    needs: ClassVar = {"GET": Need.PROBE}
     tells_age = False
     marked = False
 
@@ -26,7 +29,7 @@ class AliveView(NodeView):
 class ReadyView(NodeView):
     """`/readyz`."""
 
-    permission_classes = ()
+    needs: ClassVar = {"GET": Need.PROBE}
     tells_age = False
     marked = False
 
@@ -42,6 +45,7 @@ class ReadyView(NodeView):
 class MetricsView(NodeView):
     """`/metrics`."""
 
+    needs: ClassVar = {"GET": Need.READ}
     marked = False
 
     async def get(self, _request: Request) -> HttpResponse:
@@ -54,7 +58,7 @@ class MetricsView(NodeView):
 class LinkView(NodeView):
     """`/ws` without an upgrade; with one, it is a link of a peer and does not get here."""
 
-    permission_classes = ()
+    needs: ClassVar = {"GET": Need.PROBE}
     tells_age = False
     marked = False
 

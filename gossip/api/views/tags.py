@@ -1,16 +1,21 @@
 """The tags of this node."""
 
+from typing import ClassVar
+
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import conditions, parsers
+from gossip.api.permissions import Need, demand
 from gossip.api.responses import success
 from gossip.api.views.base import NodeView
 
 
 class TagsView(NodeView):
     """`/gossip/tags`."""
+
+    needs: ClassVar = {"GET": Need.READ}
 
     async def get(self, request: Request) -> HttpResponseBase:
         """The tags of this node."""
@@ -21,11 +26,14 @@ class TagsView(NodeView):
 class TagView(NodeView):
     """`/gossip/tags/:name`."""
 
+    needs: ClassVar = {"PUT": Need.TAGS, "DELETE": Need.TAGS}
+
     async def put(self, request: Request, name: str) -> HttpResponseBase:
         """Set a tag of this node: the body is its value."""
         ttl = parsers.terms(request, "ttl").lifetime
         conditions.refuse(request, "A tag takes no condition")
         name = parsers.key_in_path(request, name)
+        demand(request, "tags", name)
         await services.atag(name, parsers.text(request), ttl=ttl)
         return success(message=f"Tag '{name}' set")
 
@@ -34,5 +42,6 @@ class TagView(NodeView):
         parsers.refuse_options(request)
         conditions.refuse(request, "A tag takes no condition")
         name = parsers.key_in_path(request, name)
+        demand(request, "tags", name)
         await services.auntag(name)
         return success(message=f"Tag '{name}' removed")

@@ -1,0 +1,81 @@
+"""Files that an operator may change while the node runs: keys, members and tokens."""
+
+from collections.abc import Callable
+from pathlib import Path
+from stat import S_ISREG
+from typing import Final, Generic, TypeVar
+
+from gossip.core.errors import ConfigurationError
+from gossip.utils.texts import Undecodable, utf8
+
+T = TypeVar("T")
+
+EVERY: Final = 2.0
+"""Seconds between two looks at a file. A change counts when the second look finds it too."""
+LONGEST: Final = 16 * 1024 * 1024
+"""Maximum bytes of a file: enough for all members, with the longest ids and short comments."""
+
+
+class FollowedFile(Generic[T]):
+    """A file whose last usable content counts."""
+
+    def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
+        """`name` is the environment variable. Raises `ConfigurationError`."""
+        self._name = f"{name}={path}"
+        self._path = path
+        self._parse = parse
+        # Taken before reading, so that a write in between counts as a change.
+        self._seen = self._read = _stamp(path)
+        self.content = self._content()
+        self.problem = ""
+
+    def look(self) -> bool:
+        """Read the file if it has changed; return whether its content has."""
+        before, self._seen = self._seen, _stamp(self._path)
+        if self._seen != before or (before == self._read and not self.problem):
+            return False
+        try:
+            content = self._content()
+        except ConfigurationError as error:
+            self.problem = f"{error}; what it held before stays in force"
+            return False
+        self._read, self.problem = before, ""
+        changed = content != self.content
+        self.content = content
+        return changed
+
+    def _content(self) -> T:
+        try:
+            return self._parse(_text(self._path))
+        except Unusable as unusable:
+            raise ConfigurationError(f"{self._name}: {unusable}") from None
+
+
+class Unusable(Exception):
+    """Why a file cannot be used, without quoting it."""
+
+
+def _stamp(path: Path) -> tuple[int, ...] | None:
+    """Return what changes when a file is written, replaced or made readable; None if missing."""
+    try:
+        now = path.stat()
+    except OSError:
+        return None
+    return now.st_dev, now.st_ino, now.st_size, now.st_mtime_ns, now.st_ctime_ns
+
+
+def _text(path: Path) -> str:
+    try:
+        # Reading a pipe may block for ever, and finds nothing the second time.
+        if not S_ISREG(path.stat().st_mode):
+            raise Unusable("it is not a regular file")
+        with path.open("rb") as file:
+            data = file.read(LONGEST + 1)
+    except OSError as error:
+        raise Unusable(f"it cannot be read ({error.strerror})") from None
+    if len(data) > LONGEST:
+        raise Unusable(f"it has more than {LONGEST:,} bytes")
+    try:
+        return utf8(data).decode()
+    except Undecodable as error:
+        raise Unusable(str(error)) from None

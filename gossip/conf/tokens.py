@@ -1,0 +1,227 @@
+"""Tokens with a scope: the file of `GOSSIP_TOKENS_FILE`, and the rights that it gives.
+
+The file has a TOML table for each token. No message quotes a value: it may be a token itself.
+Each process reads the file for itself, so that a web process needs no worker to check a request.
+"""
+
+import asyncio
+import hashlib
+import os
+import re
+import threading
+import time
+import tomllib
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Final, Literal, TypeAlias, get_args
+
+from gossip.conf.files import EVERY, FollowedFile, Unusable
+from gossip.conf.settings import NodeSettings
+from gossip.core.errors import EntryFault
+from gossip.core.members.tags import checked_name
+from gossip.utils.log import get_logger
+
+Right: TypeAlias = Literal["read", "write", "send", "listen", "tags"]
+
+RIGHTS: Final = get_args(Right)
+LONGEST_NAME: Final = 256
+
+_SHA256: Final = re.compile(r"[0-9a-fA-F]{64}")
+
+_log = get_logger()
+
+
+@dataclass(frozen=True)
+class Rights:
+    """What a client may do."""
+
+    name: str = ""
+    """The name of its token in the file."""
+    scope: Mapping[Right, tuple[str, ...]] | None = None
+    """Prefixes for each right, and whole names for `tags`. None: no limit."""
+    revoked: threading.Event = field(default_factory=threading.Event, compare=False)
+    """Set once the file no longer has this token with these rights."""
+    _ends: set[Callable[[], None]] = field(default_factory=set, compare=False)
+
+    def has(self, right: Right) -> bool:
+        """Whether the client has this right for anything."""
+        return self.scope is None or bool(self.scope[right])
+
+    def allows(self, right: Right, subject: str) -> bool:
+        """Whether the client has this right for this key, topic or tag."""
+        if self.scope is None:
+            return True
+        listed = self.scope[right]
+        return subject in listed if right == "tags" else subject.startswith(listed)
+
+    def within(self, right: Right, prefix: str) -> list[str]:
+        """Return what the right covers of this prefix: prefixes in order, none within another."""
+        if self.scope is None or self.allows(right, prefix):
+            return [prefix]
+        found: list[str] = []
+        for each in sorted(self.scope[right]):
+            if each.startswith(prefix) and not (found and each.startswith(found[-1])):
+                found.append(each)
+        return found
+
+    @contextmanager
+    def on_revoke(self, end: Callable[[], None]) -> Iterator[None]:
+        """Call `end` in the running event loop if the rights are revoked during this block."""
+        loop = asyncio.get_running_loop()
+
+        def notify() -> None:
+            # The event loop may have ended.
+            with suppress(RuntimeError):
+                loop.call_soon_threadsafe(end)
+
+        self._ends.add(notify)
+        try:
+            if self.revoked.is_set():
+                end()
+            yield
+        finally:
+            self._ends.discard(notify)
+
+    def revoke(self) -> None:
+        """End what was begun with these rights. For any thread."""
+        self.revoked.set()
+        for notify in self._ends.copy():
+            notify()
+
+
+UNLIMITED: Final = Rights()
+
+
+class TokensFile:
+    """The tokens of a file. If a change cannot be used, the last usable content stays in force."""
+
+    def __init__(self, path: Path, unscoped: frozenset[str]) -> None:
+        """Read the file. Raises `ConfigurationError`."""
+        taken = frozenset(_digest(token.encode()) for token in unscoped)
+        self._file = FollowedFile("GOSSIP_TOKENS_FILE", path, partial(_parse, taken))
+        self._by_digest = self._file.content
+        self._looking = threading.Lock()
+
+    def problems(self) -> tuple[str, ...]:
+        """Return why a changed file is not used, for health."""
+        problem = self._file.problem
+        return (f"tokens-file: {problem}",) if problem else ()
+
+    def find(self, token: bytes) -> Rights | None:
+        """Return the rights of this token. The time reveals something of its hash at most."""
+        # A script that hashes a variable which is not set must not let everybody in.
+        return self._by_digest.get(_digest(token)) if token else None
+
+    def look(self) -> None:
+        """Take a change of the file over, once two looks in a row have found it. Blocks."""
+        with self._looking:
+            if not self._file.look():
+                return
+            old, new = self._by_digest, self._file.content
+            # Streams hold on to the old objects.
+            kept = {digest: rights for digest, rights in old.items() if new.get(digest) == rights}
+            self._by_digest = new | kept
+            revoked = [rights for digest, rights in old.items() if digest not in kept]
+            for rights in revoked:
+                rights.revoke()
+        _log.info("tokens_changed", tokens=len(new), revoked=[each.name for each in revoked[:20]])
+
+    def follow(self) -> None:
+        """Look at the file until the process ends."""
+        while True:
+            time.sleep(EVERY)
+            self.look()
+
+
+_followed: dict[Path, TokensFile] = {}
+
+
+def tokens_file(node: NodeSettings) -> TokensFile | None:
+    """Return the file of this node, if it has one. Raises `ConfigurationError`.
+
+    The first call reads it, and starts a thread that follows it: a WSGI process has no event loop
+    for that.
+    """
+    path = node.tokens_file
+    if path is None:
+        return None
+    if path not in _followed:
+        file = TokensFile(path, node.api_tokens | node.read_tokens)
+        if _followed.setdefault(path, file) is file:
+            threading.Thread(target=file.follow, name="gossip-tokens", daemon=True).start()
+    return _followed[path]
+
+
+# A forked process lacks the thread.
+os.register_at_fork(after_in_child=_followed.clear)
+
+
+class _Fault(Exception):
+    """What is wrong with a table, and in which of its fields."""
+
+    def __init__(self, why: str, field: str = "") -> None:
+        super().__init__(why)
+        self.field = field
+
+
+def _digest(token: bytes) -> str:
+    return hashlib.sha256(token).hexdigest()
+
+
+def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
+    try:
+        tables = tomllib.loads(text)
+    except (ValueError, RecursionError) as error:
+        end = f"line {len(text.splitlines())}, the last"
+        raise Unusable(f"it is not TOML: {str(error).replace('end of document', end)}") from None
+    found: dict[str, Rights] = {}
+    for name, table in tables.items():
+        try:
+            digest, rights = _token(name, table)
+            if digest in found or digest in taken:
+                raise _Fault("another table or a variable has the same token", "sha256")  # noqa: TRY301
+        except _Fault as fault:
+            raise Unusable(f"line {_line_of(text, name, fault.field)}: {fault}") from None
+        found[digest] = rights
+    return found
+
+
+def _token(name: str, table: object) -> tuple[str, Rights]:
+    if not isinstance(table, dict):
+        raise _Fault("expected a table such as [shop], as `gossipnode token shop` prints it")
+    if not (name.isprintable() and 0 < len(name) <= LONGEST_NAME):
+        raise _Fault(f"a name has 1 to {LONGEST_NAME} printable characters")
+    if unknown := table.keys() - {"sha256", *RIGHTS}:
+        raise _Fault(f"a token has only the fields sha256, {', '.join(RIGHTS)}", min(unknown))
+    digest = table.get("sha256")
+    if not (isinstance(digest, str) and _SHA256.fullmatch(digest)):
+        raise _Fault("`sha256` must be the hash of the token: 64 hexadecimal digits", "sha256")
+    scope = {right: _listed(right, table.get(right, [])) for right in RIGHTS}
+    scope["read"] += scope["write"]
+    return digest.lower(), Rights(name, scope)
+
+
+def _listed(right: Right, given: object) -> tuple[str, ...]:
+    if not (isinstance(given, list) and all(isinstance(each, str) for each in given)):
+        raise _Fault(f'`{right}` must be a list of texts, such as ["shop"]', right)
+    try:
+        return tuple(map(checked_name, given) if right == "tags" else given)
+    except EntryFault as error:
+        raise _Fault(str(error), right) from None
+
+
+def _line_of(text: str, table: str, field: str) -> int:
+    """Return the line of this field, or else of its table: `tomllib` keeps no positions."""
+    lines = text.split("\n")
+
+    def first(name: str, start: int, before: str) -> int | None:
+        begins = re.compile(rf"""\s*{before}\s*["']?{re.escape(name)}["']?\s*[\].=]""").match
+        return next((at for at in range(start, len(lines)) if begins(lines[at])), None)
+
+    head = first(table, 0, r"\[+") or first(table, 0, r"\[*") or 0
+    end = next((at for at in range(head + 1, len(lines)) if lines[at].startswith("[")), len(lines))
+    at = first(field, head, "") if field else None
+    return 1 + (at if at is not None and at < end else head)

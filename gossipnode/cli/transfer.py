@@ -30,7 +30,6 @@ from gossipnode.client import (
     ConditionFailed,
     Copies,
     Refused,
-    StateFull,
     Unavailable,
     Unconfirmed,
     UnexpectedAnswer,
@@ -45,8 +44,10 @@ _LONGEST_TTL: Final = 3_155_760_000
 """Seconds that a node takes at most."""
 _DAMAGED: Final = "is damaged, and no peer has replaced it yet"
 """Tells the 503 for one damaged key from that of a node that cannot answer at all."""
+_FOREIGN: Final = "belongs to the node whose id is in it"
+"""Tells the 403 for a key of another node from that for a token without the right."""
 _AHEAD: Final = "is too far ahead"
-"""Likewise for a version that the node does not take."""
+"""Tells the 503 for a version that no node takes from all others."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -103,8 +104,8 @@ def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
     return plan.finish(changed)
 
 
-# Only the node knows its mode of admission. So a dry run asks it, with batches that cannot change
-# anything: each has a version that no node ever takes or holds.
+# Only the node knows its mode of admission and the scope of a token. So a dry run asks it, with
+# batches that cannot change anything: each has a version that no node ever takes or holds.
 
 
 def _try_merge(client: Client, plan: Plan) -> None:
@@ -122,23 +123,26 @@ def _try_merge(client: Client, plan: Plan) -> None:
 def _try_writes(client: Client, plan: Plan) -> None:
     """Drop the entries that would not be written, and raise what the node would refuse."""
     _compare_values(client, plan)
+    for batch in in_batches(_never(entry.key) for entry in plan.spool):
+        # A node checks the scope of all keys first.
+        with suppress(ConditionFailed, Unavailable):
+            client.batch(batch)
     for owner, entries in groupby(plan.spool.entries(OWNED), lambda entry: owner_of(entry.key)):
         if owner is None:
             continue
         key = next(entries).key
-        never = Write(f"{owner}-" if key == owner else owner, None, if_version=MAX_VERSION)
+        other = f"{key}-" if len(key.encode()) < Limits().key else owner
         try:
             with suppress(ConditionFailed):
-                client.batch([Write(key, None), never])
+                client.batch([Write(key, None), _never(other)])
         except Refused as error:
-            if not _is_for_owner(error):
+            if _FOREIGN not in str(error):
                 raise
             plan.drop_owned(owner)
 
 
-def _is_for_owner(error: Refused) -> bool:
-    """Return whether a batch of one node's keys was refused because they belong to that node."""
-    return error.key is not None and not isinstance(error, StateFull)
+def _never(key: str) -> Write:
+    return Write(key, None, if_version=MAX_VERSION)
 
 
 def _compare_versions(client: Client, plan: Plan) -> str | None:
@@ -240,7 +244,7 @@ class _Sender:
                 for batch in in_batches(writes):
                     self._write_batch(batch)
             except Refused as error:
-                if owner is None or not _is_for_owner(error):
+                if owner is None or _FOREIGN not in str(error):
                     raise
                 self._plan.drop_owned(owner)
                 self._open = 0

@@ -1,12 +1,16 @@
 """`gossipnode token`."""
 
+import json
 import subprocess
 import tomllib
 from hashlib import sha256
 
 import pytest
 
+from tests.support.asked_node import url
 from tests.support.command import COMMAND, Script, environment
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
 
 
 @pytest.fixture
@@ -39,3 +43,20 @@ def test_no_token_is_made_if_it_would_land_in_the_file(tmp_path):
         code = subprocess.call(command, cwd=tmp_path, env=environment(), stdout=both, stderr=both)
     [line] = file.read_text().splitlines()
     assert (code, line.endswith("redirect only standard output")) == (1, True)
+
+
+def test_a_node_takes_the_token_and_a_dry_run_refuses_what_its_scope_does(tmp_path):
+    file = tmp_path / "tokens.toml"
+    settings = {"GOSSIP_TOKENS_FILE": str(file)}
+    made = Script("", tmp_path, **settings)("token", "shop")
+    assert made.code == 0, made.errors
+    file.write_text(made.output.replace("write = []", 'write = ["shop/"]'))
+    with NodeProcess(free_port(), tmp_path / "node", settings=settings) as node:
+        shop = Script(url(node), tmp_path, GOSSIP_TOKEN=made.errors.splitlines()[-1])
+        for dry in (["--dry-run"], []):
+            asked = ("import", "-", "--url", url(node), *dry)
+            assert shop(*asked, given='{"shop/a": 1}').code == 0
+            for key in ("other", f"@0x{'ab' * 32}/status"):
+                done = shop(*asked, given=json.dumps({key: 1}))
+                assert (done.code != 0, "lacks the right `write`" in done.errors) == (True, True)
+            assert node.client.data() == ({} if dry else {"shop/a": 1})

@@ -195,7 +195,8 @@ def test_a_key_that_was_taken_meanwhile_or_belongs_to_another_node_is_skipped(
     run: Run, key: str, status: int, told: str
 ) -> None:
     absent = [(404, {"success": False, "message": f"Key '{k}' not found"}) for k in (key, "b")]
-    refused = status, {"success": False, "message": "no", "key": key}
+    message = f"{key!r} belongs to the node whose id is in it" if status == 403 else "no"
+    refused = status, {"success": False, "message": message, "key": key}
     taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
     with failing_node(*absent, refused, taken) as (address, bodies):
         done = run("import", saved({key: 1, "b": 2}), "--url", address)

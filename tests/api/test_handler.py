@@ -8,11 +8,12 @@ from django.core.handlers.asgi import ASGIHandler
 
 from gossip.api.handler import ApiHandler
 from gossip.api.parsers import MAX_BODY
-from gossip.api.uploads import LINGER_BYTES
+from gossip.api.uploads import LINGER_BYTES, SMALL
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.fake_port import FakePort
+from tests.support.runtime import until
 
 JSON = {"content-type": "application/json"}
 
@@ -155,3 +156,21 @@ async def test_a_request_that_the_server_cancels_at_its_end_gets_503(
     assert answering.cancelled()
     assert sent.get_nowait()["status"] == 503
     assert (b"the write may still happen" in sent.get_nowait()["body"]) == (method == "PUT")
+
+
+async def test_large_bodies_share_a_budget_and_small_ones_always_pass(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gossip.api.handler.BODIES", 100_000 - SMALL)
+    handler, request = ApiHandler(), scope("PUT", b"/gossip/data/k", headers=JSON)
+    incoming: asyncio.Queue[Message] = asyncio.Queue()
+    incoming.put_nowait({"type": "http.request", "body": bytes(100_000), "more_body": True})
+    stalled = asyncio.create_task(handler(request, incoming.get, Upload(0).send))
+    await until(incoming.empty)
+    refused = await ask(handler, request, b"1".ljust(SMALL + 1))
+    assert (refused.status, refused.headers["retry-after"]) == (503, "1")
+    assert (await ask(handler, request, b"1".ljust(SMALL))).status == 201
+    incoming.put_nowait({"type": "http.disconnect"})
+    await stalled
+    for _ in range(2):
+        assert (await ask(handler, request, b"1".ljust(100_000))).status == 201

@@ -8,6 +8,7 @@ import pytest
 from gossip.conf import load
 from tests.api.conftest import Configure
 from tests.support.fake_port import FakePort
+from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
 SAFE = {
@@ -30,13 +31,11 @@ async def test_this_machine_writes_without_a_token_although_the_node_listens_for
     assert (await guarded.put("/gossip/data/k", json=1)).status_code == 401
 
 
-def test_a_real_node_keeps_its_admin_and_its_files_from_others(
-    tmp_path: Path, unused_tcp_port: int
-) -> None:
+def test_a_real_node_keeps_its_admin_and_its_files_from_others(tmp_path: Path) -> None:
     closed = ("/", "/admin/login/", "/static/gossip/icon.svg", "/metrics", "/gossip/data")
     settings = {"GOSSIP_HTTP_ACCESS": "local"}
     with (
-        NodeProcess(unused_tcp_port, tmp_path / "node", settings=settings) as node,
+        NodeProcess(free_port(), tmp_path / "node", settings=settings) as node,
         httpx.Client(base_url=f"http://127.0.0.1:{node.port}", timeout=30) as client,
     ):
         assert {client.get(path).status_code for path in closed} == {200}

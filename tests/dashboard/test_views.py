@@ -273,7 +273,7 @@ async def test_the_page_allows_only_get_and_head(client: httpx.AsyncClient) -> N
     assert (head.status_code, head.content) == (200, b"")
     assert int(head.headers["Content-Length"]) > 1_000
     refused = await client.post("/")
-    assert (refused.status_code, refused.headers["Allow"]) == (405, "GET, HEAD")
+    assert (refused.status_code, refused.headers["Allow"]) == (405, "GET, HEAD, OPTIONS")
 
 
 async def test_the_page_gets_503_if_no_node_runs(

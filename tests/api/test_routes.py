@@ -1,0 +1,208 @@
+"""Every route with each kind of token. A route or a method that is not listed here fails."""
+
+import asyncio
+import hashlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from django.core.handlers.asgi import ASGIHandler
+from django.http import HttpRequest, HttpResponse
+from django.test import override_settings
+from django.urls import URLPattern, URLResolver, get_resolver, path, resolve
+
+from gossip.api.handler import ApiHandler
+from gossip.api.urls import served
+from gossip.api.views.base import NodeView
+from gossip.core.replica.entries import Entry
+from gossip.utils.asgi import Message
+from tests.api.conftest import Configure
+from tests.support.asgi import ask, scope, stays_connected
+from tests.support.fake_port import FakePort
+
+SCOPES = {
+    "empty": "",
+    "read": 'read = ["shop/"]',
+    "write": 'write = ["shop/"]',
+    "send": 'send = ["shop/"]',
+    "listen": 'listen = ["shop/"]',
+    "tags": 'tags = ["shop"]',
+    "other": 'write = ["x"]\nsend = ["x"]\nlisten = ["x"]\ntags = ["sho"]',
+}
+UNKNOWN = {"", "wrong"}
+UNSCOPED = {"api", "reader"}
+ANY_TOKEN = UNSCOPED | SCOPES.keys()
+ANYBODY = ANY_TOKEN | UNKNOWN
+PROBES = ("/health", "/healthz", "/readyz", "/ws")
+FOR_ANY_TOKEN = (
+    *("/gossip/data", "/gossip/state", "/gossip/export", "/gossip/events", "/gossip/aside"),
+    *("/gossip/peers", "/gossip/tags", "/gossip/health", "/gossip/stats", "/metrics"),
+    *("/p2p/peers", "/p2p/stats", "/api/schema", "/api/docs", "/help"),
+)
+WRITE = b'{"key":"shop/k","value":1}'
+MESSAGE = b'{"topic":"shop/t","value":1}'
+
+REQUESTS: list[tuple[str, str, bytes, set[str]]] = [
+    *(("GET", each, b"", ANYBODY) for each in (*PROBES, "/favicon.ico")),
+    *(("GET", each, b"", ANY_TOKEN) for each in FOR_ANY_TOKEN),
+    ("GET", "/", b"", UNSCOPED),
+    ("GET", "/gossip/history", b"", UNSCOPED),
+    ("GET", "/gossip/data/shop/k", b"", UNSCOPED | {"read", "write"}),
+    ("PUT", "/gossip/data/shop/k", b"1", {"api", "write"}),
+    ("DELETE", "/gossip/data/shop/k", b"", {"api", "write"}),
+    ("DELETE", "/gossip/aside/shop/k", b"", {"api", "write"}),
+    ("POST", "/gossip/data", WRITE, {"api", "write"}),
+    ("POST", "/gossip/data", b"key=shop/k&value=1", {"api", "write"}),
+    ("POST", "/gossip/batch", b'{"writes":[%b]}' % WRITE, {"api", "write"}),
+    ("POST", "/gossip/batch", b'{"writes":[{"key":"x","value":1},%b]}' % WRITE, {"api"}),
+    ("POST", "/gossip/batch", b'{"entries":[]}', {"api"}),
+    ("DELETE", "/gossip/peers/0xa", b"", {"api"}),
+    ("PUT", "/gossip/tags/shop", b'"1"', {"api", "tags"}),
+    ("DELETE", "/gossip/tags/shop", b"", {"api", "tags"}),
+    ("GET", "/gossip/messages", b"", {"api", "listen", "other"}),
+    ("POST", "/gossip/messages", MESSAGE, {"api", "send"}),
+    ("POST", "/gossip/messages", b'{"topic":"shop/t","value":1,"wait":1}', {"api", "send"}),
+    ("POST", "/gossip/messages", b'{"messages":[{"topic":"x","value":1},%b]}' % MESSAGE, {"api"}),
+    ("POST", "/gossip/messages", b'{"topic":"_reply/1","value":1}', {"api"}),
+    (
+        "POST",
+        "/gossip/messages",
+        b'{"topic":"_reply/1","value":1,"to":"0xa"}',
+        {"api", "listen", "other"},
+    ),
+]
+"""Method, path, body, and the tokens that may."""
+
+
+def table(name: str, rights: str) -> str:
+    """The table of a token that is its own name."""
+    return f'[{name}]\nsha256 = "{hashlib.sha256(name.encode()).hexdigest()}"\n{rights}\n'
+
+
+@pytest.fixture
+def tokens(tmp_path: Path) -> dict[str, Any]:
+    file = tmp_path / "tokens.toml"
+    file.write_text("".join(table(*each) for each in SCOPES.items()))
+    return {
+        "tokens_file": file,
+        "api_tokens": frozenset({"api"}),
+        "read_tokens": frozenset({"reader"}),
+        "reads_need_token": True,
+    }
+
+
+async def status(
+    handler: ASGIHandler, method: str, where: str, body: bytes, token: str, **changes: Any
+) -> int:
+    """Return the status of the answer, and leave: some answers have no end."""
+    kind = "x-www-form-urlencoded" if body.startswith(b"key=") else "json"
+    headers = {"content-type": f"application/{kind}"}
+    headers |= {"authorization": f"Bearer {token}"} if token else {}
+    incoming: asyncio.Queue[Message] = asyncio.Queue()
+    incoming.put_nowait({"type": "http.request", "body": body})
+    sent: list[Message] = []
+
+    async def send(message: Any) -> None:
+        sent.append(message)
+        if message.get("more_body"):
+            incoming.put_nowait({"type": "http.disconnect"})
+
+    request: Any = scope(method, where.encode(), headers=headers, **changes)
+    await handler(request, incoming.get, send)
+    found: int = sent[0]["status"]
+    return found
+
+
+def views(patterns: list[URLPattern | URLResolver]) -> Iterator[Any]:
+    for each in patterns:
+        yield from views(each.url_patterns) if isinstance(each, URLResolver) else [each.callback]
+
+
+async def test_the_list_has_every_method_of_every_route(port: FakePort) -> None:
+    paths = {resolve(where).func: where for _, where, _, _ in REQUESTS}
+    assert set(views(get_resolver().url_patterns)) == paths.keys()
+    listed = {(method, where) for method, where, _, _ in REQUESTS}
+    for where in paths.values():
+        for method in ("GET", "POST", "PUT", "PATCH", "DELETE"):
+            if (method, where) not in listed:
+                assert await status(ApiHandler(), method, where, b"", "") == 405, (method, where)
+
+
+@pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
+@pytest.mark.parametrize("token", sorted(ANYBODY))
+async def test_each_token_gets_what_its_rights_allow_and_nothing_else(
+    configure: Configure,
+    port: FakePort,
+    tokens: dict[str, Any],
+    kind: type[ASGIHandler],
+    token: str,
+) -> None:
+    configure(**tokens)
+    handler = kind()
+    for method, where, body, allowed in REQUESTS:
+        port.hold(Entry("shop/k", 5, b"1"))
+        for each in (method, "HEAD") if method == "GET" else (method,):
+            before = await port.held()
+            found = await status(handler, each, where, body, token)
+            if token in allowed:
+                assert found < 400 or found in {404, 426}, (each, where, body)
+            else:
+                assert found == (401 if token in UNKNOWN else 403), (each, where, body)
+                assert await port.held() == before
+
+
+@pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
+async def test_a_local_interface_gives_other_machines_only_the_probes(
+    configure: Configure, port: FakePort, tokens: dict[str, Any], kind: type[ASGIHandler]
+) -> None:
+    configure(**tokens, local_http=True)
+    for method, where, body, _ in REQUESTS:
+        for each in (method, "OPTIONS"):
+            found = await status(kind(), each, where, body, "api", client=("192.0.2.7", 1))
+            assert (found != 403) == (where in PROBES), (each, where)
+
+
+@pytest.mark.parametrize("setting", ["read_tokens", "tokens_file"])
+@pytest.mark.parametrize("closed", [True, False])
+async def test_with_any_token_or_an_empty_file_this_machine_needs_a_token_too(
+    configure: Configure, port: FakePort, tokens: dict[str, Any], setting: str, *, closed: bool
+) -> None:
+    tokens["tokens_file"].write_text("")
+    configure(**{setting: tokens[setting]}, reads_need_token=closed)
+    for method, where, body, allowed in REQUESTS:
+        if "reader" not in allowed:
+            assert await status(ApiHandler(), method, where, body, "") == 401, (method, where)
+
+
+async def test_a_refused_body_is_not_awaited(
+    configure: Configure, port: FakePort, tokens: dict[str, Any]
+) -> None:
+    configure(**tokens)
+    for token, expected in (("wrong", 401), ("read", 403)):
+        sent: asyncio.Queue[Message] = asyncio.Queue()
+        headers = {"content-length": "1000000", "authorization": f"Bearer {token}"}
+        request = scope("POST", b"/gossip/batch", headers=headers)
+        answering = asyncio.create_task(ApiHandler()(request, stays_connected, sent.put))
+        start = await asyncio.wait_for(sent.get(), 10)
+        answering.cancel()
+        assert start["status"] == expected
+        assert (b"Connection", b"close") in start["headers"]
+
+
+class Silent(NodeView):
+    async def get(self, _request: HttpRequest) -> HttpResponse:
+        return HttpResponse()
+
+
+async def bare(_request: HttpRequest) -> HttpResponse:
+    return HttpResponse()
+
+
+urlpatterns = [served("silent", Silent), path("bare", bare)]
+
+
+async def test_a_route_that_does_not_say_what_it_needs_is_closed(port: FakePort) -> None:
+    with override_settings(ROOT_URLCONF=__name__):
+        assert (await ask(ApiHandler(), scope("GET", b"/silent"))).status == 405
+        assert (await ask(ApiHandler(), scope("GET", b"/bare"))).status == 403

@@ -1,0 +1,207 @@
+"""What a token with a scope sees, and what a change of the file does."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import httpx
+import pytest
+from django.conf import settings
+
+from gossip import services
+from gossip.api import scopes
+from gossip.api.handler import ApiHandler
+from gossip.conf import load
+from gossip.conf.tokens import TokensFile, tokens_file
+from gossip.core.errors import ConfigurationError
+from gossip.core.replica.entries import Entry
+from tests.api.conftest import Configure
+from tests.api.test_events import Browser, heard
+from tests.api.test_routes import table
+from tests.support.asgi import scope
+from tests.support.fake_port import FakePort
+from tests.support.ports import free_port
+from tests.support.process import Launch, NodeProcess
+from tests.support.runtime import until
+from tests.support.waiting import eventually
+
+SHOP = table("shop", 'read = ["d/", "b/", "b/2"]\nwrite = ["f/"]\nlisten = ["sign"]')
+OTHER = table("other", 'read = [""]')
+KEYS = ("a/1", "b/1", "b/2", "c/1", "d/1", "e/1", "f/1")
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    (tmp_path / "tokens.toml").write_text(SHOP + OTHER)
+    return tmp_path / "tokens.toml"
+
+
+@pytest.fixture
+def shop(configure: Configure, port: FakePort, file: Path) -> httpx.AsyncClient:
+    port.hold(*(Entry(key, 5, b"1") for key in KEYS))
+    client = configure(tokens_file=file, reads_need_token=True)
+    client.headers["Authorization"] = "Bearer shop"
+    return client
+
+
+@pytest.fixture
+def change(shop: httpx.AsyncClient, file: Path) -> Callable[[str], None]:
+    followed = tokens_file(settings.GOSSIP)
+    assert followed is not None
+
+    def write(text: str) -> None:
+        file.write_text(text)
+        followed.look()
+        followed.look()
+
+    return write
+
+
+@asynccontextmanager
+async def streaming(path: bytes, token: str = "shop") -> AsyncIterator[Browser]:
+    browser = Browser()
+    request = scope("GET", path, headers={"authorization": f"Bearer {token}"})
+    task = asyncio.create_task(ApiHandler()(request, browser.receive, browser.send))
+    try:
+        await until(lambda: browser.body)
+        yield browser
+    finally:
+        browser.leaves.set()
+        await task
+
+
+@pytest.mark.parametrize(
+    ("query", "keys"),
+    [
+        ("", ["b/1", "b/2", "d/1", "f/1"]),
+        ("limit=3", ["b/1", "b/2", "d/1"]),
+        ("limit=1&after=b/2", ["d/1"]),
+        ("prefix=b", ["b/1", "b/2"]),
+        ("prefix=b/1", ["b/1"]),
+        ("prefix=c", []),
+    ],
+)
+async def test_listings_page_through_the_keys_of_the_scope(
+    shop: httpx.AsyncClient, query: str, keys: list[str]
+) -> None:
+    data = await shop.get(f"/gossip/data?{query}")
+    assert list(data.json()["data"]) == keys
+    assert data.text.count(":1") == len(keys)
+    assert list((await shop.get(f"/gossip/state?{query}")).json()["state"]["data"]) == keys
+
+
+async def test_an_export_has_and_counts_only_the_keys_of_the_scope(shop: httpx.AsyncClient) -> None:
+    text = (await shop.get("/gossip/export")).text
+    assert [key for key in KEYS if key in text] == ["b/1", "b/2", "d/1", "f/1"]
+    assert text.endswith('{"entries":4}\n')
+
+
+async def test_a_refusal_names_the_token_and_the_right(shop: httpx.AsyncClient) -> None:
+    refused = (await shop.put("/gossip/data/b/1", json=2)).json()
+    assert refused["message"] == "Token 'shop' lacks the right `write` for 'b/1'"
+    assert refused["key"] == "b/1"
+    assert (await shop.get("/gossip/events?key=a/1")).status_code == 403
+
+
+async def test_streams_leave_out_what_is_beyond_the_scope(
+    shop: httpx.AsyncClient, port: FakePort
+) -> None:
+    async with streaming(b"/gossip/events") as watcher, streaming(b"/gossip/messages") as listener:
+        for key, topic in (("a/1", "secret"), ("b/1", "sign/1")):
+            await port.write(key, b"2")
+            await services.asend(topic, 1)
+        assert [event.data["key"] for event in await heard(watcher, 1)] == ["b/1"]
+        assert [event.data["topic"] for event in await heard(listener, 1)] == ["sign/1"]
+
+
+@pytest.mark.parametrize("path", [b"/gossip/events", b"/gossip/messages"])
+@pytest.mark.parametrize("left", ["", table("shop", 'read = ["b/"]')], ids=["removed", "narrowed"])
+async def test_a_change_of_a_token_ends_its_streams_and_no_others(
+    port: FakePort, change: Callable[[str], None], path: bytes, left: str
+) -> None:
+    async with streaming(path) as ours, streaming(b"/gossip/events", "other") as others:
+        await asyncio.to_thread(change, left + OTHER)
+        await until(lambda: ours.ended)
+        assert ours.events[-1].data["reason"] == "refused"
+        await port.write("k", b"1")
+        assert [event.kind for event in await heard(others, 1)] == ["data_set"]
+
+
+async def test_removing_a_token_breaks_its_listing_off(change: Callable[[str], None]) -> None:
+    followed = tokens_file(settings.GOSSIP)
+    rights = followed and followed.find(b"shop")
+    assert rights is not None
+    steps = scopes.slices(rights)
+    await anext(steps)
+    change(OTHER)
+    with pytest.raises(services.Unavailable, match="removed"):
+        await anext(steps)
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        ("[shop\n", 4),
+        ('[shop]\nread = ["a"', 5),
+        ("[shop]\n", 4),
+        ('[shop]\nsha256 = "a-secret"\n', 5),
+        (table("shop", 'reed = ["a"]'), 6),
+        (table("shop", 'read = "a"'), 6),
+        (table("shop", "send = [1]"), 6),
+        (table("shop", 'tags = [""]'), 6),
+        (table("other", "").replace("other", "twin"), 5),
+        (table("api", ""), 5),
+    ],
+)
+def test_a_wrong_file_is_refused_with_its_line(file: Path, text: str, line: int) -> None:
+    file.write_text(OTHER + text)
+    with pytest.raises(ConfigurationError, match=rf"GOSSIP_TOKENS_FILE=.*line {line}\b") as error:
+        TokensFile(file, frozenset({"api"}))
+    assert "a-secret" not in str(error.value)
+
+
+async def test_a_site_without_its_file_lets_no_token_in(
+    configure: Configure, port: FakePort, tmp_path: Path
+) -> None:
+    client = configure(tokens_file=tmp_path / "missing")
+    assert (await client.put("/gossip/data/k", json=1)).status_code == 503
+
+
+def test_scopes_without_closed_reading_get_a_warning(tmp_path: Path) -> None:
+    [warning] = load({"GOSSIP_TOKENS_FILE": "tokens"}, tmp_path).warnings
+    assert "GOSSIP_READ_ACCESS=token" in warning
+
+
+@pytest.mark.full
+def test_a_node_and_its_web_process_follow_their_files(tmp_path: Path, file: Path) -> None:
+    """The second process on a data directory forwards to the first."""
+    copy = tmp_path / "copy.toml"
+    copy.write_text("[shop]")
+    node, web = (
+        NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_TOKENS_FILE": str(each)})
+        for each in (file, copy)
+    )
+    web.launch = Launch.UVICORN
+    code, said = NodeProcess(free_port(), tmp_path / "none", settings=web.settings).fail_to_start()
+    assert (code, "line 1" in said) == (1, True)
+    copy.write_text(SHOP)
+
+    def write(process: NodeProcess, key: str = "f/1") -> int:
+        headers = {"Authorization": "Bearer shop", "Content-Type": "application/json"}
+        return process.client.request("PUT", f"/gossip/data/{key}", b"1", **headers).status
+
+    def troubled(process: NodeProcess) -> bool:
+        return any(each.startswith("tokens-file") for each in process.client.health()["reasons"])
+
+    def follows(process: NodeProcess, its: Path) -> None:
+        assert (write(process), write(process, "a/1")) == (201, 403)
+        its.write_text("[shop")
+        eventually(lambda: troubled(process), within=30)
+        assert write(process) == 201
+        its.write_text("")
+        eventually(lambda: write(process) == 401 and not troubled(process), within=30)
+
+    with node, web:
+        follows(web, copy)
+        follows(node, file)

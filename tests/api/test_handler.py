@@ -6,12 +6,14 @@ from typing import Any
 import pytest
 from django.core.handlers.asgi import ASGIHandler
 
-from gossip.api.handler import LINGER_BYTES, ApiHandler
+from gossip.api.handler import ApiHandler
 from gossip.api.parsers import MAX_BODY
+from gossip.api.uploads import LINGER_BYTES, SMALL
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.fake_port import FakePort
+from tests.support.runtime import until
 
 JSON = {"content-type": "application/json"}
 
@@ -74,7 +76,7 @@ async def test_an_endless_body_is_dropped_only_up_to_a_bound(port: FakePort) -> 
 async def test_a_refusal_ends_although_the_announced_body_never_comes(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossip.api.handler.LINGER", 0)
+    monkeypatch.setattr("gossip.api.uploads.LINGER", 0)
     client = Upload(0)
     request = scope("POST", b"/gossip/data", headers={"content-length": str(MAX_BODY + 1)})
     async with asyncio.timeout(10):
@@ -154,3 +156,21 @@ async def test_a_request_that_the_server_cancels_at_its_end_gets_503(
     assert answering.cancelled()
     assert sent.get_nowait()["status"] == 503
     assert (b"the write may still happen" in sent.get_nowait()["body"]) == (method == "PUT")
+
+
+async def test_large_bodies_share_a_budget_and_small_ones_always_pass(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gossip.api.handler.BODIES", 100_000 - SMALL)
+    handler, request = ApiHandler(), scope("PUT", b"/gossip/data/k", headers=JSON)
+    incoming: asyncio.Queue[Message] = asyncio.Queue()
+    incoming.put_nowait({"type": "http.request", "body": bytes(100_000), "more_body": True})
+    stalled = asyncio.create_task(handler(request, incoming.get, Upload(0).send))
+    await until(incoming.empty)
+    refused = await ask(handler, request, b"1".ljust(SMALL + 1))
+    assert (refused.status, refused.headers["retry-after"]) == (503, "1")
+    assert (await ask(handler, request, b"1".ljust(SMALL))).status == 201
+    incoming.put_nowait({"type": "http.disconnect"})
+    await stalled
+    for _ in range(2):
+        assert (await ask(handler, request, b"1".ljust(100_000))).status == 201

@@ -59,7 +59,9 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         if (hub := _hub()) is None:
             await self.close(TRY_AGAIN_LATER)
         else:
-            self._link = hub.opened(self, remote_is_loopback=remote_is_loopback(self.scope))
+            self._link = hub.opened(
+                self, remote_is_loopback=remote_is_loopback(self.scope), tls=came_by_tls(self.scope)
+            )
 
     async def receive(self, text_data: str | None = None, bytes_data: bytes = b"") -> None:
         """Give a frame to the node. Waits while too many frames of this link wait for the node."""
@@ -73,12 +75,13 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         if self._link is not None:
             self._link.closed(self._sent_code if code in _NO_CLOSE_FRAME else code)
 
-    async def send(self, text_data: str) -> None:
+    async def send(self, text_data: str | bytes) -> None:
         """Send a frame, unless the connection has closed. Waits while the server takes no more."""
         if self._closed:
             return
+        kind = "text" if isinstance(text_data, str) else "bytes"
         try:
-            await self.base_send({"type": "websocket.send", "text": text_data})
+            await self.base_send({"type": "websocket.send", kind: text_data})
         except Exception:  # noqa: BLE001
             # The socket has closed, and `websocket.disconnect` is on its way. ASGI asks for an
             # `OSError` here, but uvicorn may raise a `RuntimeError`, and Daphne one of Autobahn's.
@@ -107,6 +110,12 @@ def remote_is_loopback(scope: Scope) -> bool:
         return False
     names = (name.decode("latin-1") for name, _ in scope["headers"])
     return is_loopback_address(client[0]) and not is_forwarded(names)
+
+
+def came_by_tls(scope: Scope) -> bool:
+    """Whether the server, or else the proxy before it, says that the peer uses TLS."""
+    said = (value.lower() for name, value in scope["headers"] if name == b"x-forwarded-proto")
+    return scope.get("scheme") == "wss" or any(value in (b"https", b"wss") for value in said)
 
 
 def _origin_is_allowed(scope: Scope) -> bool:

@@ -14,7 +14,7 @@ from channels.testing import WebsocketCommunicator
 from django.urls import path, re_path
 from structlog.testing import capture_logs
 
-from gossip.consumers import GossipConsumer, remote_is_loopback
+from gossip.consumers import GossipConsumer, came_by_tls, remote_is_loopback
 from gossip.routing import websocket_application, websocket_urlpatterns
 from gossip.runtime import serving
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
@@ -256,3 +256,12 @@ async def test_the_hub_learns_whether_a_peer_is_on_this_machine(hub: Listening) 
     for address in ("127.0.0.1", "192.0.2.1"):
         await accepts(websocket_application(), client=[address, 5000])
     assert [link.remote_is_loopback for link in hub.links] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("scheme", "forwarded", "expected"),
+    [("wss", b"", True), ("ws", b"https", True), ("ws", b"http", False), (None, b"", False)],
+)
+def test_the_server_or_its_proxy_tells_of_tls(scheme, forwarded, expected) -> None:
+    scope = {"scheme": scheme, "headers": [(b"x-forwarded-proto", forwarded)]}
+    assert came_by_tls(scope) is expected

@@ -102,10 +102,17 @@ class Context:
 
     def send(self, links: Iterable[Link], frame: bytes) -> None:
         """Send one frame on those of these links that are not closing."""
-        ids = tuple(link.id for link in links if not link.closing)
-        if ids:
-            self.stats.messages_sent += len(ids)
-            self._effects.append(Send(ids, frame))
+        clear = []
+        for link in links:
+            if link.closing:
+                continue
+            self.stats.messages_sent += 1
+            if link.sends is None:
+                clear.append(link.id)
+            else:
+                self._effects.append(Send((link.id,), link.sends.encrypt(frame), encrypted=True))
+        if clear:
+            self._effects.append(Send(tuple(clear), frame))
 
     def close(self, link: Link, code: int, reason: str) -> None:
         """Close a link; nothing more is sent on it."""

@@ -69,6 +69,8 @@ class LinkOpened(Event, frozen=True):
     dialed: str | None = None
     """The URL, exactly as in the `Dial` effect that led here; None for an accepted connection."""
     remote_is_loopback: bool = False
+    tls: bool = False
+    """Whether TLS carries it, to this node or to its proxy. It is only shown, never relied on."""
 
 
 class DialFailed(Event, frozen=True):

@@ -1,9 +1,10 @@
-"""Turns frames into messages: checks the size, decodes, drops duplicates and counts faults."""
+"""Turns frames into messages: decrypts, checks and decodes, drops duplicates, counts faults."""
 
 from collections.abc import Callable
 
 from gossip.core.bounded import BoundedDict
-from gossip.core.context import Context
+from gossip.core.context import CloseCode, Context
+from gossip.core.effects import NoticeKind
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import FrameReceived
 from gossip.core.links import Link
@@ -44,9 +45,15 @@ class Frames:
         data = event.data
         if isinstance(data, str):
             data = data.encode("utf-8", "surrogatepass")
+        frame = data if link.receives is None else link.receives.decrypt(data)
+        if frame is None:
+            self._context.refuse("decryption")
+            self._context.notice(NoticeKind.LINK_FAULTED, link.peer or "not joined", "decryption")
+            self._context.close(link, CloseCode.FAULTS, "decryption")
+            return
         try:
-            if (message := self._decode(link, data)) is not None:
-                self._deliver(link, message, data)
+            if (message := self._decode(link, frame, len(data))) is not None:
+                self._deliver(link, message, frame)
         except FrameFault as fault:
             if self._gate.is_shut(link):
                 self._gate.refuse(link, f"it sent a frame that is wrong: {fault.reason}")
@@ -56,8 +63,8 @@ class Frames:
             else:
                 self._context.fault(link, fault.reason)
 
-    def _decode(self, link: Link, data: bytes) -> Message | None:
-        """Check and decode a frame. Returns None for one that is dropped without a fault."""
+    def _decode(self, link: Link, data: bytes, size: int) -> Message | None:
+        """Check and decode a frame that came as `size` bytes. None: dropped without a fault."""
         context, limits = self._context, self._context.config.limits
         # A legacy node that we dialed sends its whole state before we know what it is.
         legacy = not link.native and (link.joined or link.dialed is not None)
@@ -66,7 +73,7 @@ class Frames:
             most = limits.frame_of_stranger
         else:
             most = limits.frame_accepted_plain if legacy else limits.frame_accepted
-        if len(data) > most:
+        if size > most:
             raise FrameFault("size")
         message = decode(data, limits)
         if shut and not self._gate.hears(message):

@@ -2,15 +2,20 @@
 
 from collections.abc import Iterator
 from math import inf
+from typing import Literal, TypeAlias
 
 import msgspec
 
 from gossip.core.events import Instant, LinkId
 from gossip.core.line import Line
 from gossip.core.replica.roots import Root
+from gossip.core.wire.ciphers import Cipher
 
 SETTLED = 10.0
 """Seconds after which a link counts as stable: it may be closed if there are too many."""
+
+Encryption: TypeAlias = Literal["keys", "tls", "none"]
+"""What hides the frames of a link: the keys of its handshake, only TLS, or nothing."""
 
 
 class Proven(msgspec.Struct, frozen=True):
@@ -67,6 +72,11 @@ class Link(msgspec.Struct, kw_only=True):
     native: bool = False
     """The peer signs its record."""
     proven: Proven | None = None
+    sends: Cipher | None = None
+    """Encrypts all that follows our proof."""
+    receives: Cipher | None = None
+    """Decrypts all that follows the proof of the other end."""
+    tls: bool = False
     join_id: str = ""
     """Message id of the dialer's `join`, which both ends know."""
     introduced: bool = False
@@ -101,6 +111,13 @@ class Link(msgspec.Struct, kw_only=True):
     def sync(self, name: str) -> SyncState:
         """The sync state of one set with this peer."""
         return self.syncs.setdefault(name, SyncState())
+
+    @property
+    def encryption(self) -> Encryption:
+        """What hides its frames. Without a proof, we may share our keys with anybody."""
+        if self.receives is not None and self.proven is not None:
+            return "keys"
+        return "tls" if self.tls else "none"
 
     @property
     def usable(self) -> bool:
@@ -190,6 +207,11 @@ class Links:
     def proven(self, peer: str) -> Proven | None:
         """What this peer proved on one of its links, if anything."""
         return next((link.proven for link in self.to(peer) if link.proven is not None), None)
+
+    def encryption(self, peer: str) -> Encryption | None:
+        """The weakest encryption among the links to this peer; None without a link."""
+        found = {link.encryption for link in self.to(peer)}
+        return min(found, key=("none", "tls", "keys").index, default=None)
 
     def native(self) -> list[Link]:
         """For each native peer that joined, the link to send on."""

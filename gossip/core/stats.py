@@ -4,6 +4,7 @@ from collections import Counter
 
 import msgspec
 
+from gossip.core.links import Encryption
 from gossip.core.members.record import PeerRecord
 
 
@@ -72,6 +73,8 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it has the same entries, apart from those under way; None if that is not known."""
     proof: str | None = None
     """How it proved that it may take part: the name of a cluster key, or `node-key`."""
+    encryption: Encryption | None = None
+    """What hides our link to it: `keys`, only `tls`, or `none`. None without a link."""
 
     @property
     def tags(self) -> dict[str, str]:

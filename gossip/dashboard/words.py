@@ -204,6 +204,13 @@ REASONS = (
         "Nothing to do, if somebody meant it to stop.",
     ),
     Word(
+        "unencrypted",
+        "Some links are not encrypted",
+        "Whoever is on the way to these members can read and change what this node exchanges with"
+        " them. Its other links are encrypted.",
+        "Upgrade these members and give them the cluster's keys, or connect them by TLS.",
+    ),
+    Word(
         "unreachable",
         "Members out of reach",
         "Others are connected to members that this node cannot connect to.",
@@ -304,6 +311,7 @@ REFUSED = {
     "answer-blocked": "Requests for data on a blocked connection",
     "answer-late": "Answers that came too late to matter",
     "data": "Messages with invalid content",
+    "decryption": "Encrypted frames that were changed, dropped or repeated on their way",
     "deleted-value": "Deletions that carry a value",
     "depth": "Values nested too deeply",
     "entry": "Invalid updates",

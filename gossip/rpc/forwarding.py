@@ -35,7 +35,12 @@ class ForwardingHub:
         self._tasks = Tasks()
 
     def opened(
-        self, wire: Wire, *, dialed: str | None = None, remote_is_loopback: bool = False
+        self,
+        wire: Wire,
+        *,
+        dialed: str | None = None,
+        remote_is_loopback: bool = False,
+        tls: bool = False,  # noqa: ARG002  # the process that runs the node has no path for it
     ) -> OpenLink:
         """Introduce an accepted connection; this process dials nobody."""
         if dialed is not None:
@@ -104,7 +109,7 @@ class ForwardedLink:
         code, reason = _RESTARTS, "the node restarts"
         try:
             while True:
-                await self._wire.send(await connection.recv(decode=True))
+                await self._wire.send(await connection.recv())
         except ConnectionClosed as error:
             if error.rcvd is not None:
                 code, reason = error.rcvd.code, error.rcvd.reason

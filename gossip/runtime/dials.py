@@ -47,7 +47,14 @@ class _Attempt:
         self.link: OpenLink | None = None
 
     def opened(
-        self, wire: Wire, *, dialed: str | None = None, remote_is_loopback: bool = False
+        self,
+        wire: Wire,
+        *,
+        dialed: str | None = None,
+        remote_is_loopback: bool = False,
+        tls: bool = False,
     ) -> OpenLink:
-        self.link = self._hub.opened(wire, dialed=dialed, remote_is_loopback=remote_is_loopback)
+        self.link = self._hub.opened(
+            wire, dialed=dialed, remote_is_loopback=remote_is_loopback, tls=tls
+        )
         return self.link

@@ -78,7 +78,7 @@ class Link:
 
     @property
     def outbound_waiting(self) -> int:
-        """Characters that wait for the socket."""
+        """Characters or bytes that wait for the socket."""
         return self._outbound.waiting
 
     def take(self) -> Event:
@@ -89,7 +89,7 @@ class Link:
                 self._make_room()
         return event
 
-    def send(self, frame: str) -> None:
+    def send(self, frame: str | bytes) -> None:
         """Queue one frame for the socket."""
         self._outbound.send(frame)
 

@@ -29,7 +29,7 @@ class Outbound:
     def __init__(self, wire: Wire, on_pressure: Callable[[bool], None]) -> None:
         self._wire = wire
         self._on_pressure = on_pressure
-        self._queue: deque[str] = deque()
+        self._queue: deque[str | bytes] = deque()
         self._waiting = 0
         self._blocked = False
         self._wake = asyncio.Event()
@@ -43,7 +43,7 @@ class Outbound:
 
     @property
     def waiting(self) -> int:
-        """Queued characters, including those of the frame that is being sent."""
+        """Queued characters or bytes, including those of the frame that is being sent."""
         return self._waiting
 
     @property
@@ -56,7 +56,7 @@ class Outbound:
         """The task that sends; done once the wire is closed or given up."""
         return self._task
 
-    def send(self, frame: str) -> None:
+    def send(self, frame: str | bytes) -> None:
         """Queue one frame; drop it if the link is closing."""
         if self._closing:
             return

@@ -32,8 +32,8 @@ from gossip.runtime.writers import Written
 class Wire(Protocol):
     """The sending half of one open WebSocket, dialed or accepted."""
 
-    async def send(self, frame: str) -> None:
-        """Send one text frame. Waits while the peer does not read. Does nothing once closed."""
+    async def send(self, frame: str | bytes) -> None:
+        """Send a text or binary frame. Waits while the peer does not read. No-op once closed."""
 
     async def close(self, code: int, reason: str) -> None:
         """Send a close frame after all other frames; release the socket within two seconds."""
@@ -313,9 +313,14 @@ class Hub(Protocol):
     """Where transports register open connections."""
 
     def opened(
-        self, wire: Wire, *, dialed: str | None = None, remote_is_loopback: bool = False
+        self,
+        wire: Wire,
+        *,
+        dialed: str | None = None,
+        remote_is_loopback: bool = False,
+        tls: bool = False,
     ) -> OpenLink:
-        """Register an open connection; `dialed` is the URL of the `Dial` effect, if we dialed."""
+        """Register an open connection; the arguments are those of `LinkOpened`."""
 
 
 class DialRefused(GossipError):

@@ -54,7 +54,10 @@ class WebsocketDialer:
             raise DialRefused(str(error), refused=error.refused) from error
         address = ipaddress.ip_address(connection.remote_address[0])
         link = hub.opened(
-            SocketWire(connection), dialed=dial.url, remote_is_loopback=address.is_loopback
+            SocketWire(connection),
+            dialed=dial.url,
+            remote_is_loopback=address.is_loopback,
+            tls=urlsplit(dial.url).scheme == "wss",
         )
         await carry(link, connection)
 
@@ -65,8 +68,8 @@ class SocketWire:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
 
-    async def send(self, frame: str) -> None:
-        """Send one text frame. Waits while the peer does not read. Does nothing once closed."""
+    async def send(self, frame: str | bytes) -> None:
+        """Send a text or binary frame. Waits while the peer does not read. No-op once closed."""
         try:
             await self._connection.send(frame)
         except ConnectionClosed:

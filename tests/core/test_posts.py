@@ -158,12 +158,14 @@ def test_under_require_another_key_cannot_take_over_an_id_that_comes_from_a_key(
     real = record(victim, node_key=key_of("b").public, gossip_endpoint=None, **ABLE)
     subject.receive(1, rows(row(real, key=key_of("b"))))
     subject.wait(1)
-    assert heard(subject.receive(1, signed(subject, post(1), origin=victim))) == [1]
+    true = subject.as_from_peer(1, signed(subject, post(1), origin=victim))
+    assert heard(subject.receive(1, true)) == [1]
     subject.receive(1, rows(row(real, 1, subject.wall + 60_000, key=key_of("b"))))
     false = msgspec.structs.replace(real, node_key=key_of("liar").public, incarnation=WALL + 1)
     subject.receive(1, rows(row(false, key=key_of("liar"))))
-    assert subject.record(victim).node_key == false.node_key
-    assert heard(subject.receive(1, signed(subject, post(2), key_of("liar"), origin=victim))) == []
+    assert subject.record(victim).node_key == real.node_key
+    lie = subject.as_from_peer(1, signed(subject, post(2), key_of("liar"), origin=victim))
+    assert (heard(subject.receive(1, lie)), subject.refused["post-origin"]) == ([], 1)
 
 
 def test_under_require_a_node_that_never_saw_the_true_key_refuses_another() -> None:
@@ -172,7 +174,8 @@ def test_under_require_a_node_that_never_saw_the_true_key_refuses_another() -> N
     false = record(victim, node_key=liar.public, gossip_endpoint=None, **ABLE)
     subject.receive(1, rows(row(false, key=liar)))
     subject.wait(1)
-    assert heard(subject.receive(1, signed(subject, post(1), liar, origin=victim))) == []
+    lie = subject.as_from_peer(1, signed(subject, post(1), liar, origin=victim))
+    assert (heard(subject.receive(1, lie)), subject.refused["post-origin"]) == ([], 1)
 
 
 def test_a_node_that_nobody_would_hear_says_so() -> None:

@@ -99,6 +99,8 @@ class Relay:
 
 def kind(frame: str | bytes) -> str:
     """The name of an exchange, or else the type of the message."""
+    if isinstance(frame, bytes):
+        return "encrypted"
     message = msgspec.json.decode(frame)
     data = message["data"]
     return str((isinstance(data, dict) and data.get("x")) or message["type"])
@@ -130,7 +132,7 @@ def test_a_replayed_session_gets_nothing_but_a_challenge(
         assert dialer.stop() == 0
     eventually(lambda: member.client.statuses() == {name: "inactive"})
     session = list(relay.dialer)
-    assert [kind(frame) for frame in session[:3]] == ["join", "proof", "join"]
+    assert [kind(frame) for frame in session[:3]] == ["join", "proof", "encrypted"]
     # The node has seen the id of this message. With a new one, it answers.
     anew = msgspec.json.decode(session[0]) | {"messageId": "anew"}
     for first, answers in (session[0], []), (msgspec.json.encode(anew).decode(), ["challenge"]):

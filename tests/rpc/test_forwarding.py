@@ -113,9 +113,9 @@ async def test_frames_are_forwarded_both_ways_in_order(world: World) -> None:
     frames.append(b"\xff")
     await send(near, *frames)
     await until(lambda: far.frames == frames)
-    for number in range(100):
-        await far.wire.send(f"answer {number}")
-    await until(lambda: wire.frames == [f"answer {number}" for number in range(100)])
+    for frame in frames:
+        await far.wire.send(frame)
+    await until(lambda: wire.frames == frames)
 
 
 async def test_a_close_is_forwarded_both_ways_with_its_code(world: World) -> None:

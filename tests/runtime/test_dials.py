@@ -20,7 +20,12 @@ class RecordingHub:
         self.closed_with: list[int | None] = []
 
     def opened(
-        self, wire: Wire, *, dialed: str | None = None, remote_is_loopback: bool = False
+        self,
+        wire: Wire,
+        *,
+        dialed: str | None = None,
+        remote_is_loopback: bool = False,
+        tls: bool = False,
     ) -> OpenLink:
         self.dialed.append(dialed)
         return self

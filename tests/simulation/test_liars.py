@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from gossip.core.config import Config
-from gossip.core.effects import CloseLink, Effect, NoticeKind, Send
+from gossip.core.effects import CloseLink, Effect, NoticeKind
 from gossip.core.events import Event, Instant, LinkClosed, LinkId, LinkOpened
 from gossip.core.members.member import Verdict
 from gossip.core.members.rules import Admission, Rules
@@ -57,8 +57,9 @@ class Liar(Node):
         self._open -= {each.link for each in effects if isinstance(each, CloseLink)}
         if self.rows and self._open and now.monotonic >= self._due:
             self._due = now.monotonic + self._chance.uniform(0.5, 1.5) * EVERY
-            links = tuple(sorted(self._open))
-            effects += [Send(links, frame) for frame in self._lie(now.wall)]
+            for frame in self._lie(now.wall):
+                self._context.send(self._context.links, frame)
+            effects += self._context.drain()
         return effects
 
     def _lie(self, wall: int) -> Iterator[bytes]:

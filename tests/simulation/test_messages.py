@@ -7,14 +7,10 @@ import msgspec
 import pytest
 
 from gossip.core.config import Config
-from gossip.core.effects import Effect, Send
-from gossip.core.events import Event, FrameReceived, Instant, LinkId
-from gossip.core.limits import Limits
 from gossip.core.members.record import NATIVE
 from gossip.core.node import Node
 from gossip.core.posts import Gap, Message
 from gossip.core.posts.posts import signed_text
-from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 from gossip.sim.cluster import Cluster
@@ -197,13 +193,11 @@ class Liar(Node):
         super().__init__(msgspec.structs.replace(config, node_key=key_of("liar")), rng)
         self._kept: list[Post] = []
 
-    def handle(self, event: Event, now: Instant) -> list[Effect]:
-        effects = super().handle(event, now)
-        if isinstance(event, FrameReceived) and b'"items"' in event.data:
-            post = decode(event.data, Limits()).body
-            links: tuple[LinkId, ...] = tuple(link.id for link in self._context.links)
-            effects[:0] = [Send(links, framed(lie)) for lie in self._lies(post, now.wall)]
-        return effects
+    def _message(self, link, message, frame) -> None:
+        if b'"items"' in frame:
+            for lie in self._lies(message.body, self._context.now.wall):
+                self._context.send(self._context.links, framed(lie))
+        super()._message(link, message, frame)
 
     def _lies(self, post: Post, wall: int) -> Iterator[Post]:
         replace, items = msgspec.structs.replace, (msgspec.Raw(b'{"topic":"lie","value":1}'),)

@@ -3,6 +3,7 @@
 import json
 from collections import Counter
 from collections.abc import Iterable
+from copy import copy
 from itertools import count
 from random import Random
 from typing import Any, NoReturn
@@ -111,11 +112,11 @@ class Subject:
 
     def _check(self, effect: Effect) -> None:
         match effect:
-            case Send(links, frame):
+            case Send(links, frame, encrypted):
                 assert links, "a frame for nobody"
                 assert self.open.issuperset(links), "a frame for a link that is gone"
                 assert len(frame) <= self.config.limits.frame_sent
-                strict_json(frame)
+                assert encrypted or strict_json(frame)
             case CloseLink(link):
                 self.open.remove(link)
             case SetTimer(timer):
@@ -159,9 +160,15 @@ class Subject:
         return self.handle(LinkClosed(LinkId(link), code))
 
     def receive(self, link: int, frame: Frame | str | bytes) -> list[Effect]:
-        """Deliver a frame."""
-        data = msgspec.json.encode(frame) if isinstance(frame, dict) else frame
-        return self.handle(FrameReceived(LinkId(link), data))
+        """Deliver a frame. Text and bytes arrive as they are, others as the peer would send."""
+        if isinstance(frame, dict):
+            frame = self.as_from_peer(link, msgspec.json.encode(frame))
+        return self.handle(FrameReceived(LinkId(link), frame))
+
+    def as_from_peer(self, link: int, frame: bytes) -> bytes:
+        """Encrypt a frame as the next one of the peer on this link, if that is encrypted."""
+        found = self.node._context.links.get(LinkId(link))
+        return copy(found.receives).encrypt(frame) if found and found.receives else frame
 
     def joined(self, link: int, node_id: str, **changes: Any) -> list[Effect]:
         """Accept a native peer that introduces itself."""

@@ -10,6 +10,7 @@ class Link:
         self.wire = wire
         self.dialed = dialed
         self.remote_is_loopback = remote_is_loopback
+        self.tls = False
         self.frames: list[str | bytes] = []
         self.codes: list[int | None] = []
 
@@ -33,7 +34,13 @@ class Listening:
         self.links: list[Link] = []
 
     def opened(
-        self, wire: Wire, *, dialed: str | None = None, remote_is_loopback: bool = False
+        self,
+        wire: Wire,
+        *,
+        dialed: str | None = None,
+        remote_is_loopback: bool = False,
+        tls: bool = False,
     ) -> OpenLink:
         self.links.append(self.link_type(wire, dialed, remote_is_loopback))
+        self.links[-1].tls = tls
         return self.links[-1]

@@ -1,6 +1,6 @@
 """Two real cores that meet, and all frames between them as bytes."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from gossip.core.effects import CloseLink, Effect, Send
 from gossip.core.members.record import NodeKey
@@ -23,10 +23,10 @@ def rules(mode: Admission = Admission.REQUIRE, *keys: ClusterKey, **others: obje
     return Rules(mode=mode, keys=keys or (KEY,), **others)
 
 
-def node(node_id: str, wanted: Rules) -> Subject:
+def node(node_id: str, wanted: Rules, seed: int = 0) -> Subject:
     """A node with this id that admits peers by these rules."""
     return Subject(
-        seed=sum(node_id.encode()),
+        seed=1_000 * seed + sum(node_id.encode()),
         node_id=node_id,
         node_key=key_of(node_id),
         gossip_endpoint=f"ws://{node_id}.example:3001/ws",
@@ -37,8 +37,18 @@ def node(node_id: str, wanted: Rules) -> Subject:
 class Meeting:
     """The dialer connects to the acceptor; `url` can be another address than the acceptor's."""
 
-    def __init__(self, dialing: Rules, accepting: Rules, url: str = URL) -> None:
-        self.dialer, self.acceptor = node(DIALER, dialing), node(ACCEPTOR, accepting)
+    def __init__(
+        self,
+        dialing: Rules,
+        accepting: Rules,
+        url: str = URL,
+        *,
+        between: Callable[[int, bytes], Iterable[bytes]] = lambda _, frame: [frame],
+        seed: int = 0,
+    ) -> None:
+        """`between` gets the number and the content of each frame, and returns what arrives."""
+        self.dialer, self.acceptor = node(DIALER, dialing, seed), node(ACCEPTOR, accepting, seed)
+        self._between = between
         self.frames: list[tuple[str, bytes]] = []
         """Sender and content of each frame, in order."""
         self.codes: dict[str, int] = {}
@@ -65,7 +75,8 @@ class Meeting:
             source, frame = waiting.pop(0)
             self.frames.append((source, frame))
             name = ACCEPTOR if source == DIALER else DIALER
-            waiting += self._sent(self.node(name).receive(LINK, frame), name)
+            for arrives in self._between(len(self.frames) - 1, frame):
+                waiting += self._sent(self.node(name).receive(LINK, arrives), name)
 
     def _sent(self, effects: Iterable[Effect], sender: str) -> Iterator[tuple[str, bytes]]:
         for effect in effects:
@@ -75,6 +86,12 @@ class Meeting:
                     yield sender, frame
                 case CloseLink(link, code) if link == LINK:
                     self.codes[sender] = code
+
+    @property
+    def encryption(self) -> list[str | None]:
+        """What each node says of its link to the other, if it lists it."""
+        ends = self.dialer, self.acceptor
+        return [view.encryption for end in ends for view in end.node.members()]
 
     @property
     def together(self) -> bool:

@@ -4,15 +4,18 @@ Theory of operation. Once for each link, before anything else is accepted on it:
 
     dialer                       acceptor
       join, with a nonce      ─▶
-                              ◀─ challenge, with a nonce
-      proof                   ─▶
+                              ◀─ challenge, with a nonce and a share
+      proof, with a share     ─▶
                               ◀─ proof; then everything as without admission
 
 `proofs` says what a proof covers. The dialer proves itself only to a node that says that it serves
 at the dialed address. Otherwise a node at an abandoned address could forward the proof to a member,
 and speak for both. Instead, the dialer learns where the member is, and dials that.
 
-If the keys change, the acceptor asks again on the same link.
+Each end encrypts all that follows its proof (`gossip.core.wire.ciphers`). Older releases neither
+offer nor take a share, and their links stay in the clear.
+
+If the keys change, the acceptor asks again on the same link, which keeps its encryption.
 
     ISO/IEC 9798-3 and 9798-4: mutual authentication in three passes; FIPS 196.
 """
@@ -35,6 +38,7 @@ from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.members.rules import Admission, ClusterKey, Rules
 from gossip.core.members.table import Table
 from gossip.core.wire import addresses, messages
+from gossip.core.wire.ciphers import KEY_SIZE, KeyPair
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Greeting, Join, Message
 
@@ -45,6 +49,8 @@ TOLD_EVERY = 10.0
 _NONCE = 32
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
+_BAD_SHARE = "its key for encryption is wrong"
+_USURPS = "its id comes from the key of another member"
 
 
 class Gate:
@@ -108,13 +114,14 @@ class Gate:
             return False
         why = self._why_foreign(join.greeting.cluster)
         if why is None:
-            able = link.dialed is None and link.proven is None and join.greeting.nonce
+            able = link.dialed is None and handshake is None and join.greeting.nonce
             if able and self._rules.mode is not Admission.OFF:
                 self._handshakes[link.id] = Handshake(
                     dialer=join.record.node_id,
                     greeting=join.greeting,
                     node_id=join.record.node_id,
                     node_key=join.greeting.node_key,
+                    offered=self._key_pair(),
                     record=join.record,
                     waiting=None if join.row is None else (message, join),
                 )
@@ -150,9 +157,12 @@ class Gate:
             return "it proves nothing, and the node with its id did"
         return None
 
+    def _key_pair(self) -> KeyPair:
+        return KeyPair(self._context.rng.randbytes(KEY_SIZE))
+
     def _challenge(self, link: Link) -> None:
         """Ask the node that dialed us for a proof."""
-        rules, config = self._rules, self._context.config
+        rules, config, handshake = self._rules, self._context.config, self._handshakes[link.id]
         # From another machine a loopback address leads elsewhere.
         url = config.gossip_endpoint or ""
         serves = url and (link.loopback or not addresses.names_loopback(url))
@@ -163,10 +173,10 @@ class Gate:
             rules.cluster,
             (url,) if serves else (),
             rules.key_names,
+            b"" if handshake.offered is None else handshake.offered.share,
         )
-        challenge = framed(asked)
-        self._handshakes[link.id].challenge = challenge
-        self._context.send([link], challenge)
+        handshake.challenge = framed(asked)
+        self._context.send([link], handshake.challenge)
 
     # Proofs
 
@@ -179,8 +189,8 @@ class Gate:
         limits = self._context.config.limits
         urls = [own for each in asked.urls if (own := addresses.gossip_url(each, limits))]
         why = self._why_foreign(asked.cluster)
-        if link.joined and asked.id != link.peer:
-            why = "it is another node now"
+        if (link.joined or handshake.node_id) and not _may_ask_again(link, handshake, asked):
+            why = "it asks for another proof, and not as the node that joined"
         elif not self._rules.lets_in(asked.id, asked.node_key):
             why = _UNLISTED
         elif self.is_shut(link) and self._rules.keys and self._key_among(asked.keys) is None:
@@ -197,7 +207,7 @@ class Gate:
         handshake.challenge = frame
         handshake.node_id, handshake.node_key = asked.id, asked.node_key
         if any(addresses.place(own) == addresses.place(url) for own in urls):
-            self._prove(link, handshake, DIALER, asked.keys)
+            self._answer(link, handshake, asked)
         elif self.is_shut(link):
             self._contacts.led_on(link, urls[0], asked.id)
         else:
@@ -206,6 +216,33 @@ class Gate:
             self._prove_nothing(link)
             if urls:
                 self._dials.dial(urls[0], loopback=link.loopback, anew=True)
+
+    def _answer(self, link: Link, handshake: Handshake, asked: messages.Challenge) -> None:
+        """Send our proof as the dialer, and encrypt from then on if the acceptor offers that."""
+        if not asked.share:
+            self._prove(link, handshake, DIALER, asked.keys)
+            return
+        ours = self._key_pair()
+        handshake.share = ours.share
+        ciphers = handshake.agree(ours, asked.share, self._key_among(asked.keys))
+        if ciphers is None:
+            self.refuse(link, _BAD_SHARE, asked.id)
+            return
+        self._prove(link, handshake, DIALER, asked.keys)
+        link.sends, handshake.receives = ciphers
+
+    def _answer_proof(self, link: Link, handshake: Handshake, proof: messages.Proof) -> None:
+        """Send our proof as the acceptor, and encrypt from then on if the dialer took the offer."""
+        if not proof.signature:
+            # Our proof could be passed on to the dialer whose `join` this was.
+            self._prove_nothing(link)
+        elif handshake.offered is None or not handshake.share:
+            self._prove(link, handshake, ACCEPTOR, (proof.key,))
+        elif both := handshake.agree(handshake.offered, proof.share, self._key_among((proof.key,))):
+            self._prove(link, handshake, ACCEPTOR, (proof.key,))
+            link.receives, link.sends = both
+        else:
+            self.refuse(link, _BAD_SHARE, handshake.who)
 
     def _key_among(self, names: tuple[str, ...]) -> ClusterKey | None:
         """Our first cluster key that has one of these names."""
@@ -226,7 +263,13 @@ class Gate:
             self._context.refuse("admission")
             return
         accepted = link.dialed is None
-        self._handshakes[link.id] = msgspec.structs.replace(handshake, challenge=b"", waiting=None)
+        if handshake.offered is not None and proof.signature:
+            handshake.share = proof.share
+        self._handshakes[link.id] = handshake.finished()
+        if handshake.share and link.peer is not None:
+            # Anybody could have sent that `join`, since it came in the clear.
+            self.refuse(link, "it joined before its proof", handshake.who)
+            return
         if proof.signature or self.is_shut(link):
             why = self._why_unproved(handshake, proof, DIALER if accepted else ACCEPTOR)
             if why is not None:
@@ -236,11 +279,14 @@ class Gate:
             listed = self._rules.lists(handshake.node_id, handshake.node_key)
             if listed and (proof.key or by_file):
                 link.proven = Proven(handshake.node_id, handshake.node_key, proof.key)
-        if accepted and proof.signature:
-            self._prove(link, handshake, ACCEPTOR, (proof.key,))
-        elif accepted:
-            # Our proof could be passed on to the dialer whose `join` this was.
-            self._prove_nothing(link)
+        if accepted:
+            self._answer_proof(link, handshake, proof)
+        elif handshake.receives is not None:
+            link.receives = handshake.receives
+        if not link.closing:
+            self._pass(link, handshake)
+
+    def _pass(self, link: Link, handshake: Handshake) -> None:
         unfit = handshake.waiting and self._why_not(link, handshake.waiting[1])
         if unfit:
             self.refuse(link, unfit, handshake.who)
@@ -253,6 +299,8 @@ class Gate:
             return _NO_KEY
         if not rules.lets_in(handshake.node_id, handshake.node_key):
             return _UNLISTED
+        if self._table.belongs_to_another(handshake.node_id, handshake.node_key):
+            return _USURPS
         return handshake.find_fault(role, proof, key)
 
     # Refusing
@@ -315,6 +363,8 @@ class Gate:
             return "it proves nothing" if over else None
         if not self._rules.lets_in(proven.node_id, proven.node_key):
             return _UNLISTED
+        if self._table.belongs_to_another(proven.node_id, proven.node_key):
+            return _USURPS
         if not self._rules.keys or proven.cluster_key in self._rules.key_names:
             return None
         # A peer that says that it has another of our keys gets a moment to prove it.
@@ -332,12 +382,25 @@ class Gate:
         return self._common_key(link) not in (None, link.proven.cluster_key)
 
     def reasons(self) -> Iterator[str]:
-        """The health reason about peers without a proof."""
+        """The health reasons about peers without a proof, or without the others' encryption."""
+        links = self._context.links.best()
         if self._rules.mode is Admission.ACCEPT:
-            links = self._context.links.best()
             names = sorted(link.peer or "" for link in links if link.proven is None)
             if names:
                 yield f"admission: {len(names)} peers proved nothing: {', '.join(names[:3])}"
+        clear = sorted(link.peer or "" for link in links if link.encryption == "none")
+        if 0 < len(clear) < len(links):
+            yield f"unencrypted: the links to {len(clear)} peers: {', '.join(clear[:3])}"
+
+
+def _may_ask_again(link: Link, handshake: Handshake, asked: messages.Challenge) -> bool:
+    """Whether to answer a challenge that is not the first word of the acceptor.
+
+    A member in between could pass on the first challenge of another node. Our answer would have no
+    share, and give it a link in the clear to that node, in our name.
+    """
+    same = (asked.id, asked.node_key) == (handshake.node_id, handshake.node_key)
+    return link.joined and same and asked.id == link.peer and not asked.share
 
 
 def _node_key(row: bytes) -> str:

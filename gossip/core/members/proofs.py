@@ -1,8 +1,9 @@
 """The proofs of admission: what the two ends of a link sign.
 
 A proof is an HMAC with a cluster key and a signature with the node key. Both cover the first
-`join`, the challenge as it was sent, and the role of the prover. So a proof is worthless on another
-link, and when it is sent back to its maker.
+`join`, the challenge as it was sent, the dialer's share, and the role of the prover. So a proof is
+worthless on another link, and when it is sent back to its maker. Later proofs on an encrypted link
+cover the hash of the first exchange in place of a share, which ties them to the keys of that link.
 """
 
 from hashlib import sha256
@@ -12,6 +13,7 @@ import msgspec
 
 from gossip.core.members.record import NodeKey, PeerRecord, is_signed
 from gossip.core.members.rules import ClusterKey
+from gossip.core.wire.ciphers import Cipher, Ciphers, KeyPair
 from gossip.core.wire.messages import Greeting, Join, Message, Proof
 
 DIALER, ACCEPTOR = b"dialer", b"acceptor"
@@ -29,6 +31,14 @@ class Handshake(msgspec.Struct, kw_only=True):
     """The frame as it was sent; empty unless we wait for a proof."""
     node_id: str = ""
     node_key: str = ""
+    offered: KeyPair | None = None
+    """Of the acceptor, from its first challenge until the answer."""
+    share: bytes = b""
+    """Of the dialer, during the first exchange."""
+    receives: Cipher | None = None
+    """Of the dialer, until the proof of the acceptor, which comes in the clear."""
+    first: bytes = b""
+    """The hash of the exchange that encrypted the link, once that is over."""
     record: PeerRecord | None = None
     """What the dialer said of itself, for the log of the other end."""
     waiting: tuple[Message, Join] | None = None
@@ -43,15 +53,39 @@ class Handshake(msgspec.Struct, kw_only=True):
         """The text that the end with this role signs."""
         said = self.dialer, self.greeting.node_key, self.greeting.cluster, self.greeting.nonce
         parts = [_LABEL, role, *(each.encode() for each in said), self.challenge]
+        if self.share or self.first:
+            parts += self.share, self.first
         return b"".join(len(part).to_bytes(8) + part for part in parts)
 
     def prove(self, role: bytes, node_key: NodeKey, cluster_key: ClusterKey | None) -> Proof:
         """The proof of our end, which has this role."""
         text = self._text(role)
         signature = node_key.sign(text)
+        share = self.share if role == DIALER else b""
         if cluster_key is None:
-            return Proof(signature)
-        return Proof(signature, cluster_key.name, digest(cluster_key.secret, text, sha256))
+            return Proof(signature, share=share)
+        return Proof(signature, cluster_key.name, digest(cluster_key.secret, text, sha256), share)
+
+    def _hash(self) -> bytes:
+        return sha256(self._text(DIALER)).digest()
+
+    def agree(self, ours: KeyPair, theirs: bytes, cluster_key: ClusterKey | None) -> Ciphers | None:
+        """The ciphers of the link; None if the share of the other end is invalid."""
+        try:
+            return ours.agree(theirs, cluster_key.secret if cluster_key else b"", self._hash())
+        except ValueError:
+            return None
+
+    def finished(self) -> "Handshake":
+        """What a later exchange on this link needs. It holds no secret."""
+        return Handshake(
+            dialer=self.dialer,
+            greeting=self.greeting,
+            node_id=self.node_id,
+            node_key=self.node_key,
+            first=self._hash() if self.share else self.first,
+            record=self.record,
+        )
 
     def find_fault(self, role: bytes, proof: Proof, cluster_key: ClusterKey | None) -> str | None:
         """Why the proof of the other end is wrong, or None."""

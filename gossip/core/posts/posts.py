@@ -25,6 +25,7 @@ from gossip.core.posts.routes import Routes
 from gossip.core.posts.senders import FRESH, Senders, is_borrowed
 from gossip.core.replica import values
 from gossip.core.wire import fields
+from gossip.core.wire.ciphers import TAG_SIZE
 from gossip.core.wire.encoding import framed, pages
 from gossip.core.wire.fields import MALFORMED, to_json
 from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Item, Post
@@ -180,7 +181,7 @@ class Posts:
         if (member := self._signer(post)) is None:
             self._context.refuse("post-origin")
             return
-        if len(framed(replace(post, flood=True))) > self._limits.frame_sent:
+        if len(framed(replace(post, flood=True))) + TAG_SIZE > self._limits.frame_sent:
             raise FrameFault("post")
         messages = self._read(member, post)
         self._seen[name] = None

@@ -14,6 +14,7 @@ from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.roots import Count, Root
 from gossip.core.replica.summary import CELLS, PARTS
+from gossip.core.wire.ciphers import KEY_SIZE
 from gossip.core.wire.fields import RANGE, WIDTH
 
 _LIMITS = Limits()
@@ -37,6 +38,8 @@ Element = Annotated[bytes, Meta(min_length=WIDTH, max_length=WIDTH)]
 Hex = Annotated[str, Meta(max_length=128, pattern=r"^([0-9a-f]{2})*\Z")]
 NodeId = Annotated[str, Meta(min_length=1, max_length=_LIMITS.node_id)]
 MaybeNodeId = Annotated[str, Meta(max_length=_LIMITS.node_id)]
+Share = Annotated[bytes, Meta(max_length=KEY_SIZE)]
+"""A fresh public X25519 key."""
 
 
 class Roots(NamedTuple):
@@ -313,6 +316,8 @@ class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
     """URLs at which the sender can be dialed."""
     keys: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     """Names of the cluster keys that it accepts."""
+    share: Share = b""
+    """Offers to encrypt the link. Only the first challenge on a link has one."""
 
 
 class Proof(Exchange, frozen=True, tag="proof"):
@@ -324,3 +329,5 @@ class Proof(Exchange, frozen=True, tag="proof"):
     """The name of the cluster key; empty: the sender has none that the other end named."""
     mac: bytes = b""
     """The HMAC with that key."""
+    share: Share = b""
+    """Of a dialer that takes the offer. Each end encrypts all that follows its proof."""

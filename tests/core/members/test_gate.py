@@ -388,5 +388,6 @@ def test_with_optional_proofs_health_names_nodes_missing_from_the_members_file()
 def test_a_challenge_from_another_id_closes_a_joined_link() -> None:
     meeting = Meeting(rules(), rules())
     challenge = next(frame for _, frame in meeting.frames if b'"challenge"' in frame)
-    another = challenge.replace(b'"id":"acceptor"', b'"id":"somebody"')
+    another = strict_json(challenge)
+    another["data"] |= {"id": "somebody", "share": ""}
     assert closed(meeting.dialer.receive(LINK, another)) == {LINK: CloseCode.NOT_ADMITTED}

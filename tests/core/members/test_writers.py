@@ -5,11 +5,14 @@ from base64 import b64encode
 import msgspec
 import pytest
 
+from gossip.core.events import RulesChanged
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
+from gossip.core.members.rules import Admission
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core import Subject, closed
+from tests.support import meeting
+from tests.support.core import Subject, closed, sent
 from tests.support.frames import MOVED, WALL, join, key_of, record, row, rows, wire
 from tests.support.members import (
     DAY,
@@ -226,6 +229,63 @@ def test_a_silent_id_made_from_a_key_takes_another_key(ended: str) -> None:
     tell(subject, row(with_key(bound, OTHER_KEY, by=9), key=OTHER_KEY))
     assert subject.statuses()[bound] == "active"
     assert subject.record(bound).gossip_endpoint == MOVED
+
+
+OWNER = meeting.key_of("owner")
+BOUND = bound_id(bytes.fromhex(OWNER.public))
+
+
+def knowing_a_stopped_owner(ended: str = "left") -> Subject:
+    """A node that requires proofs, and has the row of a member whose id comes from its key."""
+    met = meeting.Meeting(meeting.rules(), meeting.rules())
+    said = record(BOUND, node_key=OWNER.public, gossip_endpoint=None)
+    last = {
+        "suspected": row(said, 1, WALL + MINUTE, key=OWNER),
+        "lost": row(said, 2, WALL + DAY, key=OWNER),
+        "left": row(msgspec.structs.replace(said, left=WALL + GONE), key=OWNER),
+        "off the lists": row(msgspec.structs.replace(said, left=WALL + DAY), key=OWNER),
+    }
+    met.acceptor.receive(1, rows(last[ended]))
+    assert (BOUND in met.acceptor.statuses()) == (ended != "off the lists")
+    return met.acceptor
+
+
+@pytest.mark.parametrize("ended", ["suspected", "lost", "left", "off the lists"])
+def test_under_require_an_id_made_from_a_key_stays_with_that_key(ended: str) -> None:
+    subject = knowing_a_stopped_owner(ended)
+    before = subject.statuses()
+    subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
+    assert (subject.statuses(), subject.refused["record"]) == (before, 1)
+    subject.receive(1, rows(row(with_key(BOUND, OWNER, by=1), key=OWNER)))
+    assert subject.statuses()[BOUND] == "active"
+
+
+def test_under_require_a_node_with_the_id_of_a_stopped_member_is_not_admitted() -> None:
+    subject, other = knowing_a_stopped_owner(), meeting.node(BOUND, meeting.rules())
+    subject.accept(2)
+    [hello] = sent(other.reach(2, meeting.URL))
+    [challenge] = sent(subject.receive(2, hello))
+    [proof] = sent(other.receive(2, challenge))
+    effects = subject.receive(2, proof)
+    assert (closed(effects), sent(effects)) == ({2: 4401}, [])
+
+
+def test_a_members_file_can_give_an_id_made_from_a_key_to_another() -> None:
+    subject = knowing_a_stopped_owner()
+    listed = {(meeting.DIALER, meeting.key_of(meeting.DIALER).public), (BOUND, OTHER_KEY.public)}
+    subject.handle(RulesChanged(meeting.rules(members=frozenset(listed))))
+    subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
+    assert subject.record(BOUND).node_key == OTHER_KEY.public
+
+
+def test_under_require_the_id_of_a_legacy_signer_passes_to_its_replacements() -> None:
+    subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
+    subject.plain(2, BOUND)
+    subject.lose(2)
+    subject.handle(RulesChanged(meeting.rules()))
+    for by, key in enumerate((OTHER_KEY, key_of("a new disk")), 1):
+        subject.receive(1, rows(row(with_key(BOUND, key, by=by), key=key)))
+        assert subject.record(BOUND).node_key == key.public
 
 
 # Rows on a link

@@ -1,0 +1,266 @@
+"""Links between nodes that prove themselves are encrypted, whatever happens between them."""
+
+from base64 import b64encode
+from copy import copy
+
+import msgspec
+import pytest
+
+from gossip.core.context import CloseCode
+from gossip.core.effects import Send
+from gossip.core.events import LinkId, LinkOpened, RulesChanged
+from gossip.core.members.proofs import ACCEPTOR as AS_ACCEPTOR
+from gossip.core.members.proofs import DIALER as AS_DIALER
+from gossip.core.members.proofs import Handshake
+from gossip.core.members.rules import Admission, Rules
+from gossip.core.wire.ciphers import TAG_SIZE, KeyPair
+from gossip.core.wire.decoding import decode
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import Challenge, Greeting
+from tests.support import frames
+from tests.support.core import Subject, closed, sent, strict_json
+from tests.support.frames import exchange, join, plain_join
+from tests.support.meeting import (
+    ACCEPTOR,
+    DIALER,
+    KEY,
+    LINK,
+    OTHER_KEY,
+    URL,
+    Meeting,
+    key_of,
+    node,
+    rules,
+)
+
+ACCEPT, REQUIRE = Admission.ACCEPT, Admission.REQUIRE
+REFUSED = {LINK: CloseCode.NOT_ADMITTED}
+CHALLENGE, DIALERS_PROOF, ACCEPTORS_PROOF, FIRST_ENCRYPTED = 1, 2, 3, 4
+"""Numbers of the frames of a meeting."""
+LISTED = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
+BY_FILE = Rules(mode=REQUIRE, members=LISTED)
+
+
+def changing(*numbers: int, **fields: object):
+    """Somebody in between who sets these fields in these frames."""
+
+    def between(number: int, frame: bytes) -> list[bytes]:
+        if number not in numbers:
+            return [frame]
+        message = strict_json(frame)
+        message["data"] |= fields
+        return [msgspec.json.encode(message)]
+
+    return between
+
+
+def frames_of(effects) -> list[bytes]:
+    return [effect.frame for effect in effects if isinstance(effect, Send)]
+
+
+@pytest.mark.parametrize(
+    "both",
+    [(rules(), rules()), (rules(ACCEPT), rules()), (rules(), rules(ACCEPT)), (BY_FILE, BY_FILE)],
+)
+def test_nothing_after_the_proofs_is_readable(both: tuple[Rules, Rules]) -> None:
+    meeting = Meeting(*both)
+    for name in DIALER, ACCEPTOR:
+        meeting.carry(meeting.node(name).write(f"of {name}", b'"hidden"'), name)
+    meeting.wait(1)
+    assert meeting.dialer.value("of acceptor") == meeting.acceptor.value("of dialer") == b'"hidden"'
+    assert meeting.encryption == ["keys", "keys"]
+    for _, frame in meeting.frames[FIRST_ENCRYPTED:]:
+        assert b"hidden" not in frame
+        assert b'"type"' not in frame
+
+
+def test_a_link_without_a_proof_does_not_count_as_encrypted() -> None:
+    meeting = Meeting(rules(ACCEPT), rules(ACCEPT, OTHER_KEY))
+    assert (meeting.together, meeting.encryption) == (True, ["none", "none"])
+
+
+def test_a_dialer_that_the_acceptor_does_not_list_is_asked_only_once() -> None:
+    meeting = Meeting(rules(), rules(ACCEPT, members=frozenset()))
+    assert (meeting.together, meeting.encryption) == (True, ["keys", "none"])
+
+
+@pytest.mark.parametrize("sender", [DIALER, ACCEPTOR])
+@pytest.mark.parametrize("fault", ["changed", "cut", "dropped", "repeated", "reflected", "clear"])
+def test_a_frame_that_does_not_open_closes_the_link(sender: str, fault: str) -> None:
+    meeting = Meeting(rules(), rules())
+    source, target = meeting.node(sender), meeting.node(DIALER if sender == ACCEPTOR else ACCEPTOR)
+    first, second = (frames_of(source.write(key, b"1") + source.wait(1))[0] for key in "ab")
+    arrives = {
+        "changed": bytes([first[0] ^ 1]) + first[1:],
+        "cut": first[:3],
+        "dropped": second,
+        "repeated": [frame for name, frame in meeting.frames if name == sender][-1],
+        "reflected": frames_of(target.write("c", b"1") + target.wait(1))[0],
+        "clear": msgspec.json.encode(exchange("", "ping")).decode(),
+    }
+    assert closed(target.receive(LINK, arrives[fault])) == {LINK: CloseCode.FAULTS}
+    target.receive(LINK, first)
+    assert (target.refused["decryption"], target.value("a"), target.value("b")) == (1, None, None)
+
+
+def test_no_two_directions_or_links_share_a_key() -> None:
+    meetings = [Meeting(rules(), rules(), seed=seed) for seed in range(2)]
+    links = [
+        each.node(end).node._context.links.get(LINK)
+        for each in meetings
+        for end in (DIALER, ACCEPTOR)
+    ]
+    ciphers = [copy(link.sends) for link in links]
+    for cipher in ciphers:
+        cipher._count = 0
+    assert len({cipher.encrypt(b"the same") for cipher in ciphers}) == 4
+
+
+@pytest.mark.parametrize(("beyond", "refused"), [(0, 0), (1, 1)])
+def test_the_limit_of_a_frame_includes_its_tag(beyond: int, refused: int) -> None:
+    subject = Meeting(rules(), rules()).acceptor
+    size = subject.config.limits.frame_accepted - TAG_SIZE + beyond
+    frame = msgspec.json.encode(exchange("", "ping")).ljust(size)
+    subject.receive(LINK, subject.as_from_peer(LINK, frame))
+    assert subject.refused["size"] == refused
+
+
+# Downgrades
+
+
+@pytest.mark.parametrize("both", [(rules(), rules()), (rules(), rules(ACCEPT)), (BY_FILE, BY_FILE)])
+@pytest.mark.parametrize("numbers", [[CHALLENGE], [DIALERS_PROOF], [CHALLENGE, DIALERS_PROOF]])
+@pytest.mark.parametrize("share", [b"", b"short", bytes(32), KeyPair(b"e" * 32).share], ids=len)
+def test_nobody_in_between_removes_or_replaces_a_share(both, numbers, share: bytes) -> None:
+    meeting = Meeting(*both, between=changing(*numbers, share=b64encode(share).decode()))
+    assert meeting.encryption == []
+    assert set(meeting.codes.values()) == {CloseCode.NOT_ADMITTED}
+
+
+def test_a_dialer_that_signs_an_invalid_share_gets_no_proof() -> None:
+    subject = node(ACCEPTOR, rules())
+    subject.accept(LINK)
+    [hello] = frames_of(node(DIALER, rules()).reach(LINK, URL))
+    [challenge] = frames_of(subject.receive(LINK, hello))
+    greeting = decode(hello, subject.config.limits).body.greeting
+    signed = Handshake(dialer=DIALER, greeting=greeting, challenge=challenge, share=bytes(32))
+    effects = subject.receive(LINK, framed(signed.prove(AS_DIALER, key_of(DIALER), KEY)))
+    assert (closed(effects), sent(effects)) == (REFUSED, [])
+
+
+@pytest.mark.parametrize("before", [DIALERS_PROOF, ACCEPTORS_PROOF])
+def test_a_join_that_was_slipped_in_before_a_proof_does_not_share_its_encryption(before) -> None:
+    forged = msgspec.json.encode(join("x") if before == ACCEPTORS_PROOF else plain_join("x"))
+    meeting = Meeting(
+        rules(ACCEPT),
+        rules(ACCEPT),
+        between=lambda number, frame: [forged, frame] if number == before else [frame],
+    )
+    victim = DIALER if before == ACCEPTORS_PROOF else ACCEPTOR
+    assert meeting.codes == {victim: CloseCode.NOT_ADMITTED}
+    assert [view.encryption for view in meeting.node(victim).node.members()] == [None]
+
+
+# A second challenge
+
+
+def asked_again(meeting: Meeting, **changes: object):
+    """The effects of the dialer if the other end repeats its challenge with these changes."""
+    challenge = strict_json(meeting.frames[CHALLENGE][1])
+    challenge["data"] |= {"share": ""} | changes
+    return meeting.dialer.receive(LINK, challenge)
+
+
+@pytest.mark.parametrize("changes", [{}, {"id": "third", "nodeKey": key_of("third").public}])
+def test_a_link_that_has_not_joined_answers_no_second_challenge(changes) -> None:
+    """A member in between could show the answer to a third node, for a link in the clear."""
+    meeting = Meeting(
+        rules(), rules(), between=lambda number, frame: [frame] * (number < FIRST_ENCRYPTED)
+    )
+    effects = asked_again(meeting, **changes)
+    assert (closed(effects), frames_of(effects)) == (REFUSED, [])
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"id": "third"},
+        {"nodeKey": key_of("third").public},
+        {"share": b64encode(b"s" * 32).decode()},
+    ],
+)
+def test_a_joined_link_answers_no_first_challenge_of_a_node(changes) -> None:
+    effects = asked_again(Meeting(rules(), rules()), **changes)
+    assert (closed(effects), frames_of(effects)) == (REFUSED, [])
+
+
+def test_a_second_proof_is_worthless_outside_of_its_link() -> None:
+    meeting = Meeting(rules(), rules())
+    limits, keys = meeting.dialer.config.limits, meeting.acceptor.node._context.links.get(LINK)
+    again = framed(Challenge(ACCEPTOR, key_of(ACCEPTOR).public, b"n", "", (URL,), (KEY.name,)))
+    [answer] = frames_of(meeting.dialer.receive(LINK, keys.sends.encrypt(again)))
+    proof = decode(keys.receives.decrypt(answer), limits).body
+    greeting = decode(meeting.frames[0][1], limits).body.greeting
+    clear = Handshake(
+        dialer=DIALER, greeting=greeting, challenge=again, node_key=key_of(DIALER).public
+    )
+    assert clear.find_fault(AS_DIALER, proof, KEY) == "its proof is wrong"
+
+
+def test_a_link_stays_encrypted_when_the_cluster_key_changes() -> None:
+    meeting = Meeting(rules(), rules())
+    for keys in (KEY, OTHER_KEY), (OTHER_KEY,), (OTHER_KEY, KEY), (KEY,):
+        for name in DIALER, ACCEPTOR:
+            meeting.carry(meeting.node(name).handle(RulesChanged(rules(REQUIRE, *keys))), name)
+        meeting.wait(2.2)
+        assert [view.proof for view in meeting.dialer.node.members()] == [keys[0].name]
+    assert (meeting.encryption, meeting.codes) == (["keys", "keys"], {})
+    assert not any(b'"type"' in frame for _, frame in meeting.frames[FIRST_ENCRYPTED:])
+
+
+# Older releases, and health
+
+
+def old_dialer(subject: Subject, link: int, name: str) -> None:
+    """Join as a node that proves itself, but takes no offer to encrypt."""
+    key = frames.key_of(name)
+    greeting, hello = Greeting("", key.public, "1" * 64), join(name)
+    hello["data"] |= {"nodeKey": greeting.node_key, "nonce": greeting.nonce}
+    subject.accept(link)
+    [challenge] = frames_of(subject.receive(link, hello))
+    handshake = Handshake(dialer=name, greeting=greeting, challenge=challenge)
+    subject.receive(link, framed(handshake.prove(AS_DIALER, key, KEY)))
+
+
+def test_an_older_acceptor_gets_a_link_in_the_clear() -> None:
+    subject, key = node(DIALER, rules()), frames.key_of("old")
+    [hello] = frames_of(subject.reach(LINK, URL))
+    challenge = framed(Challenge("old", key.public, b"n", "", (URL,), (KEY.name,)))
+    greeting = decode(hello, subject.config.limits).body.greeting
+    handshake = Handshake(dialer=DIALER, greeting=greeting, challenge=challenge)
+    for frame in challenge, framed(handshake.prove(AS_ACCEPTOR, key, KEY)):
+        assert sent(subject.receive(LINK, frame))
+    subject.receive(LINK, join("old"))
+    assert [(view.proof, view.encryption) for view in subject.node.members()] == [
+        (KEY.name, "none")
+    ]
+    assert subject.reasons() == ()
+
+
+def test_health_names_links_in_the_clear_beside_encrypted_ones() -> None:
+    subject = Meeting(rules(), rules()).acceptor
+    old_dialer(subject, 2, "old")
+    assert [view.encryption for view in subject.node.members()] == ["keys", "none"]
+    assert subject.reasons() == ("unencrypted: the links to 1 peers: old",)
+    subject.lose(2)
+    assert [view.encryption for view in subject.node.members()] == ["keys", None]
+    assert subject.reasons() == ()
+
+
+def test_tls_counts_as_encryption() -> None:
+    subject = Subject()
+    subject.handle(LinkOpened(LinkId(1), tls=True))
+    subject.receive(1, join("a"))
+    subject.joined(2, "b")
+    assert [view.encryption for view in subject.node.members()] == ["tls", "none"]
+    assert subject.reasons() == ("unencrypted: the links to 1 peers: b",)

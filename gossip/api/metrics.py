@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import functools
 from collections import Counter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from django.conf import settings
 
 from gossip import __version__, services
+from gossip.core.links import Encryption
 from gossip.core.members.member import Status
 
 if TYPE_CHECKING:
@@ -147,11 +148,19 @@ def _about(now: Overview, everybody: list[MemberView]) -> Iterator[Metric]:
         labels=["proof"],
     )
     # The socket of a silent member may stay open for a while.
-    answering = (view for view in everybody if view.status == Status.ACTIVE)
-    proofs = Counter(view.proof or "none" for view in answering if view.linked)
+    answering = [view for view in everybody if view.status == Status.ACTIVE and view.linked]
+    proofs = Counter(view.proof or "none" for view in answering)
     for proof, count in sorted(proofs.items()):
         linked.add_metric([proof], count)
     yield linked
+    encrypted = GaugeMetricFamily(
+        "gossip_members_by_encryption",
+        "Active members with a connection here, by what encrypts it: keys, tls or none.",
+        labels=["encryption"],
+    )
+    for encryption in get_args(Encryption):
+        encrypted.add_metric([encryption], sum(view.encryption == encryption for view in answering))
+    yield encrypted
     for name, text, value in (
         ("gossip_ready", "1 while the node can serve.", services.ready().ready),
         (

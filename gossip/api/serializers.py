@@ -11,7 +11,7 @@ instance copies all its fields, which costs more than the rest of a request.
 from collections.abc import Callable
 from functools import cached_property
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar, get_args
 
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -24,6 +24,7 @@ from gossip.api.fields import (
     TextParameter,
     TimeField,
 )
+from gossip.core.links import Encryption
 from gossip.core.members.member import Status
 from gossip.core.stats import MemberView, Overview
 from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
@@ -187,6 +188,11 @@ class PeerSerializer(ObjectSerializer[MemberView]):
         child=serializers.CharField(),
         required=False,
         help_text="Names of the cluster keys that it accepts",
+    )
+    encryption = serializers.ChoiceField(
+        get_args(Encryption),
+        required=False,
+        help_text="What encrypts this node's link to it, if there is one",
     )
 
 

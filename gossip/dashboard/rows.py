@@ -20,6 +20,7 @@ SHOWN = 16_384
 _LAST = 253_402_300_799_000
 """The last second of the year 9999, in milliseconds; Python has no later dates."""
 _DATA = {None: "", True: "same as here", False: "differs"}
+_LINK = {None: "", "keys": "encrypted", "tls": "TLS", "none": "not encrypted"}
 
 
 class MemberRow(NamedTuple):
@@ -38,6 +39,8 @@ class MemberRow(NamedTuple):
     tags: list[str]
     data: str
     """Whether it holds the same data, as of the last comparison."""
+    link: str
+    """How our link to it is encrypted; empty without a link."""
 
 
 class EntryRow(NamedTuple):
@@ -70,6 +73,7 @@ def member_row(view: MemberView, now: int) -> MemberRow:
         software=visible(record.software or f"protocol {record.version}"),
         tags=shown_tags(record),
         data=_DATA[view.same_data],
+        link=_LINK[view.encryption],
     )
 
 

@@ -254,6 +254,7 @@ def _member(told: Mapping[str, Any]) -> Member:
         name=told.get("name", ""),
         software=told.get("software", ""),
         tags=dict(told.get("tags", {})),
+        encryption=told.get("encryption"),
     )
 
 

@@ -72,6 +72,8 @@ class Member:
     software: str = ""
     """The release that it runs, if it says so."""
     tags: Mapping[str, str] = field(default_factory=dict, hash=False)
+    encryption: str | None = None
+    """What encrypts the link to it: `keys`, only `tls`, or `none`. None without a link."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -97,6 +97,23 @@ async def test_a_silent_member_with_an_open_socket_does_not_count_as_linked(
     assert (await samples(client))["gossip_members_linked", "none"] == 1
 
 
+async def test_metrics_and_members_tell_what_encrypts_each_link(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    kinds = ["keys", "keys", "none", None]
+    for name in "abcd":
+        port.know(name)
+    port.views = [
+        msgspec.structs.replace(view, linked=kind is not None, encryption=kind)
+        for view, kind in zip(port.views, kinds, strict=True)
+    ]
+    found = await samples(client)
+    counts = [found["gossip_members_by_encryption", kind] for kind in ("keys", "tls", "none")]
+    assert counts == [2, 0, 1]
+    peers = (await client.get("/gossip/peers")).json()["peers"]
+    assert [peer.get("encryption") for peer in peers[1:]] == kinds
+
+
 async def test_silent_members_with_the_same_name_give_one_metric(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:

@@ -41,6 +41,12 @@ def test_the_row_of_a_silent_member_has_its_name_and_time_of_silence() -> None:
     assert row.data == "differs"
 
 
+def test_the_row_of_a_member_says_whether_its_link_is_encrypted() -> None:
+    views = [msgspec.structs.replace(view(), encryption=kind) for kind in ("keys", "tls", "none")]
+    shown = [member_row(each, NOW).link for each in (*views, view())]
+    assert shown == ["encrypted", "TLS", "not encrypted", ""]
+
+
 def test_the_beginning_of_a_suspicion_is_no_sign_of_life() -> None:
     suspected = msgspec.structs.replace(view(), status="suspected", silent_since=NOW)
     assert member_row(suspected, NOW).ago == "5 s ago"

@@ -82,6 +82,17 @@ class Mutator:
         if "messageId" in frame:
             # Now and then the id of an earlier frame.
             frame["messageId"] = f"n{self._number - self._rng.choice([0] * 9 + [5])}"
+        return self._spoiled(frame)
+
+    def like(self, frame: bytes) -> bytes:
+        """This frame, clear or encrypted, mostly with a mutation."""
+        try:
+            spoiled = self._spoiled(json.loads(frame))
+        except ValueError:
+            return self._rng.choice(self._ways)(frame)
+        return spoiled if isinstance(spoiled, bytes) else spoiled.encode()
+
+    def _spoiled(self, frame: Frame) -> str | bytes:
         if self._rng.random() < 0.6:
             frame = self._mutated(frame)
         text = json.dumps(frame, ensure_ascii=self._rng.random() < 0.5).encode(

@@ -2,7 +2,7 @@
 
     python -m tests.property.prove_hostile [--seeds 40] [--jobs 2]
 
-If a seed failed, `Attack(SEED).run(STEPS)` fails again in the same way.
+If a seed failed, `prove(SEED, "")` fails again in the same way.
 """
 
 import sys
@@ -10,14 +10,17 @@ import time
 import traceback
 
 from tests.property.attack import Attack
+from tests.property.handshakes import attack_handshakes
 from tests.support import proof
 
 PROVED = (
     *("gossip/core", "tests/property/attack.py", "tests/property/mutating.py"),
     *("tests/support/core.py", "tests/support/frames.py"),
+    *("tests/property/handshakes.py", "tests/support/meeting.py"),
 )
 STEPS = 50_000
 """For each seed: some ten seconds. Nine of ten steps are frames."""
+STEPS_A_HANDSHAKE = 100
 SURVIVED = "survived"
 
 
@@ -35,6 +38,7 @@ def prove(seed: int, at: str, steps: int = STEPS) -> Run:
     outcome = SURVIVED
     try:
         attack.run(steps)
+        attack_handshakes(seed, steps // STEPS_A_HANDSHAKE)
     except Exception:  # noqa: BLE001  # whatever it is: it is the outcome
         outcome = traceback.format_exc()[-2_000:]
     return Run(

@@ -1,6 +1,7 @@
 """A short run of the attack of `make prove-hostile`."""
 
 from tests.property.attack import Attack
+from tests.property.handshakes import attack_handshakes
 
 
 def test_a_node_survives_thousands_of_mutated_frames() -> None:
@@ -12,3 +13,9 @@ def test_a_node_survives_thousands_of_mutated_frames() -> None:
     assert stats.messages_received > 300
     assert stats.entries_applied > 20
     assert len(stats.refused) > 15
+
+
+def test_no_mutated_handshake_leads_to_a_link_in_the_clear() -> None:
+    outcomes = attack_handshakes(101, 150)
+    assert outcomes["together"] > 10
+    assert outcomes["apart"] > 50

@@ -295,6 +295,12 @@ class NodeSettings:
         unset="SQLite in `GOSSIP_DATA_DIR`",
         secret=True,
     )
+    local_http: bool = variable(
+        "GOSSIP_HTTP_ACCESS",
+        parsers.mapping({"open": False, "local": True}),
+        "`local`: other machines get only `/ws` and the probes of liveness and readiness.",
+        default="open",
+    )
     api_tokens: frozenset[str] = variable(
         "GOSSIP_API_TOKENS",
         parsers.set_of(parsers.token()),
@@ -307,6 +313,11 @@ class NodeSettings:
         parsers.set_of(parsers.token()),
         "Tokens that can only read, separated by commas; for `GOSSIP_READ_ACCESS=token`.",
         secret=True,
+    )
+    tokens_file: Path | None = variable(
+        "GOSSIP_TOKENS_FILE",
+        parsers.optional(parsers.path()),
+        "TOML file of tokens with a scope; the node reads it again when it changes.",
     )
     reads_need_token: bool = variable(
         "GOSSIP_READ_ACCESS",
@@ -492,6 +503,11 @@ class NodeSettings:
         known = self.binds_itself or (self.host_given and not self.embedded)
         urls = (self.public_url, self.gossip_public_url)
         return known and is_loopback(self.host) and all(names_loopback(url) for url in urls if url)
+
+    @property
+    def has_tokens(self) -> bool:
+        """Whether any token is set, or a file for them. Then nobody writes without one."""
+        return bool(self.api_tokens or self.read_tokens or self.tokens_file)
 
     @property
     def admits_strangers(self) -> bool:

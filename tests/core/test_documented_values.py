@@ -2,15 +2,24 @@
 
 import json
 import re
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
+from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from gossip.core.context import CloseCode
 from gossip.core.limits import Limits
 from gossip.core.members.member import Verdict, read_row
+from gossip.core.members.proofs import ACCEPTOR, DIALER, Handshake
+from gossip.core.members.record import NodeKey
+from gossip.core.members.rules import ClusterKey
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.replica.summary import PARTS, element_of
+from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown
 from tests.support.frames import packed
@@ -40,6 +49,44 @@ def test_the_example_of_a_join_has_a_signed_row() -> None:
         record.node_id,
         4 * record.incarnation + Verdict.ALIVE,
     )
+
+
+_CHALLENGE = next(number for number, frame in enumerate(EXAMPLES) if b'"challenge"' in frame)
+HANDSHAKE = EXAMPLES[_CHALLENGE - 1 : _CHALLENGE + 3]
+SECRETS = [bytes([number]) * 32 for number in range(1, 6)]
+PING = b'{"type":"sync","data":{"x":"ping"},"ttl":0}'
+
+
+def vector(name: str) -> bytes:
+    return bytes.fromhex(re.search(rf"\| {name} \| `(\w+)` \|", DOCUMENT)[1])
+
+
+def test_a_node_makes_the_test_vector_of_the_handshake() -> None:
+    hello, challenge, first, second = (decode(frame, Limits()).body for frame in HANDSHAKE)
+    key, ours = ClusterKey(SECRETS[0]), KeyPair(SECRETS[3])
+    handshake = Handshake(
+        dialer="node-b", greeting=hello.greeting, challenge=HANDSHAKE[1], share=ours.share
+    )
+    assert handshake.prove(DIALER, NodeKey(SECRETS[1]), key) == first
+    assert handshake.prove(ACCEPTOR, NodeKey(SECRETS[2]), key) == second
+    sends, receives = handshake.agree(ours, challenge.share, key)
+    assert sends.encrypt(PING) == vector("first frame of the dialer")
+    assert sends.encrypt(PING) == vector("second frame of the dialer")
+    assert receives.decrypt(vector("first frame of the acceptor")) == PING
+
+
+def test_the_text_alone_leads_to_the_test_vector_of_the_handshake() -> None:
+    said, share = json.loads(HANDSHAKE[0])["data"], decode(HANDSHAKE[2], Limits()).body.share
+    texts = [said[name].encode() for name in ("nodeId", "nodeKey", "cluster", "nonce")]
+    parts = [b"gossipnode admission 1", b"dialer", *texts, HANDSHAKE[1], share, b""]
+    digest = sha256(b"".join(len(part).to_bytes(8) + part for part in parts)).digest()
+    assert digest == vector("exchange hash")
+    acceptor = X25519PrivateKey.from_private_bytes(SECRETS[4])
+    secret = acceptor.exchange(X25519PublicKey.from_public_bytes(share))
+    keys = HKDF(SHA256(), 64, SECRETS[0], b"gossipnode link 1" + digest).derive(secret)
+    for key, name in (keys[:32], "dialer"), (keys[32:], "acceptor"):
+        sealed = ChaCha20Poly1305(key).encrypt((1).to_bytes(12), PING, None)
+        assert sealed == vector(f"first frame of the {name}")
 
 
 def test_entries_are_hashed_as_documented() -> None:

@@ -3,6 +3,7 @@
 import ctypes
 import os
 import subprocess
+import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
@@ -11,6 +12,7 @@ from tests.support import system
 
 _NEW_NETWORK: Final = 0x40000000
 """`CLONE_NEWNET` of unshare(2)."""
+_SWITCH: Final = "switch"
 
 T = TypeVar("T")
 
@@ -22,6 +24,34 @@ def in_own_network(work: Callable[[], T]) -> T:
     """
     with ThreadPoolExecutor(1, initializer=_leave) as thread:
         return thread.submit(work).result()
+
+
+class Machine(ThreadPoolExecutor):
+    """A thread with a network of its own, joined to the switch of the caller's by a cable."""
+
+    def __init__(self, address: str) -> None:
+        super().__init__(1, initializer=_leave)
+        self.address = address
+        thread = self.run(threading.get_native_id)
+        cable = f"to{thread}"
+        _ip("link", "add", cable, "type", "veth", "peer", "name", "eth0", "netns", str(thread))
+        _ip("link", "set", cable, "master", _SWITCH, "up")
+        self.run(lambda: _configure("eth0", address))
+
+    def run(self, work: Callable[[], T]) -> T:
+        """Call this on the machine; processes that it starts stay there."""
+        return self.submit(work).result()
+
+
+def add_switch(address: str) -> None:
+    """Give this network a switch for `Machine`s, and an address on it. Only in `in_own_network`."""
+    _ip("link", "add", _SWITCH, "type", "bridge")
+    _configure(_SWITCH, address)
+
+
+def _configure(device: str, address: str) -> None:
+    _ip("address", "add", f"{address}/24", "dev", device)
+    _ip("link", "set", device, "up")
 
 
 def add_address(address: str) -> None:

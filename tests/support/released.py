@@ -11,6 +11,8 @@ REVISION = "f57af44"
 """The commit of version 0.1."""
 FORMAT_2 = "50b48b6"
 """The last commit before stores knew whether they are complete."""
+UNENCRYPTED = "d9bb923b"
+"""Version 0.2.0, which has cluster keys and encrypts no link."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:

@@ -35,6 +35,8 @@ STREAM: Final = "/stream"
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
 """For a peer that runs on the same machine as the process that forwards it."""
+BY_TLS: Final = "/tls"
+"""Follows the path for a peer that came by TLS."""
 WORKER: Final = "worker"
 """The word of `NodePort.stale` in a process that answers without the one that runs the node."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})

@@ -40,13 +40,14 @@ class ForwardingHub:
         *,
         dialed: str | None = None,
         remote_is_loopback: bool = False,
-        tls: bool = False,  # noqa: ARG002  # the process that runs the node has no path for it
+        tls: bool = False,
     ) -> OpenLink:
         """Introduce an accepted connection; this process dials nobody."""
         if dialed is not None:
             raise ValueError("only the process that runs the node dials")
         link = ForwardedLink(wire, self._upstream, self._tasks)
-        self._tasks.start(link.carry(calls.LOCAL_PEER if remote_is_loopback else calls.PEER))
+        path = calls.LOCAL_PEER if remote_is_loopback else calls.PEER
+        self._tasks.start(link.carry(path + calls.BY_TLS if tls else path))
         return link
 
     async def close(self) -> None:

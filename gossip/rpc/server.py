@@ -79,6 +79,8 @@ class RpcServer:
             calls.STREAM: self._answer_stream,
             calls.PEER: partial(self._bring_peer, local=False),
             calls.LOCAL_PEER: partial(self._bring_peer, local=True),
+            calls.PEER + calls.BY_TLS: partial(self._bring_peer, local=False, tls=True),
+            calls.LOCAL_PEER + calls.BY_TLS: partial(self._bring_peer, local=True, tls=True),
         }
         self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
             "entries": self._entries,
@@ -240,8 +242,10 @@ class RpcServer:
 
     # Peers
 
-    async def _bring_peer(self, connection: ServerConnection, *, local: bool) -> None:
-        link = self._hub.opened(SocketWire(connection), remote_is_loopback=local)
+    async def _bring_peer(
+        self, connection: ServerConnection, *, local: bool, tls: bool = False
+    ) -> None:
+        link = self._hub.opened(SocketWire(connection), remote_is_loopback=local, tls=tls)
         await carry(link, connection)
 
 

@@ -118,6 +118,15 @@ async def test_frames_are_forwarded_both_ways_in_order(world: World) -> None:
     await until(lambda: wire.frames == frames)
 
 
+@pytest.mark.parametrize("local", [False, True])
+async def test_the_node_learns_that_a_peer_came_by_tls(world: World, local: bool) -> None:
+    await world.connected(Wire(), local=local)
+    world.hub.opened(Wire(), remote_is_loopback=local, tls=True)
+    await until(lambda: len(world.node.links) == 2)
+    told = [(link.remote_is_loopback, link.tls) for link in world.node.links]
+    assert told == [(local, False), (local, True)]
+
+
 async def test_a_close_is_forwarded_both_ways_with_its_code(world: World) -> None:
     near, far = await world.connected(Wire())
     near.received("leave")

@@ -15,6 +15,7 @@ from django.conf import settings
 from gossip import __version__, services
 from gossip.core.links import Encryption
 from gossip.core.members.member import Status
+from gossip.utils.stderr import STDERR
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -231,6 +232,9 @@ def _around(vitals: Vitals) -> Iterator[Metric]:
         InfoMetricFamily,
     )
 
+    yield CounterMetricFamily(
+        "gossip_log_lines_dropped", "Lines of this process's log that nobody read.", STDERR.dropped
+    )
     yield CounterMetricFamily(
         "gossip_sends_refused", "Requests to send messages that were refused.", vitals.sends_refused
     )

@@ -4,7 +4,6 @@ import asyncio
 import dataclasses
 import json
 import signal
-import sys
 from typing import Final
 
 from django.conf import settings
@@ -18,6 +17,7 @@ from gossip.runtime import serving
 from gossip.runtime.tasks import cancel
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
+from gossip.utils.stderr import unblocked
 
 _NOT_STARTED: Final = json.dumps(
     {
@@ -122,7 +122,7 @@ async def _stop_before_the_server(
     await asyncio.wait((running,))
     restore()
     if line := _failure(running):
-        sys.stderr.write(f"{line}\n")
+        unblocked().write(f"{line}\n")
     if not shutdown.done():
         signals.pass_on(caught)
     await shutdown

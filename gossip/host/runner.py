@@ -38,7 +38,6 @@ If the engine fails, a standalone process exits, and a guest tries again.
 """
 
 import asyncio
-import sys
 from collections.abc import Awaitable, Coroutine
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
 from typing import Any, Final, TypeVar
@@ -57,6 +56,7 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.utils.log import get_logger
+from gossip.utils.stderr import unblocked
 
 STOP_WITHIN: Final = 4.5
 """Seconds for a stop after the drain time, of the five for the end of the process."""
@@ -266,7 +266,7 @@ async def run_command(runner: Runner) -> int:
     try:
         await runner.run()
     except GossipError as error:
-        sys.stderr.write(f"gossipnode: {error}\n")
+        unblocked().write(f"gossipnode: {error}\n")
         return 1
     return 0
 

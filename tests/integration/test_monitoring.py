@@ -73,6 +73,7 @@ def test_alerts_fire_for_an_open_node_and_for_an_unreachable_bootstrap_peer(tmp_
     settings = {
         "GOSSIP_PUBLIC_URL": "ws://node.example:3001/ws",
         "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{free_port()}/ws",
+        "GOSSIP_FOUND_AFTER": "1000",
     }
     with (
         NodeProcess(free_port(), tmp_path / "node", settings=settings) as node,

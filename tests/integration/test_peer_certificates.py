@@ -84,7 +84,7 @@ def test_nginx_refuses_a_peer_without_a_valid_certificate(
 ) -> None:
     settings = {"GOSSIP_CLIENT_CERT_FILE": str(site.files / shows)} if shows else {}
     opened = site.node.client.stats()["linksOpened"]
-    with site.peer(f"stranger-{status}", **settings) as peer:
+    with site.peer(f"stranger-{status}", GOSSIP_FOUND_AFTER="1000", **settings) as peer:
         eventually(lambda: f"HTTP {status}" in " ".join(peer.client.health()["reasons"]))
         assert peer.client.node_id() not in site.node.client.statuses()
         assert site.node.client.stats()["linksOpened"] == opened

@@ -7,6 +7,7 @@ import httpx
 import pytest
 import schemathesis
 from hypothesis import HealthCheck, Phase, settings
+from schemathesis.checks import not_a_server_error
 from schemathesis.config import SchemathesisConfig
 from schemathesis.specs.openapi.checks import positive_data_acceptance
 
@@ -87,7 +88,11 @@ def test_every_answer_matches_the_openapi_document(
     # or how many tags still fit.
     inexact = {"/gossip/batch", "/gossip/tags/{name}"}
     excluded = [positive_data_acceptance] if case.path in inexact else []
-    case.call_and_validate(base_url=f"http://localhost:{node.port}", excluded_checks=excluded)
+    answer = case.call(base_url=f"http://localhost:{node.port}")
+    if answer.status_code == 503 and "refused (copies)" in answer.text:
+        # A lone node cannot make a second copy.
+        excluded += [not_a_server_error, positive_data_acceptance]
+    case.validate_response(answer, excluded_checks=excluded)
 
 
 @pytest.mark.parametrize(

@@ -59,6 +59,11 @@ def _announced(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
 
 
 def _exposure(node: NodeSettings) -> Iterator[str]:
+    if node.local_http and not (node.has_tokens or names_loopback(node.public_url)):
+        yield (
+            "GOSSIP_HTTP_ACCESS=local without tokens: a proxy on this machine for PUBLIC_URL must"
+            " add X-Forwarded-For, or everybody can read and write"
+        )
     if node.bound_to_loopback or node.local_http:
         return
     if not node.has_tokens:
@@ -81,7 +86,7 @@ def _tokens(node: NodeSettings) -> Iterator[str]:
                 " replace it by the output of `openssl rand -hex 24`"
             )
     if node.read_tokens and not node.reads_need_token:
-        yield "GOSSIP_READ_TOKENS has no effect: reading is open without GOSSIP_READ_ACCESS=token"
+        yield "GOSSIP_READ_TOKENS limits no reads: reading is open without GOSSIP_READ_ACCESS=token"
     if node.read_tokens and not (node.api_tokens or node.tokens_file):
         yield "there are only GOSSIP_READ_TOKENS: writes are refused without GOSSIP_API_TOKENS"
     if node.tokens_file and not node.reads_need_token:

@@ -675,7 +675,7 @@ def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() ->
     token = "0123456789abcdef"
     assert settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings == ()
     [warning] = settings(GOSSIP_READ_TOKENS=token).warnings
-    assert "has no effect" in warning
+    assert "limits no reads" in warning
     with pytest.raises(ConfigurationError, match="shares a token") as refused:
         settings(GOSSIP_READ_TOKENS=token, GOSSIP_API_TOKENS=token)
     assert token not in str(refused.value)
@@ -685,3 +685,8 @@ def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() ->
 def test_the_placeholder_of_an_example_gets_a_warning(token: str) -> None:
     [warning] = settings(GOSSIP_API_TOKENS=f"0123456789abcdef,{token}").warnings
     assert warning.startswith("GOSSIP_API_TOKENS has the placeholder")
+
+
+def test_local_access_without_tokens_warns_of_a_proxy() -> None:
+    [warning] = settings(GOSSIP_HTTP_ACCESS="local", PUBLIC_URL="https://node.example").warnings
+    assert "X-Forwarded-For" in warning

@@ -11,7 +11,7 @@ from rest_framework.serializers import Serializer
 
 from gossip import services
 from gossip.api import discovery, parsers, serializers
-from gossip.api.permissions import Need
+from gossip.api.permissions import Need, rights_of
 from gossip.api.views.base import NodeView
 from gossip.core.stats import MemberView
 
@@ -73,10 +73,17 @@ class HealthView(NodeView):
     needs: ClassVar = {"GET": Need.READ}
     serializer = serializers.HealthSerializer()
 
-    async def get(self, _request: Request) -> Response:
+    async def get(self, request: Request) -> Response:
         """How this node is doing."""
-        health = await services.ahealth()
-        return Response({"success": True, "health": self.serializer.to_representation(health)})
+        health = self.serializer.to_representation(await services.ahealth())
+        if rights_of(request).scope is not None:
+            health["reasons"] = list(map(_without_keys, health["reasons"]))
+        return Response({"success": True, "health": health})
+
+
+def _without_keys(reason: str) -> str:
+    word = reason.partition(":")[0]
+    return word if word in {"damaged", "future", "withheld"} else reason
 
 
 class HistoryView(NodeView):

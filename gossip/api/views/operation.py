@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from django.conf import settings
 from django.http import HttpResponse
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -38,8 +39,12 @@ class ReadyView(NodeView):
         state = services.ready()
         if state.ready:
             return Response({"success": True, "ready": True})
-        message = f"Not ready: {'; '.join(state.reasons)}"
-        return failure(503, message, headers=RETRY_AFTER, reasons=state.reasons)
+        reasons = state.reasons
+        if settings.GOSSIP.local_http or settings.GOSSIP.reads_need_token:
+            # Everybody may ask here, and the details name keys, files and peers.
+            reasons = tuple(reason.partition(":")[0] for reason in reasons)
+        message = f"Not ready: {'; '.join(reasons)}"
+        return failure(503, message, headers=RETRY_AFTER, reasons=reasons)
 
 
 class MetricsView(NodeView):

@@ -77,6 +77,7 @@ check: venv-dev ## Formatting, lint, types, migrations, deployment checks
 		$(BIN)/python manage.py makemigrations --check --dry-run; \
 		PUBLIC_URL=https://node.example GOSSIP_PUBLIC_URL=wss://node.example/ws HOST=0.0.0.0 \
 			GOSSIP_API_TOKENS=a-token-for-the-check GOSSIP_CLUSTER_KEYS_FILE=cluster.keys \
+			GOSSIP_READ_ACCESS=token \
 			$(BIN)/python manage.py check --deploy --fail-level WARNING'
 
 format: venv-dev ## Format, and repair what lint can repair

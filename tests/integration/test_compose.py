@@ -42,7 +42,8 @@ def test_every_process_requires_the_keys_of_a_mounted_directory(name: str) -> No
 
     service = SERVICES[name]
     node = load({key: interpolated(it) for key, it in service["environment"].items()}, Path("/app"))
-    assert (node.admission, node.warnings) == (Admission.REQUIRE, ())
+    [warning] = node.warnings
+    assert (node.admission, "GOSSIP_READ_ACCESS=token" in warning) == (Admission.REQUIRE, True)
     assert node.cluster_keys_file is not None
     assert f"./keys:{node.cluster_keys_file.parent}:ro" in service["volumes"]
     assert "ports" not in service

@@ -34,9 +34,10 @@ TOKEN = "a-token-of-the-test"
 SETTINGS = load(environment("gossip-1", {"tokens": TOKEN}), Path("/app"))
 
 
-def test_a_pod_has_settings_that_require_keys_and_cause_no_warning() -> None:
+def test_a_pod_has_settings_that_require_keys_and_warn_only_of_open_reading() -> None:
     assert SETTINGS.admission is Admission.REQUIRE
-    assert SETTINGS.warnings == ()
+    [warning] = SETTINGS.warnings
+    assert "GOSSIP_READ_ACCESS=token" in warning
     assert SETTINGS.drain_time / 1000 + STOP_WITHIN < POD["terminationGracePeriodSeconds"]
 
 

@@ -107,10 +107,12 @@ class Context:
             if link.closing:
                 continue
             self.stats.messages_sent += 1
-            if link.sends is None:
+            if link.send_cipher is None:
                 clear.append(link.id)
             else:
-                self._effects.append(Send((link.id,), link.sends.encrypt(frame), encrypted=True))
+                self._effects.append(
+                    Send((link.id,), link.send_cipher.encrypt(frame), encrypted=True)
+                )
         if clear:
             self._effects.append(Send(tuple(clear), frame))
 

@@ -45,7 +45,7 @@ class Frames:
         data = event.data
         if isinstance(data, str):
             data = data.encode("utf-8", "surrogatepass")
-        frame = data if link.receives is None else link.receives.decrypt(data)
+        frame = data if link.receive_cipher is None else link.receive_cipher.decrypt(data)
         if frame is None:
             self._context.refuse("decryption")
             self._context.notice(NoticeKind.LINK_FAULTED, link.peer or "not joined", "decryption")

@@ -72,9 +72,9 @@ class Link(msgspec.Struct, kw_only=True):
     native: bool = False
     """The peer signs its record."""
     proven: Proven | None = None
-    sends: Cipher | None = None
+    send_cipher: Cipher | None = None
     """Encrypts all that follows our proof."""
-    receives: Cipher | None = None
+    receive_cipher: Cipher | None = None
     """Decrypts all that follows the proof of the other end."""
     tls: bool = False
     join_id: str = ""
@@ -115,7 +115,7 @@ class Link(msgspec.Struct, kw_only=True):
     @property
     def encryption(self) -> Encryption:
         """What hides its frames. Without a proof, we may share our keys with anybody."""
-        if self.receives is not None and self.proven is not None:
+        if self.receive_cipher is not None and self.proven is not None:
             return "keys"
         return "tls" if self.tls else "none"
 

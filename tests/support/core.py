@@ -168,7 +168,9 @@ class Subject:
     def as_from_peer(self, link: int, frame: bytes) -> bytes:
         """Encrypt a frame as the next one of the peer on this link, if that is encrypted."""
         found = self.node._context.links.get(LinkId(link))
-        return copy(found.receives).encrypt(frame) if found and found.receives else frame
+        return (
+            copy(found.receive_cipher).encrypt(frame) if found and found.receive_cipher else frame
+        )
 
     def joined(self, link: int, node_id: str, **changes: Any) -> list[Effect]:
         """Accept a native peer that introduces itself."""

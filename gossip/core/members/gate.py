@@ -229,7 +229,7 @@ class Gate:
             self.refuse(link, _BAD_SHARE, asked.id)
             return
         self._prove(link, handshake, DIALER, asked.keys)
-        link.sends, handshake.receives = ciphers
+        link.send_cipher, handshake.receive_cipher = ciphers
 
     def _answer_proof(self, link: Link, handshake: Handshake, proof: messages.Proof) -> None:
         """Send our proof as the acceptor, and encrypt from then on if the dialer took the offer."""
@@ -240,7 +240,7 @@ class Gate:
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
         elif both := handshake.agree(handshake.offered, proof.share, self._key_among((proof.key,))):
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
-            link.receives, link.sends = both
+            link.receive_cipher, link.send_cipher = both
         else:
             self.refuse(link, _BAD_SHARE, handshake.who)
 
@@ -281,8 +281,8 @@ class Gate:
                 link.proven = Proven(handshake.node_id, handshake.node_key, proof.key)
         if accepted:
             self._answer_proof(link, handshake, proof)
-        elif handshake.receives is not None:
-            link.receives = handshake.receives
+        elif handshake.receive_cipher is not None:
+            link.receive_cipher = handshake.receive_cipher
         if not link.closing:
             self._pass(link, handshake)
 
@@ -394,7 +394,7 @@ class Gate:
 
 
 def _may_ask_again(link: Link, handshake: Handshake, asked: messages.Challenge) -> bool:
-    """Whether to answer a challenge that is not the first word of the acceptor.
+    """Whether to answer a challenge that follows an earlier one, or a `join`.
 
     A member in between could pass on the first challenge of another node. Our answer would have no
     share, and give it a link in the clear to that node, in our name.

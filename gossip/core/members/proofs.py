@@ -35,9 +35,9 @@ class Handshake(msgspec.Struct, kw_only=True):
     """Of the acceptor, from its first challenge until the answer."""
     share: bytes = b""
     """Of the dialer, during the first exchange."""
-    receives: Cipher | None = None
+    receive_cipher: Cipher | None = None
     """Of the dialer, until the proof of the acceptor, which comes in the clear."""
-    first: bytes = b""
+    exchange_hash: bytes = b""
     """The hash of the exchange that encrypted the link, once that is over."""
     record: PeerRecord | None = None
     """What the dialer said of itself, for the log of the other end."""
@@ -53,8 +53,8 @@ class Handshake(msgspec.Struct, kw_only=True):
         """The text that the end with this role signs."""
         said = self.dialer, self.greeting.node_key, self.greeting.cluster, self.greeting.nonce
         parts = [_LABEL, role, *(each.encode() for each in said), self.challenge]
-        if self.share or self.first:
-            parts += self.share, self.first
+        if self.share or self.exchange_hash:
+            parts += self.share, self.exchange_hash
         return b"".join(len(part).to_bytes(8) + part for part in parts)
 
     def prove(self, role: bytes, node_key: NodeKey, cluster_key: ClusterKey | None) -> Proof:
@@ -83,7 +83,7 @@ class Handshake(msgspec.Struct, kw_only=True):
             greeting=self.greeting,
             node_id=self.node_id,
             node_key=self.node_key,
-            first=self._hash() if self.share else self.first,
+            exchange_hash=self._hash() if self.share else self.exchange_hash,
             record=self.record,
         )
 

@@ -110,7 +110,7 @@ def test_no_two_directions_or_links_share_a_key() -> None:
         for each in meetings
         for end in (DIALER, ACCEPTOR)
     ]
-    ciphers = [copy(link.sends) for link in links]
+    ciphers = [copy(link.send_cipher) for link in links]
     for cipher in ciphers:
         cipher._count = 0
     assert len({cipher.encrypt(b"the same") for cipher in ciphers}) == 4

@@ -198,8 +198,8 @@ def test_a_second_proof_is_worthless_outside_of_its_link() -> None:
     meeting = Meeting(rules(), rules())
     limits, keys = meeting.dialer.config.limits, meeting.acceptor.node._context.links.get(LINK)
     again = framed(Challenge(ACCEPTOR, key_of(ACCEPTOR).public, b"n", "", (URL,), (KEY.name,)))
-    [answer] = frames_of(meeting.dialer.receive(LINK, keys.sends.encrypt(again)))
-    proof = decode(keys.receives.decrypt(answer), limits).body
+    [answer] = frames_of(meeting.dialer.receive(LINK, keys.send_cipher.encrypt(again)))
+    proof = decode(keys.receive_cipher.decrypt(answer), limits).body
     greeting = decode(meeting.frames[0][1], limits).body.greeting
     clear = Handshake(
         dialer=DIALER, greeting=greeting, challenge=again, node_key=key_of(DIALER).public

@@ -322,6 +322,6 @@ def test_a_member_frees_no_id_by_ending_its_row_early() -> None:
     subject = knowing_a_stopped_owner("suspected")
     said = record(BOUND, node_key=OWNER.public, gossip_endpoint=None)
     subject.receive(1, rows(row(said, 3, WALL + 2_000, key=OWNER)))
-    subject.wait(4)
+    subject.hear(75, **{meeting.DIALER: 1})
     subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
     assert (BOUND in subject.statuses(), subject.refused["record"]) == (False, 1)

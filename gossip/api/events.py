@@ -1,14 +1,14 @@
 """Writes the changes of the data and the members as server-sent events."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from typing import Final
 
 import msgspec
 
 from gossip import services
 from gossip.api import scopes
-from gossip.api.responses import iso
+from gossip.api.responses import iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.services import Change, ChangeKind, Watch
 from gossip.services.cluster import mark
@@ -62,7 +62,8 @@ async def stream(
         try:
             with scopes.while_valid(rights, watch):
                 while True:
-                    yield await _next(watch, heartbeat, rights)
+                    for piece in pieces(await _next(watch, heartbeat, rights)):
+                        yield piece
         except services.WatchEnded as ended:
             yield end(ended.reason, str(ended))
 
@@ -100,13 +101,13 @@ async def _opening(watch: Watch, after: str | None) -> bytes:
     return opened + event("gap", {"message": message})
 
 
-async def _next(watch: Watch, heartbeat: float, rights: Rights) -> bytes:
+async def _next(watch: Watch, heartbeat: float, rights: Rights) -> Iterable[bytes]:
     try:
         async with asyncio.timeout(heartbeat):
             changes = await scopes.batch(rights, "read", watch)
     except TimeoutError:
-        return comment()
-    return b"".join(map(_texts.of, changes))
+        return [comment()]
+    return map(_texts.of, changes)
 
 
 def _about(change: Change) -> dict[str, object]:

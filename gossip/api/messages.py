@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 import msgspec
@@ -12,7 +12,7 @@ from rest_framework.exceptions import ParseError
 from gossip import services
 from gossip.api import conditions, events, parsers, scopes, turns
 from gossip.api.batches import MAX_BATCH
-from gossip.api.responses import iso
+from gossip.api.responses import iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.services import Gap, Message, Outgoing
 
@@ -103,11 +103,14 @@ async def _events(
             yield events.end(ended.reason, str(ended))
             return
         else:
-            yield b"".join(_event(kind, item) for item in items)
+            for piece in pieces(_event(kind, item) for item in items):
+                yield piece
             # If sending never has to wait, nobody would notice that the client has left.
             await asyncio.sleep(0)
 
 
+# Listeners that stall at the same message share its text.
+@lru_cache(maxsize=16)
 def _event(kind: str, item: Message | Gap) -> bytes:
     if isinstance(item, Gap):
         return events.event("gap", {"from": item.sender})

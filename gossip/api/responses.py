@@ -1,7 +1,7 @@
 """JSON answers, whole or as a stream."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import chain, repeat
 from typing import Any, Generic, Self, TypeVar
@@ -16,7 +16,9 @@ CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
 """The header with the word of `gossip.services.cluster.mark`."""
 CHUNK = 65_536
-"""Bytes that a stream collects before it sends them: as many as Django sends in one message."""
+"""Bytes of a list after which other tasks get their turn."""
+PIECE = 16_384
+"""Bytes that a stream hands to the server at once. Each client that does not read holds a few."""
 
 T = TypeVar("T")
 
@@ -102,6 +104,30 @@ def chunked(steps: AsyncIterator[Iterable[bytes]], content_type: str) -> Streami
     return StreamingHttpResponse(_chunks(steps), content_type=content_type)
 
 
+def pieces(texts: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the texts joined, and cut into pieces. Only the text that is under way is held."""
+    buffer = bytearray()
+    for text in texts:
+        rest = text
+        if len(buffer) + len(text) >= PIECE:
+            start = PIECE - len(buffer)
+            buffer += text[:start]
+            yield _taken(buffer)
+            while len(text) - start >= PIECE:
+                yield text[start : start + PIECE]
+                start += PIECE
+            rest = text[start:]
+        buffer += rest
+    if buffer:
+        yield _taken(buffer)
+
+
+def _taken(buffer: bytearray) -> bytes:
+    content = bytes(buffer)
+    buffer.clear()
+    return content
+
+
 def iso(millis: int | None) -> str | None:
     """Return a date as JavaScript writes it, ISO 8601 in UTC with milliseconds; None for never."""
     if not millis:
@@ -121,13 +147,18 @@ async def _members(
 
 
 async def _chunks(steps: AsyncIterator[Iterable[bytes]]) -> AsyncIterator[bytes]:
-    buffer = bytearray()
+    rest, sent = b"", 0
     async for texts in steps:
-        for text in texts:
-            buffer += text
-            if len(buffer) >= CHUNK:
-                yield bytes(buffer)
-                buffer.clear()
-                # If sending never has to wait, no other task would run.
-                await asyncio.sleep(0)
-    yield bytes(buffer)
+        joined, rest = pieces(chain([rest], texts)), b""
+        for piece in joined:
+            if len(piece) < PIECE:
+                # The last piece of a step waits for the next, so a short list is one message.
+                rest = piece
+            else:
+                yield piece
+                sent += PIECE
+        if sent >= CHUNK:
+            sent = 0
+            # If sending never has to wait, no other task would run.
+            await asyncio.sleep(0)
+    yield rest

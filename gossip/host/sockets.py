@@ -11,6 +11,12 @@ LINKS: Final = 0.4
 Of 3,000 that is more than `Limits.links`, so the node itself decides which link to close."""
 IDLE_ENOUGH: Final = 30.0
 """Seconds without a request after which a full server closes a socket to accept another."""
+READS: Final = 8 * 1_048_576
+"""Bytes that all sockets may read in one turn of the event loop, before any request sees them."""
+LONGEST_READ: Final = 262_144
+"""As in asyncio."""
+BLOCKED: Final = 128
+"""Answers that may wait for their clients to read. Each holds a value or two."""
 
 
 class Socket:
@@ -41,6 +47,9 @@ class Sockets:
         self._links: set[Socket] = set()
         self._idle_since: dict[Socket, float] = {}
         """The sockets between two requests, oldest first."""
+        self._blocked: dict[Socket, None] = {}
+        """The sockets whose answer waits for the client, longest first."""
+        self._buffer = memoryview(bytearray(LONGEST_READ))
         self._warnings = RareWarnings()
 
     def admit(self, socket: Socket) -> bool:
@@ -65,11 +74,29 @@ class Sockets:
         """Note that a request has begun."""
         self._idle_since.pop(socket, None)
 
+    def read_buffer(self) -> memoryview:
+        """Return where a socket reads its share of `READS` to. The next socket overwrites it."""
+        return self._buffer[: READS // max(1, len(self._open))]
+
+    def mark_blocked(self, socket: Socket) -> None:
+        """Note that an answer waits. Of too many, drop the one that has waited longest."""
+        self._blocked[socket] = None
+        if len(self._blocked) > BLOCKED:
+            longest = next(iter(self._blocked))
+            self.remove(longest)
+            longest.transport.abort()
+            self.warn("slow_readers_dropped", waiting=BLOCKED)
+
+    def mark_flowing(self, socket: Socket) -> None:
+        """Note that the client has read what waited for it."""
+        self._blocked.pop(socket, None)
+
     def remove(self, socket: Socket) -> None:
         """Forget a closed socket."""
         socket.clear_deadline()
         self._open.discard(socket)
         self._links.discard(socket)
+        self._blocked.pop(socket, None)
         self._idle_since.pop(socket, None)
 
     def warn(self, event: str, **details: object) -> None:

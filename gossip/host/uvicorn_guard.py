@@ -1,5 +1,6 @@
 """ASGI middleware for `rungossip`: it tells each connection what the application does."""
 
+import asyncio
 import json
 import time
 from email.utils import formatdate
@@ -11,7 +12,12 @@ from uvicorn.protocols.utils import ClientDisconnected
 from gossip.host.uvicorn_protocols import CLOSE_TIMEOUT, HttpProtocol
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 
+STARTS: Final = 64
+"""Reads that begin in one turn of the event loop. Each builds an answer, and the memory of one
+that is dropped because nobody reads it is free only some turns later."""
+
 _SERVER: Final = b"server", b"uvicorn"
+_EVENTS: Final = b"Content-Type", b"text/event-stream"
 _TOO_MANY_LINKS: Final = json.dumps({"success": False, "message": "Too many WebSockets"}).encode()
 
 
@@ -20,6 +26,7 @@ class Guard:
 
     def __init__(self, application: Application) -> None:
         self._application = application
+        self._starts = asyncio.Semaphore(STARTS)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one request or one WebSocket."""
@@ -33,6 +40,7 @@ class Guard:
             if message["type"] == "http.response.start":
                 date = _date_header(int(time.time()))
                 message = {**message, "headers": [date, _SERVER, *message.get("headers", ())]}
+                connection.streams_events = _EVENTS in message["headers"]
             elif connection.in_body and not message.get("more_body"):
                 # The end of the response may close the socket. That would reset a client that still
                 # sends, and it would never read its 413. So discard the rest of the body first.
@@ -42,6 +50,9 @@ class Guard:
                 message = {"type": "http.response.body"}
             await send(message)
 
+        if scope["method"] == "GET":
+            await self._starts.acquire()
+            asyncio.get_running_loop().call_soon(self._starts.release)
         await self._application(scope, receive, respond)
         # After an exception, uvicorn closes the connection.
         connection.answered()

@@ -31,6 +31,8 @@ HEAD_LIMIT: Final = 16_384
 """Bytes of a request's URL and headers."""
 HEADERS_LIMIT: Final = 500
 """Headers of a request."""
+UNSENT_LIMIT: Final = 16_384
+"""Bytes that may wait for room in the kernel before an answer has to wait too."""
 PONGS_LIMIT: Final = 16_384
 """Bytes of pongs that may wait for a peer. An honest one sends a ping in 20 seconds."""
 
@@ -39,7 +41,7 @@ _OTHER_UPGRADE: Final = re.compile(rb"upgrade:(?!\s*websocket\s*$)", re.IGNORECA
 uvicorn declines the offer. So the parser never sees this line."""
 
 
-class HttpProtocol(HttpToolsProtocol):
+class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     """One connection until it closes or becomes a WebSocket. Scopes have it in their `state`."""
 
     def __init__(self, sockets: Sockets, tls: ssl.SSLContext | None, **options: Any) -> None:
@@ -48,6 +50,8 @@ class HttpProtocol(HttpToolsProtocol):
         self.sockets = sockets
         self.in_body = False
         """Whether the head of a request has arrived, but not yet the end of its body."""
+        self.streams_events = False
+        """Whether the answer is a stream of events. These have a bound of their own."""
         self._tls = tls
         self._serving = False
         self._answering = False
@@ -79,6 +83,7 @@ class HttpProtocol(HttpToolsProtocol):
 
     def _serve(self, transport: asyncio.Transport) -> None:
         self._transport, self._serving = transport, True
+        transport.set_write_buffer_limits(UNSENT_LIMIT)
         super().connection_made(transport)
         self._feed()
 
@@ -91,6 +96,26 @@ class HttpProtocol(HttpToolsProtocol):
             # After an error, such as a reset, uvicorn would leave its keep-alive timer running,
             # which holds the connection for ten minutes.
             super().connection_lost(None)
+
+    def pause_writing(self) -> None:
+        """Count the answer among those that wait."""
+        super().pause_writing()
+        if not self.streams_events:
+            self.sockets.mark_blocked(self.socket)
+
+    def resume_writing(self) -> None:
+        """Let the answer go on."""
+        self.sockets.mark_flowing(self.socket)
+        super().resume_writing()
+
+    def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
+        """Return where to read to."""
+        self._read_into = self.sockets.read_buffer()
+        return self._read_into
+
+    def buffer_updated(self, nbytes: int) -> None:
+        """Pass on a copy of what was read."""
+        self.data_received(bytes(self._read_into[:nbytes]))
 
     def data_received(self, data: bytes) -> None:
         """Pass on what belongs to the current request, and keep the rest."""
@@ -201,6 +226,9 @@ class WebSocketProtocol(SharedReads, WebSocketsSansIOProtocol, asyncio.BufferedP
     def connection_made(self, transport: Any) -> None:
         """Start a deadline: uvicorn leaves a handshake unanswered if it cannot read it."""
         self._transport: asyncio.Transport = transport
+        # A link has asyncio's own limits, and the node's bounds.
+        self._transport.set_write_buffer_limits()
+        self._sockets.mark_flowing(self._socket)
         self._socket.set_deadline(REQUEST_TIMEOUT)
         super().connection_made(transport)
 

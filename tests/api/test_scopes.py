@@ -22,8 +22,9 @@ from tests.api.test_routes import table
 from tests.support.asgi import scope
 from tests.support.fake_port import FakePort
 from tests.support.ports import free_port
-from tests.support.process import Launch, NodeProcess
+from tests.support.process import NodeProcess
 from tests.support.runtime import until
+from tests.support.scaled import ScaledNode
 from tests.support.waiting import eventually
 
 SHOP = table("shop", 'read = ["d/", "b/", "b/2"]\nwrite = ["f/"]\nlisten = ["sign"]')
@@ -174,18 +175,16 @@ def test_scopes_without_closed_reading_get_a_warning(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_a_node_and_its_web_process_follow_their_files(tmp_path: Path, file: Path) -> None:
-    """The second process on a data directory forwards to the first."""
+def test_a_node_and_a_web_process_follow_their_files(tmp_path: Path, file: Path) -> None:
     copy = tmp_path / "copy.toml"
     copy.write_text("[shop]")
-    node, web = (
-        NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_TOKENS_FILE": str(each)})
-        for each in (file, copy)
-    )
-    web.launch = Launch.UVICORN
-    code, said = NodeProcess(free_port(), tmp_path / "none", settings=web.settings).fail_to_start()
+    named = {"GOSSIP_TOKENS_FILE": str(copy)}
+    code, said = NodeProcess(free_port(), tmp_path / "none", settings=named).fail_to_start()
     assert (code, "line 1" in said) == (1, True)
     copy.write_text(SHOP)
+    node = NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_TOKENS_FILE": str(file)})
+    scaled = ScaledNode(tmp_path / "scaled", web=1, workers=1)
+    scaled.web[0].settings |= named
 
     def write(process: NodeProcess, key: str = "f/1") -> int:
         headers = {"Authorization": "Bearer shop", "Content-Type": "application/json"}
@@ -202,6 +201,6 @@ def test_a_node_and_its_web_process_follow_their_files(tmp_path: Path, file: Pat
         its.write_text("")
         eventually(lambda: write(process) == 401 and not troubled(process), within=30)
 
-    with node, web:
-        follows(web, copy)
+    with node, scaled:
+        follows(scaled.web[0], copy)
         follows(node, file)

@@ -109,19 +109,23 @@ async def _events(
             await asyncio.sleep(0)
 
 
-# Listeners that stall at the same message share its text.
-@lru_cache(maxsize=16)
 def _event(kind: str, item: Message | Gap) -> bytes:
     if isinstance(item, Gap):
         return events.event("gap", {"from": item.sender})
+    return _message_event(kind, item, item.position)
+
+
+# Listeners that stall at the same message share its text. Equal messages differ in their position.
+@lru_cache(maxsize=16)
+def _message_event(kind: str, item: Message, position: tuple[int, ...] | None) -> bytes:
     about: dict[str, object] = {"from": item.sender, "topic": item.topic}
     about["value"] = msgspec.Raw(item.value)
     if item.to:
         about["to"] = item.to
     if item.reply:
         about["reply"] = item.reply
-    if item.position:
-        about["position"] = item.position
+    if position:
+        about["position"] = position
     return events.event(kind, about)
 
 

@@ -38,6 +38,13 @@ async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
     await until(lambda: port.listener_counts.watching == 0)
 
 
+async def test_equal_messages_keep_their_positions(port: FakePort) -> None:
+    async with browsing(path=PATH.encode()) as listener:
+        port.listeners.deliver([Message("0xa", "t", b"1", position=(7, n, 0)) for n in (1, 2)])
+        positions = [event.data["position"] for event in await heard(listener, 2)]
+    assert positions == [[7, 1, 0], [7, 2, 0]]
+
+
 async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
     async with browsing(path=PATH.encode()) as listener:
         port.listeners.close()

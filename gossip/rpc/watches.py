@@ -128,7 +128,7 @@ class RemoteWatches(_Subscriptions[Change]):
 
 
 class RemoteListeners(_Subscriptions[Message | Gap]):
-    """Listens at the worker. A message has no id, so equal ones share a copy too."""
+    """Listens at the worker. A message for one has no id, so equal ones share a copy too."""
 
     def __init__(self, client: RpcClient) -> None:
         super().__init__(listeners.LISTENERS, msgspec.structs.astuple)

@@ -503,8 +503,8 @@ def test_reading_needs_a_token_only_if_the_operator_says_so() -> None:
     assert not settings(GOSSIP_API_TOKENS=tokens).reads_need_token
     assert settings(GOSSIP_API_TOKENS=tokens, GOSSIP_READ_ACCESS="token").reads_need_token
     assert refusal(GOSSIP_READ_ACCESS="token") == (
-        "GOSSIP_READ_ACCESS='token' needs GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS:"
-        " nobody could read"
+        "GOSSIP_READ_ACCESS='token' needs GOSSIP_API_TOKENS, GOSSIP_READ_TOKENS or"
+        " GOSSIP_TOKENS_FILE: nobody could read"
     )
 
 
@@ -673,8 +673,9 @@ def test_help_names_every_variable_once() -> None:
 
 def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() -> None:
     token = "0123456789abcdef"
-    assert settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings == ()
-    [warning] = settings(GOSSIP_READ_TOKENS=token).warnings
+    [warning] = settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings
+    assert "writes are refused" in warning
+    [warning, _] = settings(GOSSIP_READ_TOKENS=token).warnings
     assert "has no effect" in warning
     with pytest.raises(ConfigurationError, match="shares a token") as refused:
         settings(GOSSIP_READ_TOKENS=token, GOSSIP_API_TOKENS=token)

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
+from weakref import WeakKeyDictionary
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
@@ -41,6 +42,10 @@ TROUBLES: Final = 100
 """Latest troubles among which the page looks for the beginning of the present one."""
 PIPS: Final = 120
 """Members drawn as dots: as many as a phone shows without scrolling."""
+AT_ONCE: Final = 8
+"""Pages that are built at once. A request that waits for its turn holds no data yet."""
+
+_turns: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore]()
 
 
 async def status(request: HttpRequest) -> HttpResponseBase:
@@ -48,13 +53,16 @@ async def status(request: HttpRequest) -> HttpResponseBase:
     if request.method == "OPTIONS":
         # The health check of HAProxy, unless another is configured.
         return HttpResponse(status=204, headers={"Allow": "GET, HEAD"})
-    try:
-        reading = await _read(queries.parse(request.GET))
-    except (services.NoEngine, services.Unavailable) as error:
-        cause = str(error) if isinstance(error, services.Unavailable) else ""
-        return _page(request, "gossip/no_node.html", {"cause": cause}, 503, {"Retry-After": "1"})
-    # In a thread: rendering takes too long for the event loop.
-    return await asyncio.to_thread(lambda: _page(request, "gossip/status.html", _context(*reading)))
+    async with _turns.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE)):
+        try:
+            reading = await _read(queries.parse(request.GET))
+        except (services.NoEngine, services.Unavailable) as error:
+            cause = {"cause": str(error) if isinstance(error, services.Unavailable) else ""}
+            return _page(request, "gossip/no_node.html", cause, 503, {"Retry-After": "1"})
+        # In a thread: rendering takes too long for the event loop.
+        return await asyncio.to_thread(
+            lambda: _page(request, "gossip/status.html", _context(*reading))
+        )
 
 
 async def explained(request: HttpRequest) -> HttpResponseBase:

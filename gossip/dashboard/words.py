@@ -205,6 +205,13 @@ REASONS = (
         "Nothing to do, if somebody meant it to stop.",
     ),
     Word(
+        "tokens-file",
+        "The file of tokens cannot be read",
+        "The file of tokens has changed and cannot be used. What it held before stays in force"
+        " until the next start, which would fail.",
+        "Mend the line that is named here. This node reads the file again by itself.",
+    ),
+    Word(
         "unencrypted",
         "Some links are not encrypted",
         "Whoever is on the way to these members can read and change what this node exchanges with"

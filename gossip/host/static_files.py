@@ -7,13 +7,14 @@ reaches the disk. Later changes on disk take effect after a restart.
 
 import asyncio
 import posixpath
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from django.conf import settings
 
 from gossip.host.lazy import Lazy
 from gossip.host.local import is_kept_out
-from gossip.utils.asgi import Application, Receive, Scope, Send
+from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 
 if TYPE_CHECKING:
     from wsgiref.headers import Headers
@@ -64,9 +65,35 @@ class StaticFiles:
                 await self._application(scope, receive, send)
                 return
             async with self._turns:
-                await files(scope, receive, send)
+                await _serve_while_connected(files, scope, receive, send)
 
         return serve
+
+
+class _ClientLeft(Exception):
+    """Ends a file early."""
+
+
+async def _serve_while_connected(
+    files: Application, scope: Scope, receive: Receive, send: Send
+) -> None:
+    """Read no more of a file once its client has left. Servers drop the rest in silence."""
+
+    async def leaving() -> None:
+        while (await receive())["type"] != "http.disconnect":
+            pass
+
+    async def send_on(message: Message) -> None:
+        if left.done() and message.get("more_body"):
+            raise _ClientLeft
+        await send(message)
+
+    left = asyncio.create_task(leaving())
+    try:
+        with suppress(_ClientLeft):
+            await files(scope, receive, send_on)
+    finally:
+        left.cancel()
 
 
 def _harden(headers: "Headers", _path: str, _url: str) -> None:

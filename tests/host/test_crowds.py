@@ -49,6 +49,8 @@ KINDS = {
     "reads": head("GET /gossip/data/0") * 20,
     "listing": head("GET /gossip/data"),
     "export": head("GET /gossip/export"),
+    "page": head("GET /") * 3,
+    "file": head("GET /static/drf_spectacular_sidecar/swagger-ui-dist/swagger-ui-bundle.js"),
     "link": LINK,
     "events": head("GET /gossip/events"),
     "messages": head("GET /gossip/messages"),

@@ -34,7 +34,7 @@ OPTIONS = {
 """The query parameters of the data, and the requests that take each."""
 
 T = TypeVar("T")
-CopiesField: TypeAlias = int | str | msgspec.UnsetType
+CopiesField: TypeAlias = int | float | str | msgspec.UnsetType
 """`copies` in a request. The services check its value."""
 
 _is_count = re.compile(r"[0-9]{1,18}").fullmatch

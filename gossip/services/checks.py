@@ -54,6 +54,9 @@ def checked_copies(copies: object) -> Copies | None:
         return None
     if copies == "all":
         return "all"
+    if isinstance(copies, float) and copies.is_integer():
+        # JSON has one type of number.
+        copies = int(copies)
     if isinstance(copies, int) and not isinstance(copies, bool) and 1 <= copies <= LIMITS.members:
         return int(copies)
     raise EntryFault("copies", f'`copies` must be an integer from 1 to {LIMITS.members}, or "all"')

@@ -211,3 +211,17 @@ def test_a_restarted_node_takes_no_write_for_all_before_it_knows_all() -> None:
         cluster.run(0.005)
     cluster.run(1)
     assert value(host, "k") is None
+
+
+def test_a_node_that_met_no_bootstrap_peer_since_its_start_warns_at_its_stop() -> None:
+    cluster = running(2)
+    cluster.stop("n000")
+    cluster.run(2)
+    cluster.write("n001", "own", b"1")
+    cluster.run(1)
+    cluster.kill("n001")
+    cluster.restart("n001")
+    cluster.run(5)
+    cluster.stop("n001")
+    cluster.run(2)
+    assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n001"]

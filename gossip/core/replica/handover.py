@@ -53,6 +53,8 @@ class Handover:
         """Whether a peer of an earlier release has all our entries, at least in memory."""
         self._broken = False
         """Whether a peer that we asked went away without leaving in order."""
+        self._had_peer = False
+        """Whether a link to a peer has closed in this run."""
         self._storing: list[Link] = []
         """The links of leaving peers whose entries wait for our store."""
 
@@ -92,7 +94,10 @@ class Handover:
         # A member whose link has just broken is not suspected yet.
         linked = self._context.links.linked
         unlinked = any(not linked(member.record.node_id) for member in self._table.native())
-        silent = unlinked or self._table.silent()
+        # Members that left in order before this run may be back, beyond a broken line.
+        met = self._had_peer or self._context.links.best()
+        unheard = self._context.config.bootstrap and not met
+        silent = unlinked or unheard or self._table.silent()
         # A store that is not complete may never have met its cluster.
         if self._received or self._broken or silent or not self._context.standing.complete:
             self._give_up()
@@ -116,6 +121,7 @@ class Handover:
 
     def gone(self, link: Link) -> None:
         """Wait no longer for the peer on this link."""
+        self._had_peer = self._had_peer or link.joined
         if self._asked.pop(link.id, None) is not None:
             member = self._table.get(link.peer or "")
             left = link.leaves or member is None or member.status is Status.INACTIVE

@@ -221,23 +221,38 @@ class Client:
         return self._call(calls.health())
 
     def watch(
-        self, prefix: str = "", *, current: bool = False, exact: bool = False
+        self,
+        prefix: str = "",
+        *,
+        current: bool = False,
+        exact: bool = False,
+        on_synced: Callable[[], object] | None = None,
     ) -> Generator[Change, None, None]:
         """Yield changes of all keys that begin with `prefix`, as they happen, without end.
 
         With `current` it begins with the current values. If the connection breaks, it connects
         again and yields what changed meanwhile: of several changes of a key perhaps only the last.
         With `exact` it follows only the key of that name.
+
+        `on_synced` is called once, when the caller has taken all current values, even if none.
         """
         keys = Keys(prefix, current=current, exact=exact, nodes=self._nodes.count)
-        return self._follow(Following(keys, self._nodes, retries=self._retries))
+        return self._follow(
+            Following(keys, self._nodes, retries=self._retries, on_synced=on_synced)
+        )
 
-    def watch_members(self, *, current: bool = False) -> Generator[Member, None, None]:
+    def watch_members(
+        self, *, current: bool = False, on_synced: Callable[[], object] | None = None
+    ) -> Generator[Member, None, None]:
         """Yield each member that appears or changes its status or tags, without end.
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(Following(Members(current=current), self._nodes, retries=self._retries))
+        return self._follow(
+            Following(
+                Members(current=current), self._nodes, retries=self._retries, on_synced=on_synced
+            )
+        )
 
     def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.

@@ -190,21 +190,34 @@ class AsyncClient:
         return await self._call(calls.health())
 
     def watch(
-        self, prefix: str = "", *, current: bool = False, exact: bool = False
+        self,
+        prefix: str = "",
+        *,
+        current: bool = False,
+        exact: bool = False,
+        on_synced: Callable[[], object] | None = None,
     ) -> AsyncGenerator[Change, None]:
         """Yield changes of all keys that begin with `prefix`, as they happen, without end.
 
         With `current` it begins with the current values. See `Client.watch`.
         """
         keys = Keys(prefix, current=current, exact=exact, nodes=self._nodes.count)
-        return self._follow(Following(keys, self._nodes, retries=self._retries))
+        return self._follow(
+            Following(keys, self._nodes, retries=self._retries, on_synced=on_synced)
+        )
 
-    def watch_members(self, *, current: bool = False) -> AsyncGenerator[Member, None]:
+    def watch_members(
+        self, *, current: bool = False, on_synced: Callable[[], object] | None = None
+    ) -> AsyncGenerator[Member, None]:
         """Yield each member that appears or changes its status or tags, without end.
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(Following(Members(current=current), self._nodes, retries=self._retries))
+        return self._follow(
+            Following(
+                Members(current=current), self._nodes, retries=self._retries, on_synced=on_synced
+            )
+        )
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.

@@ -55,15 +55,17 @@ class Following(Generic[T]):
         *,
         retries: int,
         within: float | None = None,
+        on_synced: Callable[[], object] | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`within`: seconds until `WaitTimeout`."""
+        """`within`: seconds until `WaitTimeout`; `on_synced`: called after the first reading."""
         self.node = nodes.choose()
         """The node of this connection, or of the next."""
         self._subject = subject
         self._nodes = nodes
         self._has_others = nodes.count > 1
         self._retries = retries
+        self._on_synced = on_synced
         self._clock = clock
         self._end = math.inf if within is None else clock() + within
         self._events = EventReader()
@@ -128,6 +130,9 @@ class Following(Generic[T]):
         if self.to_read is None:
             self._complete = True
             self._failed = 0
+            on_synced, self._on_synced = self._on_synced, None
+            if on_synced is not None:
+                on_synced()
 
     def is_due(self) -> bool:
         """Whether to connect again: if silent, this connection would outlast the time limit."""

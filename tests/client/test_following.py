@@ -290,3 +290,15 @@ def test_a_replaced_or_restarted_node_that_lacks_a_key_brings_no_delete(
         following.request()
         assert list(following.receive(event("hello", 0, resumed=False, **node))) == []
         assert read(following, state("p/", **keys)) == []
+
+
+@pytest.mark.parametrize("keys", [{}, {"a": 1}])
+def test_a_watch_says_once_that_it_has_reported_the_present_values(keys: dict[str, int]) -> None:
+    seen: list[object] = []
+    following = follow("p/", current=True, retries=0, on_synced=lambda: seen.append("synced"))
+    for _ in range(2):
+        connect(following)
+        assert following.to_read is not None
+        for change in following.take(following.to_read.answered(state("p/", **keys))):
+            seen += [change.value]
+    assert seen == [*keys.values(), "synced"]

@@ -1,6 +1,7 @@
 """Reads answers of a node: returns the fields of a success, and raises an error for a failure."""
 
 import json
+import logging
 from typing import Any, Final
 
 import httpx
@@ -22,6 +23,11 @@ from gossipnode.client.errors import (
 MAY_STILL_HAPPEN: Final = "may still happen"
 """Ends the message of a 503 to a write whose outcome the node does not know."""
 
+STALE: Final = "Gossip-Stale"
+"""The header with which a node marks its responses while it is in doubt."""
+
+_log = logging.getLogger("gossipnode.client")
+
 _MEANING: Final[dict[int, type[ClientError]]] = {
     **dict.fromkeys((400, 413, 414, 415, 431), BadRequest),
     **dict.fromkeys((401, 403), Refused),
@@ -37,7 +43,20 @@ def fields(response: httpx.Response) -> dict[str, Any]:
     error = _error(response, told)
     if isinstance(key := told.get("key"), str):
         error.key = key
+    if isinstance(reason := told.get("reason"), str):
+        error.reason = reason
     raise error
+
+
+def log_warnings(response: httpx.Response) -> None:
+    """Log what the node says that it has changed in the values of a write or a message."""
+    warnings = _object(response).get("warnings") if b'"warnings"' in response.content else None
+    for warning in warnings if isinstance(warnings, list) else ():
+        match warning:
+            case {"key": str(key), "message": str(message)}:
+                _log.warning("%r: %s", key, message)
+            case {"message": str(message)}:
+                _log.warning("%s", message)
 
 
 def require_route(response: httpx.Response, ability: str) -> None:

@@ -76,8 +76,11 @@ class Client:
         With `copies`, a number or `"all"`, it returns once so many nodes have it on their disks.
         After `Unconfirmed`, the write is made with fewer. All other writes take `copies` too.
         """
-        version = 0 if if_absent else if_version
-        return self._call(calls.set_value(key, value, ttl=ttl, if_version=version, copies=copies))
+        return self._call(
+            calls.set_value(
+                key, value, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=copies
+            )
+        )
 
     def delete(
         self, key: str, *, if_version: int | None = None, copies: Copies | None = None

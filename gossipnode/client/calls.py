@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import httpx
 
-from gossipnode.client.answers import fields, require_copies, require_route
+from gossipnode.client.answers import STALE, fields, log_warnings, require_copies, require_route
 from gossipnode.client.errors import (
     BadRequest,
     KeyMissing,
@@ -69,6 +69,8 @@ class Call(Generic[T]):
             result = self.read(response)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise UnexpectedAnswer(f"{response.url} answers in a form that is not known") from error
+        if not self.is_read:
+            log_warnings(response)
         if self.waits_for_copies:
             require_copies(response)
         return result
@@ -111,9 +113,14 @@ def set_value(
     *,
     ttl: float | None,
     if_version: int | None,
+    if_absent: bool = False,
     copies: Copies | None = None,
 ) -> Call[Entry]:
-    """Write one key; `if_version` 0 means that it must have no value."""
+    """Write one key; `if_version` 0 means the same as `if_absent`."""
+    if if_absent:
+        if if_version not in (None, 0):
+            raise BadRequest("if_absent and if_version cannot both hold: give one of them")
+        if_version = 0
 
     def read(response: httpx.Response) -> Entry:
         told = fields(response)
@@ -141,7 +148,7 @@ def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
         found = fields(response)["state"]["data"]
         changes = tuple(change(key, told) for key, told in found.items())
         following = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
-        return Page(changes, following, "Gossip-Stale" in response.headers)
+        return Page(changes, following, STALE in response.headers)
 
     return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
 
@@ -169,6 +176,24 @@ def members(status: str, tag: str | Iterable[str] = ()) -> Call[list[Member]]:
     if status is DEFAULT_STATUS:
         status = "active" if wanted else "all"
     return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
+
+
+class Roster(NamedTuple):
+    """All members that a node lists."""
+
+    members: list[Member]
+    stale: bool
+    """Whether the node says that it may lack some."""
+
+
+def roster() -> Call[Roster]:
+    """List all members."""
+    call = members("all")
+
+    def read(response: httpx.Response) -> Roster:
+        return Roster(call.read(response), STALE in response.headers)
+
+    return Call(read, call.method, call.path, call.query)
 
 
 def tag(name: str, value: str, *, ttl: float | None) -> Call[None]:

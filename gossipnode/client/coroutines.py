@@ -60,9 +60,10 @@ class AsyncClient:
         copies: Copies | None = None,
     ) -> Entry:
         """Write a key; return once it is on the node's disk. See `Client.set`."""
-        version = 0 if if_absent else if_version
         return await self._call(
-            calls.set_value(key, value, ttl=ttl, if_version=version, copies=copies)
+            calls.set_value(
+                key, value, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=copies
+            )
         )
 
     async def delete(

@@ -27,6 +27,8 @@ class ClientError(Exception):
         super().__init__(*arguments)
         self.key = key
         """The key for which a batch was refused, if one is to blame."""
+        self.reason: str | None = None
+        """The node's word for a refusal, such as `quota`, if it gives one."""
 
 
 class BadRequest(ClientError):

@@ -3,10 +3,15 @@
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
-from typing import Any, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
+
+from gossipnode.client.errors import BadRequest
 
 Copies: TypeAlias = int | Literal["all"]
 """Nodes that must have a write on their disks, the asked one included; or every active one."""
+
+_NO_VALUE: Final = object()
+"""Not None, which is JSON's `null`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,13 +32,20 @@ class Write:
     """One write of a batch: a value for a key, or with `delete` its deletion."""
 
     key: str
-    value: Any = None
+    value: Any = _NO_VALUE
     _: KW_ONLY
     delete: bool = False
     ttl: float | None = None
     """Seconds until the key expires."""
     if_version: int | None = None
     """The version that the key must have; 0 means that it must have no value."""
+
+    def __post_init__(self) -> None:
+        if self.value is _NO_VALUE:
+            if not self.delete:
+                message = f"{self.key!r}: a write needs a value (None for null), or delete=True"
+                raise BadRequest(message, key=self.key)
+            object.__setattr__(self, "value", None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +102,8 @@ class Message:
     """The topic for replies; empty if it is no query."""
     via: str = field(default="", compare=False, repr=False)
     """The URL of the node that delivered it, which also sends the reply."""
+    deadline: float | None = field(default=None, compare=False)
+    """When the asker of a query gives up, as this machine's `time.time()`; None if unknown."""
 
 
 @dataclass(frozen=True, slots=True)

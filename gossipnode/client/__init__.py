@@ -8,8 +8,8 @@
             print(change.key, change.value)
 
 `AsyncClient` has the same methods as coroutines. Both use modules without I/O for requests and
-answers: `calls`, `batches`, `messages`, `answers`, `attempts`, `events`, `following` and `hearing`.
-`errors` lists the exceptions.
+answers: `calls`, `batches`, `messages`, `answers`, `attempts`, `nodes`, `events`, `following` and
+`hearing`. `errors` lists the exceptions.
 """
 
 from gossipnode.client.batches import in_batches

@@ -4,15 +4,18 @@ A read may be repeated any number of times. A write is repeated only if it was n
 its answer was lost, a second write would overwrite what others wrote in between. A write also goes
 on to another node if a node says that it has written nothing. A message counts as a write.
 A write that lacks copies is made, so it is not repeated either.
+A read that a node in doubt has served is repeated once, if another node is sound.
 """
 
+import logging
 import random
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final, Self
 
 import httpx
 
 from gossipnode.client.answers import doubt
+from gossipnode.client.calls import Call
 from gossipnode.client.errors import (
     AnswerLost,
     BadRequest,
@@ -24,7 +27,7 @@ from gossipnode.client.errors import (
     UnexpectedAnswer,
     Unreachable,
 )
-from gossipnode.client.nodes import Nodes
+from gossipnode.client.nodes import Nodes, Probe
 
 TIMEOUT: Final = 10.0
 """Seconds without progress after which a request fails: more than the node's own timeouts."""
@@ -40,10 +43,33 @@ PAUSE: Final = 0.1
 """Seconds before the second attempt; each further one waits twice as long."""
 LONGEST_PAUSE: Final = 5.0
 """Seconds: about as long as a node needs to restart."""
+STARTUP_PAUSE: Final = 0.5
+"""Seconds between two rounds while a node may be starting."""
 
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
 """What a request may raise. The last two mean that no URL can hold the key."""
 _NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+
+_log = logging.getLogger("gossipnode.client")
+
+
+class Startup:
+    """The time that a stream gives its nodes to start, beyond the usual retries."""
+
+    def __init__(self, seconds: float, clock: Callable[[], float]) -> None:
+        self._seconds = seconds
+        self._clock = clock
+        self._end = clock() + seconds
+        self._has_warned = False
+
+    def pause_after(self, error: ClientError) -> float:
+        """Return the seconds until the next round. Raises the error once the time is over."""
+        if not self._clock() < self._end:
+            raise error
+        if not self._has_warned:
+            self._has_warned = True
+            _log.warning("%s; waiting up to %g s for the node to start", error, self._seconds)
+        return STARTUP_PAUSE
 
 
 class Attempts:
@@ -58,9 +84,10 @@ class Attempts:
         is_read: bool,
         only: int | None = None,
         waits_for_copies: bool = False,
+        startup: Startup | None = None,
     ) -> None:
         """`retries`: how many rounds may follow the first; `only`: no other node may be asked."""
-        self._nodes = nodes
+        self.nodes = nodes
         self._retries = retries
         self._timeout = timeout
         self._for_answer = timeout + CONFIRMING if waits_for_copies else timeout
@@ -70,10 +97,31 @@ class Attempts:
         self._node = self._rounds = 0
         self._errors: dict[int, ClientError] = {}
         """The nodes that have failed in this round."""
+        self._startup = startup
+        self._may_move = only is None
+        self._next: int | None = None
+        """The node that repeats a read."""
+
+    @classmethod
+    def of(cls, call: Call[Any], nodes: Nodes, retries: int, timeout: float) -> Self:
+        """Return the attempts of this call."""
+        waits = call.waits_for_copies
+        return cls(
+            nodes, retries, timeout, is_read=call.is_read, only=call.only, waits_for_copies=waits
+        )
+
+    def probes(self) -> Iterator[Probe]:
+        """Yield the probes to send before the first attempt; then choose the node to begin at."""
+        if self._may_move and self._is_read and self.nodes.take_pin():
+            self._may_move = False
+        if self._may_move:
+            yield from self.nodes.probes(self.nodes.choose())
+            self.nodes.reconsider()
 
     def begin(self) -> int:
         """Return the node for the next attempt."""
-        self._node = self._nodes.choose(self._errors) if self._only is None else self._only
+        node, self._next = self._only if self._next is None else self._next, None
+        self._node = self.nodes.choose(self._errors) if node is None else node
         return self._node
 
     @property
@@ -95,10 +143,12 @@ class Attempts:
         if isinstance(meant, Congested):
             return self._back_off(meant)
         if is_passing(meant) or isinstance(meant, AnswerLost):
-            self._nodes.avoid(self._node)
-        elif isinstance(meant, ConditionFailed | Unconfirmed):
+            self.nodes.avoid(self._node)
+        elif isinstance(meant, ConditionFailed):
             # The caller reads the key next, and needs the version that this node has.
-            self._nodes.prefer(self._node)
+            self.nodes.pin(self._node)
+        elif isinstance(meant, Unconfirmed):
+            self.nodes.note_write(self._node)
         if not is_passing(meant):
             raise meant
         self._errors[self._node] = meant
@@ -107,15 +157,30 @@ class Attempts:
         errors, self._errors = list(self._errors.values()), {}
         may_repeat = self._is_read or any(isinstance(each, Unreachable) for each in errors)
         if self._rounds == self._retries or not may_repeat:
-            raise of_all(errors)
+            if self._startup is None:
+                raise of_all(errors)
+            return self._startup.pause_after(of_all(errors))
         self._rounds += 1
         return pause(self._rounds)
 
     def succeed(self) -> None:
         """Note that the node has answered."""
-        # Only a write decides: the next read should find it.
         if not self._is_read:
-            self._nodes.prefer(self._node)
+            self.nodes.note_write(self._node)
+
+    def second_opinion(self) -> Iterator[Probe]:
+        """Yield the probes to send after a response; then set `must_repeat`."""
+        if self._may_move and self._is_read and self.nodes.has_marked(self._node):
+            self._may_move = False
+            yield from self.nodes.probes(self._node, listing=True)
+            other = self.nodes.better(self._node, listing=True)
+            if other != self._node and other not in self._errors:
+                self._next = other
+
+    @property
+    def must_repeat(self) -> bool:
+        """Whether to drop the response of a node in doubt, and to make another attempt."""
+        return self._next is not None
 
     def _back_off(self, refusal: Congested) -> float:
         """Wait for the same node: another would spread the flood, and mix the order of messages."""

@@ -14,10 +14,10 @@ from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.following import Following, check_stream
-from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
-from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening, Move
+from gossipnode.client.nodes import INHERITED, Nodes, PerProcess, Probe
 from gossipnode.client.streams import Stream
-from gossipnode.client.subjects import Keys, Members
+from gossipnode.client.subjects import Keys, Members, Subject
 from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
@@ -37,14 +37,16 @@ class Client:
         timeout: float = TIMEOUT,
         retries: int = RETRIES,
         tls: ssl.SSLContext | None = None,
+        startup_timeout: float = 0.0,
     ) -> None:
         """`url` may have a path; by default it is `GOSSIP_URL`, or else a node on this machine.
 
-        Several URLs are a list, or separated by commas. If a node fails, the client turns to the
-        next. Tags, and writes with a condition, always go to the first.
+        Several URLs are a list, or separated by commas. If a node fails or is in doubt, the client
+        turns to another, and later returns to the first. Tags and conditions always go there.
 
         `token` is one of the node's `GOSSIP_API_TOKENS`; by default it is `GOSSIP_TOKEN`.
         `timeout`: seconds without progress; `retries`: how often to repeat a request if it is safe.
+        `startup_timeout`: seconds for which watches, `wait` and `listen` wait for a node to start.
         """
         nodes = options(url, token, timeout, tls)
         self._http = PerProcess(lambda: clients(httpx.Client, nodes))
@@ -52,6 +54,7 @@ class Client:
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
         self._retries = retries
+        self._startup_timeout = startup_timeout
 
     def get(self, key: str) -> Entry | None:
         """Read a key; None if it has no value."""
@@ -140,10 +143,15 @@ class Client:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
         export = batches.Export(prefix)
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
+        self._probe(attempts.probes())
         while True:
             try:
-                stream = self._stream(attempts.begin(), export.request(), export.check)
+                stream = self._stream(self._nodes, attempts.begin(), export.request(), export.check)
                 with closing(stream) as parts:
+                    next(parts)
+                    self._probe(attempts.second_opinion())
+                    if attempts.must_repeat:
+                        continue
                     for received in parts:
                         yield from export.lines(received)
                 export.finish()
@@ -200,9 +208,19 @@ class Client:
         """Return the messages whose topics begin with `prefix`, from now on.
 
         The node is listening when this returns. If the connection breaks, the stream connects
-        again and yields a `Gap`.
+        again and yields a `Gap`. A query whose asker has given up is skipped.
         """
-        return Stream.open(self._hear(Listening(prefix, self._urls, self._retries, self._timeout)))
+        return Stream.open(
+            self._hear(
+                Listening(
+                    prefix,
+                    self._urls,
+                    self._retries,
+                    self._timeout,
+                    startup_timeout=self._startup_timeout,
+                )
+            )
+        )
 
     def reply(self, message: Message, value: object) -> None:
         """Reply to a query, as the member that delivered it."""
@@ -217,6 +235,7 @@ class Client:
         raises `AnswerLost` if the node fails before the time is over.
         """
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
+        self._probe(attempts.probes())
         return Stream.open(self._hear(Asking(topic, value, to, wait, attempts)))
 
     def health(self) -> Health:
@@ -239,10 +258,8 @@ class Client:
 
         `on_synced` is called once, when the caller has taken all current values, even if none.
         """
-        keys = Keys(prefix, current=current, exact=exact, nodes=self._nodes.count)
-        return self._follow(
-            Following(keys, self._nodes, retries=self._retries, on_synced=on_synced)
-        )
+        keys = Keys(prefix, current=current, exact=exact)
+        return self._follow(self._following(keys, on_synced=on_synced))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
@@ -251,19 +268,15 @@ class Client:
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(
-            Following(
-                Members(current=current), self._nodes, retries=self._retries, on_synced=on_synced
-            )
-        )
+        return self._follow(self._following(Members(current=current), on_synced=on_synced))
 
     def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
 
         Raises `WaitTimeout` after `within` seconds.
         """
-        keys = Keys(key, current=True, exact=True, nodes=self._nodes.count)
-        following = Following(keys, self._nodes, retries=self._retries, within=within)
+        keys = Keys(key, current=True, exact=True)
+        following = self._following(keys, within=within)
         with closing(self._follow(following)) as changes:
             while True:
                 entry = next(changes).entry
@@ -287,29 +300,40 @@ class Client:
         self.close()
 
     def _call(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
-        attempts = attempts or Attempts(
-            self._nodes,
-            self._retries,
-            self._timeout,
-            is_read=call.is_read,
-            only=call.only,
-            waits_for_copies=call.waits_for_copies,
-        )
+        attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
+        self._probe(attempts.probes())
         while True:
             try:
-                http = self._http.get()[attempts.begin()]
-                result = call.answered(http.request(**call.request(), timeout=attempts.timeout))
+                node = attempts.begin()
+                http = self._http.get()[node]
+                response = http.request(**call.request(), timeout=attempts.timeout)
+                result = call.answered(response)
             except FAILURES as error:
                 time.sleep(attempts.pause_after(error))
             else:
+                self._nodes.note_response(node, response)
                 attempts.succeed()
-                return result
+                self._probe(attempts.second_opinion())
+                if not attempts.must_repeat:
+                    return result
+
+    def _probe(self, probes: Iterable[Probe]) -> None:
+        for probe in probes:
+            try:
+                probe.finish(self._http.get()[probe.node].request(**probe.request()))
+            except FAILURES as error:
+                probe.finish(error)
 
     def _stream(
-        self, node: int, request: dict[str, Any], check: Callable[[httpx.Response], None]
+        self,
+        nodes: Nodes,
+        node: int,
+        request: dict[str, Any],
+        check: Callable[[httpx.Response], None],
     ) -> Generator[bytes, None, None]:
-        """Yield the parts of an answer. `check` raises the error for one that is not wanted.
+        """Yield an empty part once the node has accepted the request, then those of its answer.
 
+        `check` raises the error for an answer that is not wanted.
         In a forked process it ends early: the rest belongs to the parent.
         """
         pid, http = os.getpid(), self._http.get()[node]
@@ -319,6 +343,8 @@ class Client:
             if not response.is_success:
                 response.read()
             check(response)
+            nodes.note_response(node, response)
+            yield b""
             for part in parts:
                 yield part
                 if os.getpid() != pid:
@@ -330,32 +356,70 @@ class Client:
                 INHERITED.append(parts)
 
     def _hear(self, hearing: Hearing[T]) -> Generator[T | None, None, None]:
-        while True:
-            broken: Exception | None = None
-            try:
-                stream = self._stream(hearing.begin(), hearing.request(), messages.check_events)
-                with closing(stream) as parts:
-                    for received in parts:
-                        yield from hearing.receive(received)
-                        if hearing.is_over:
-                            return
-            except FAILURES as error:
-                broken = error
-            time.sleep(hearing.pause_after(broken))
+        def connect(node: int) -> Generator[bytes, None, None]:
+            return self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
+
+        ahead = None
+        try:
+            while True:
+                broken: Exception | None = None
+                try:
+                    node = hearing.begin()
+                    stream, ahead = ahead or connect(node), None
+                    with closing(stream) as parts:
+                        for received in parts:
+                            yield from hearing.receive(received)
+                            if hearing.is_over:
+                                return
+                            self._probe(hearing.probes())
+                            for move in hearing.moves():
+                                ahead = _opened(connect(move.node), move)
+                            if hearing.is_due():
+                                break
+                except FAILURES as error:
+                    broken = error
+                time.sleep(hearing.pause_after(broken))
+        finally:
+            if ahead is not None:
+                ahead.close()
+
+    def _following(self, subject: Subject[T], **options: Any) -> Following[T]:
+        return Following(
+            subject,
+            self._nodes,
+            retries=self._retries,
+            startup_timeout=self._startup_timeout,
+            **options,
+        )
 
     def _follow(self, following: Following[T]) -> Generator[T, None, None]:
         while True:
             broken: Exception | None = None
             try:
-                stream = self._stream(following.node, following.request(), check_stream)
+                stream = self._stream(
+                    self._nodes, following.node, following.request(), check_stream
+                )
                 with closing(stream) as parts:
                     for received in parts:
                         yield from following.receive(received)
                         while following.to_read is not None:
                             read = self._call(following.to_read, following.attempts(self._timeout))
                             yield from following.take(read)
+                        self._probe(following.probes())
                         if following.is_due():
                             break
             except FAILURES as error:
                 broken = error
             time.sleep(following.pause_after(broken))
+
+
+def _opened(
+    stream: Generator[bytes, None, None], move: Move
+) -> Generator[bytes, None, None] | None:
+    """Open the connection of a move; None if the node fails."""
+    try:
+        next(stream)
+    except FAILURES:
+        return None
+    move.is_open = True
+    return stream

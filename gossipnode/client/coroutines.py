@@ -13,10 +13,10 @@ from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.following import Following, check_stream
-from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
-from gossipnode.client.nodes import INHERITED, Nodes, PerProcess
+from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening, Move
+from gossipnode.client.nodes import INHERITED, Nodes, PerProcess, Probe
 from gossipnode.client.streams import AsyncStream
-from gossipnode.client.subjects import Keys, Members
+from gossipnode.client.subjects import Keys, Members, Subject
 from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
@@ -33,6 +33,7 @@ class AsyncClient:
         timeout: float = TIMEOUT,
         retries: int = RETRIES,
         tls: ssl.SSLContext | None = None,
+        startup_timeout: float = 0.0,
     ) -> None:
         # Not at the top: a script that only uses `Client` would wait for the import.
         import asyncio
@@ -43,6 +44,7 @@ class AsyncClient:
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
         self._retries = retries
+        self._startup_timeout = startup_timeout
         self._turns = PerProcess(lambda: asyncio.Semaphore(AT_ONCE))
 
     async def get(self, key: str) -> Entry | None:
@@ -116,10 +118,15 @@ class AsyncClient:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
         export = batches.Export(prefix)
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
+        await self._probe(attempts.probes())
         while True:
             try:
-                stream = self._stream(attempts.begin(), export.request(), export.check)
+                stream = self._stream(self._nodes, attempts.begin(), export.request(), export.check)
                 async with aclosing(stream) as parts:
+                    await anext(parts)
+                    await self._probe(attempts.second_opinion())
+                    if attempts.must_repeat:
+                        continue
                     async for received in parts:
                         for line in export.lines(received):
                             yield line
@@ -171,7 +178,15 @@ class AsyncClient:
     async def listen(self, prefix: str = "") -> AsyncStream[Message | Gap]:
         """Return the messages with this prefix, from now on. See `Client.listen`."""
         return await AsyncStream.open(
-            self._hear(Listening(prefix, self._urls, self._retries, self._timeout))
+            self._hear(
+                Listening(
+                    prefix,
+                    self._urls,
+                    self._retries,
+                    self._timeout,
+                    startup_timeout=self._startup_timeout,
+                )
+            )
         )
 
     async def reply(self, message: Message, value: object) -> None:
@@ -183,6 +198,7 @@ class AsyncClient:
     ) -> AsyncStream[Message]:
         """Send a query; return the replies of the next `wait` seconds. See `Client.ask`."""
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
+        await self._probe(attempts.probes())
         async with self._turns.get():
             return await AsyncStream.open(self._hear(Asking(topic, value, to, wait, attempts)))
 
@@ -202,10 +218,8 @@ class AsyncClient:
 
         With `current` it begins with the current values. See `Client.watch`.
         """
-        keys = Keys(prefix, current=current, exact=exact, nodes=self._nodes.count)
-        return self._follow(
-            Following(keys, self._nodes, retries=self._retries, on_synced=on_synced)
-        )
+        keys = Keys(prefix, current=current, exact=exact)
+        return self._follow(self._following(keys, on_synced=on_synced))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
@@ -214,19 +228,15 @@ class AsyncClient:
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(
-            Following(
-                Members(current=current), self._nodes, retries=self._retries, on_synced=on_synced
-            )
-        )
+        return self._follow(self._following(Members(current=current), on_synced=on_synced))
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
 
         Raises `WaitTimeout` after `within` seconds.
         """
-        keys = Keys(key, current=True, exact=True, nodes=self._nodes.count)
-        following = Following(keys, self._nodes, retries=self._retries, within=within)
+        keys = Keys(key, current=True, exact=True)
+        following = self._following(keys, within=within)
         async with aclosing(self._follow(following)) as changes:
             while True:
                 entry = (await anext(changes)).entry
@@ -250,32 +260,42 @@ class AsyncClient:
         await self.close()
 
     async def _call(self, call: calls.Call[T], attempts: Attempts | None = None) -> T:
-        attempts = attempts or Attempts(
-            self._nodes,
-            self._retries,
-            self._timeout,
-            is_read=call.is_read,
-            only=call.only,
-            waits_for_copies=call.waits_for_copies,
-        )
+        attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
+        await self._probe(attempts.probes())
         while True:
             try:
                 # The node is chosen within the turn: it may have failed while this call waited.
                 async with self._turns.get():
-                    http = self._http.get()[attempts.begin()]
+                    node = attempts.begin()
+                    http = self._http.get()[node]
                     response = await http.request(**call.request(), timeout=attempts.timeout)
                 result = call.answered(response)
             except FAILURES as error:
                 await _sleep(attempts.pause_after(error))
             else:
+                self._nodes.note_response(node, response)
                 attempts.succeed()
-                return result
+                await self._probe(attempts.second_opinion())
+                if not attempts.must_repeat:
+                    return result
+
+    async def _probe(self, probes: Iterable[Probe]) -> None:
+        for probe in probes:
+            try:
+                probe.finish(await self._http.get()[probe.node].request(**probe.request()))
+            except FAILURES as error:
+                probe.finish(error)
 
     async def _stream(
-        self, node: int, request: dict[str, Any], check: Callable[[httpx.Response], None]
+        self,
+        nodes: Nodes,
+        node: int,
+        request: dict[str, Any],
+        check: Callable[[httpx.Response], None],
     ) -> AsyncGenerator[bytes, None]:
-        """Yield the parts of an answer. `check` raises the error for one that is not wanted.
+        """Yield an empty part once the node has accepted the request, then those of its answer.
 
+        `check` raises the error for an answer that is not wanted.
         In a forked process it ends early: the rest belongs to the parent.
         """
         pid, http = os.getpid(), self._http.get()[node]
@@ -285,6 +305,8 @@ class AsyncClient:
             if not response.is_success:
                 await response.aread()
             check(response)
+            nodes.note_response(node, response)
+            yield b""
             async for part in parts:
                 yield part
                 if os.getpid() != pid:
@@ -296,25 +318,50 @@ class AsyncClient:
                 INHERITED.append(parts)
 
     async def _hear(self, hearing: Hearing[T]) -> AsyncGenerator[T | None, None]:
-        while True:
-            broken: Exception | None = None
-            try:
-                stream = self._stream(hearing.begin(), hearing.request(), messages.check_events)
-                async with aclosing(stream) as parts:
-                    async for received in parts:
-                        for heard in hearing.receive(received):
-                            yield heard
-                        if hearing.is_over:
-                            return
-            except FAILURES as error:
-                broken = error
-            await _sleep(hearing.pause_after(broken))
+        def connect(node: int) -> AsyncGenerator[bytes, None]:
+            return self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
+
+        ahead = None
+        try:
+            while True:
+                broken: Exception | None = None
+                try:
+                    node = hearing.begin()
+                    stream, ahead = ahead or connect(node), None
+                    async with aclosing(stream) as parts:
+                        async for received in parts:
+                            for heard in hearing.receive(received):
+                                yield heard
+                            if hearing.is_over:
+                                return
+                            await self._probe(hearing.probes())
+                            for move in hearing.moves():
+                                ahead = await _opened(connect(move.node), move)
+                            if hearing.is_due():
+                                break
+                except FAILURES as error:
+                    broken = error
+                await _sleep(hearing.pause_after(broken))
+        finally:
+            if ahead is not None:
+                await ahead.aclose()
+
+    def _following(self, subject: Subject[T], **options: Any) -> Following[T]:
+        return Following(
+            subject,
+            self._nodes,
+            retries=self._retries,
+            startup_timeout=self._startup_timeout,
+            **options,
+        )
 
     async def _follow(self, following: Following[T]) -> AsyncGenerator[T, None]:
         while True:
             broken: Exception | None = None
             try:
-                stream = self._stream(following.node, following.request(), check_stream)
+                stream = self._stream(
+                    self._nodes, following.node, following.request(), check_stream
+                )
                 async with aclosing(stream) as parts:
                     async for received in parts:
                         for news in following.receive(received):
@@ -325,11 +372,24 @@ class AsyncClient:
                             )
                             for news in following.take(read):
                                 yield news
+                        await self._probe(following.probes())
                         if following.is_due():
                             break
             except FAILURES as error:
                 broken = error
             await _sleep(following.pause_after(broken))
+
+
+async def _opened(
+    stream: AsyncGenerator[bytes, None], move: Move
+) -> AsyncGenerator[bytes, None] | None:
+    """Open the connection of a move; None if the node fails."""
+    try:
+        await anext(stream)
+    except FAILURES:
+        return None
+    move.is_open = True
+    return stream
 
 
 async def _sleep(seconds: float) -> None:

@@ -8,6 +8,8 @@ from gossipnode.client.errors import UnexpectedAnswer
 
 LONGEST: Final = 1_048_576
 """Bytes of the longest line: a value has 128 kB, or six times that if each byte is escaped."""
+COMMENT: Final = ":"
+"""The kind of event that stands for a heartbeat. Its `mark` is the word of `Gossip-Stale`."""
 
 
 class Event(NamedTuple):
@@ -32,7 +34,7 @@ class EventReader:
             raise UnexpectedAnswer("the node sends an event without an end")
         for line in lines:
             if text := line.removesuffix(b"\r"):
-                # A comment has an empty name, which nobody reads.
+                # A comment has an empty name.
                 name, _, value = text.partition(b":")
                 self._fields[name] = value.removeprefix(b" ")
             elif event := self._finished():
@@ -41,7 +43,9 @@ class EventReader:
     def _finished(self) -> Event | None:
         found, self._fields = self._fields, {}
         if b"data" not in found:
-            return None
+            if b"" not in found:
+                return None
+            return Event(COMMENT, {"mark": found[b""].strip().decode(errors="replace")}, None)
         event_id = found.get(b"id")
         try:
             data = json.loads(found[b"data"])

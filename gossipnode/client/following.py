@@ -1,11 +1,13 @@
 """A watch that goes on over any number of connections. No I/O.
 
 The client sends `request` to `node`, passes what it receives to `receive`, makes each call in
-`to_read`, and passes the answer to `take`. Between two connections it waits for `pause_after`.
+`to_read`, and passes the answer to `take`. Then it sends the `probes`, and ends the connection if
+that `is_due`. Between two connections it waits for `pause_after`.
 
 The state is read after the stream of events has begun, and at the same node, so that no change is
 missed in between. If it fits on one page, it is read again while the stream is silent: the process
-that answered first may have been behind the others, and has caught up by then.
+that answered first may have been behind the others, and has caught up by then. It is also read
+again while the node shows an older state than was reported, and at the witnesses: see `known`.
 
 A frozen node closes no connection. So a watch of several nodes asks for frequent heartbeats, and
 connects again when they fail to come. A node that then sends no greeting is left. An older node
@@ -14,19 +16,26 @@ sends no such heartbeats, but passes this test each time and resumes the stream.
 
 import logging
 import math
-import time
 from collections import deque
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Final, Generic, TypeVar
 
 import httpx
 
 from gossipnode.client.answers import fields
-from gossipnode.client.attempts import TIMEOUT, Attempts, is_passing, meaning, of_all, pause
+from gossipnode.client.attempts import (
+    TIMEOUT,
+    Attempts,
+    Startup,
+    is_passing,
+    meaning,
+    of_all,
+    pause,
+)
 from gossipnode.client.calls import Call
 from gossipnode.client.errors import ClientError, Unavailable, UnexpectedAnswer, WaitTimeout
-from gossipnode.client.events import EventReader
-from gossipnode.client.nodes import Nodes
+from gossipnode.client.events import COMMENT, EventReader
+from gossipnode.client.nodes import Nodes, Probe
 from gossipnode.client.subjects import Subject
 
 SILENCE: Final = 40.0
@@ -36,13 +45,35 @@ HEARTBEAT: Final = 2
 SHORT_SILENCE: Final = HEARTBEAT + 1.0
 """`SILENCE` for a watch of several nodes."""
 READ_AGAIN: Final = 15.0
-"""Seconds between two readings in silence, however frequent the heartbeats are."""
+"""Seconds between two readings in silence, however frequent the heartbeats are. Twice as many
+for a state of several pages."""
+DRAINED: Final = 0.25
+"""Seconds of waiting for a stream that show that no backlog is left, so that a move skips none."""
 LATE: Final = 0.5
 """Seconds by which a wait may exceed its limit, for each node."""
 
 T = TypeVar("T")
 
 _log = logging.getLogger("gossipnode.client")
+
+
+class Idle:
+    """Measures how long a client waits for a stream, without the time that the caller is busy."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self.last = self.total = 0.0
+        """Seconds: for the last part, and for all since `total` was reset."""
+        self._clock = clock
+        self._since = math.inf
+
+    def begin(self) -> None:
+        """Note that the client waits for the next part."""
+        self._since = self._clock()
+
+    def end(self) -> None:
+        """Note that a part has come."""
+        self.last, self._since = max(self._clock() - self._since, 0.0), math.inf
+        self.total += self.last
 
 
 class Following(Generic[T]):
@@ -55,27 +86,32 @@ class Following(Generic[T]):
         *,
         retries: int,
         within: float | None = None,
+        startup_timeout: float = 0.0,
         on_synced: Callable[[], object] | None = None,
-        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """`within`: seconds until `WaitTimeout`; `on_synced`: called after the first reading."""
         self.node = nodes.choose()
         """The node of this connection, or of the next."""
         self._subject = subject
-        self._nodes = nodes
+        self.nodes = nodes
         self._has_others = nodes.count > 1
         self._retries = retries
         self._on_synced = on_synced
-        self._clock = clock
-        self._end = math.inf if within is None else clock() + within
+        self._clock = nodes.clock
+        self._end = math.inf if within is None else self._clock() + within
+        self._startup = Startup(startup_timeout, self._clock)
         self._events = EventReader()
+        self._idle = Idle(self._clock)
         self._silence = SILENCE
         self._failed = 0
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
         self._begun = self._greeted = self._complete = False
         self._next_reading = -math.inf
+        self._reading_node = self.node
+        self._witnesses: list[int] = []
+        """Those that are still to be read."""
         self._last_id: str | None = None
-        self._source: Hashable = None
+        self._move_to: int | None = None
 
     @property
     def to_read(self) -> Call[Any] | None:
@@ -86,7 +122,7 @@ class Following(Generic[T]):
         """Return the arguments of `build_request` of an `httpx` client for the next connection."""
         resumes = self._complete and self.to_read is None and self._last_id is not None
         self._events, self._greeted, self._complete = EventReader(), False, resumes
-        self._subject.to_read = None
+        self._subject.to_read, self._reading_node = None, self.node
         longest = SHORT_SILENCE if self._has_others else SILENCE
         self._silence = max(min(longest, self._left()), LATE)
         heartbeat = {"heartbeat": str(HEARTBEAT)} if self._has_others else {}
@@ -102,41 +138,59 @@ class Following(Generic[T]):
         """Return the attempts for `to_read`. If they fail, the watch turns to another node."""
         retries = 0 if self._has_others else self._retries
         timeout = min(timeout, SHORT_SILENCE) if self._has_others else timeout
-        return Attempts(self._nodes, retries, timeout, is_read=True, only=self.node)
+        return Attempts(self.nodes, retries, timeout, is_read=True, only=self._reading_node)
 
     def receive(self, received: bytes) -> Iterator[T]:
         """Yield the changes in these bytes of the stream."""
+        self._idle.end()
         is_silent = True
         for event in self._events.read(received):
             self._last_id = event.id or self._last_id
-            if event.kind == "hello":
+            if event.kind == COMMENT:
+                self.nodes.note(self.node, event.data["mark"])
+                if event.data["mark"]:
+                    self._subject.distrust(self.node)
+            elif event.kind == "hello":
                 self._greet(event.data)
                 # For an older node, the greeting stands in for the heartbeat.
                 is_silent = self._has_others
-                continue
-            is_silent = False
-            if event.kind == "end" and event.data["reason"] == "lost":
+            elif event.kind == "end" and event.data["reason"] == "lost":
                 # Changes since then may be missing in the events that the node remembers.
-                self._complete = False
-            elif (news := self._subject.hear(event)) is not None:
-                yield news
-        may_read = self._complete and self._subject.is_small
-        if is_silent and may_read and self._clock() >= self._next_reading:
-            self._begin_reading()
+                is_silent = self._complete = False
+            else:
+                is_silent = False
+                if (news := self._subject.hear(event)) is not None:
+                    yield news
+        if self._greeted and self._complete:
+            self._plan_reading(is_silent=is_silent)
 
     def take(self, read: Any) -> Iterator[T]:
         """Yield the changes in the answer to `to_read`."""
         yield from self._subject.take(read)
-        if self.to_read is None:
-            self._complete = True
-            self._failed = 0
-            on_synced, self._on_synced = self._on_synced, None
-            if on_synced is not None:
-                on_synced()
+        if self.to_read is not None:
+            return
+        if self._reading_node == self.node:
+            self._next_reading = self._clock() + READ_AGAIN * (1 if self._subject.is_small else 2)
+            # A node lags most when the watch has just come from another, which has failed.
+            self._witnesses = self._subject.witnesses() if self._complete else []
+        self._complete, self._failed, self._reading_node = True, 0, self.node
+        on_synced, self._on_synced = self._on_synced, None
+        if on_synced is not None:
+            on_synced()
+
+    def probes(self) -> Iterator[Probe]:
+        """Yield the probes to send now; then decide whether to move."""
+        yield from self.nodes.stream_probes(self.node)
+        other = self.nodes.better(self.node)
+        if other != self.node and (not self._greeted or self._idle.total >= DRAINED):
+            self._move_to = other
+        elif other == self.node:
+            self._idle.total = 0.0
+        self._idle.begin()
 
     def is_due(self) -> bool:
-        """Whether to connect again: if silent, this connection would outlast the time limit."""
-        return self._silence > self._left() + LATE
+        """Whether to connect again: to move, or lest a silent connection outlast the time limit."""
+        return self._move_to is not None or (self._greeted and self._silence > self._left() + LATE)
 
     def pause_after(self, error: Exception | None) -> float:
         """Return the seconds to wait before the next connection. Raises `ClientError`."""
@@ -144,6 +198,15 @@ class Following(Generic[T]):
         is_over = left < 0.01
         if is_over and self._begun:
             raise WaitTimeout(f"{self._subject.name!r} did not come in time")
+        if self._move_to is not None:
+            log_move(self.node, self._move_to, self.nodes)
+            self.node, self._move_to, self._complete = self._move_to, None, False
+            return 0.0
+        if self._reading_node != self.node and self.to_read is not None:
+            # Only a witness has failed.
+            self._subject.distrust(self._reading_node)
+            self._subject.to_read = None
+            return 0.0
         if self._greeted and error is None:
             return 0.0 if self.is_due() else pause(1)
         if self._greeted and self._has_others and isinstance(error, httpx.ReadTimeout):
@@ -151,37 +214,62 @@ class Following(Generic[T]):
         meant = meaning(error or Unavailable("the node ends the stream at once"), is_read=True)
         if not is_passing(meant):
             raise meant
+        return min(self._fail(meant, is_over=is_over), max(left, 0.0))
+
+    def _fail(self, error: ClientError, *, is_over: bool) -> float:
+        """Turn to the next node, and return the pause. Raises `ClientError` to give up."""
+        self._subject.distrust(self.node)
+        self.nodes.note_failure(self.node)
+        if self._has_others:
+            self.node, self._complete = (self.node + 1) % self.nodes.count, False
         self._failed += 1
-        self._errors.append(meant)
-        rounds, into_round = divmod(self._failed, self._nodes.count)
+        self._errors.append(error)
+        rounds, into_round = divmod(self._failed, self.nodes.count)
+        if is_over and not into_round:
+            raise of_all(self._errors)
         # A time limit also covers waiting for a node to start.
         patient = self._begun or self._end < math.inf
-        if not into_round and (is_over or not (patient or rounds <= self._retries)):
-            raise of_all(self._errors)
         if patient and self._failed == 1:
-            _log.warning("%s; trying %s", meant, "the next node" if self._has_others else "again")
-        if self._has_others:
-            self.node, self._complete = (self.node + 1) % self._nodes.count, False
-        return 0.0 if into_round else min(pause(rounds), left)
+            _log.warning("%s; trying %s", error, "the next node" if self._has_others else "again")
+        if into_round:
+            return 0.0
+        if patient or rounds <= self._retries:
+            return pause(rounds)
+        return self._startup.pause_after(of_all(self._errors))
 
     def _greet(self, hello: dict[str, Any]) -> None:
         self._begun = self._greeted = True
-        if self._has_others:
-            # A node that was replaced or has crashed may lag like any other, at the same URL.
-            self._source = self.node, hello.get("nodeId"), hello.get("startedAt")
+        # A node that was replaced or has crashed may lag like any other, at the same URL.
+        self._subject.connect(self.node, (self.node, hello.get("nodeId"), hello.get("startedAt")))
         if hello["resumed"]:
             self._failed = 0
         else:
             self._complete = False
-            self._begin_reading()
+            self._begin_reading(self.node)
 
-    def _begin_reading(self) -> None:
-        self._subject.begin_reading(self._source)
-        if self._has_others:
-            self._next_reading = self._clock() + READ_AGAIN
+    def _plan_reading(self, *, is_silent: bool) -> None:
+        is_time = self._clock() >= self._next_reading
+        # The heartbeats of a single node come seldom enough.
+        may_poll = is_silent and self._subject.is_small and (is_time or not self._has_others)
+        if self._witnesses:
+            self._begin_reading(self._witnesses.pop())
+        elif may_poll or (is_time and self._subject.is_disputed):
+            self._begin_reading(self.node)
+
+    def _begin_reading(self, node: int) -> None:
+        self._reading_node = node
+        self._subject.begin_reading(node)
 
     def _left(self) -> float:
         return self._end - self._clock()
+
+
+def log_move(node: int, other: int, nodes: Nodes) -> None:
+    """Say why a stream moves."""
+    if nodes.has_marked(node):
+        _log.warning("the node of URL %d is in doubt; moving to URL %d", node + 1, other + 1)
+    elif other != node:
+        _log.warning("returning to the first URL")
 
 
 def check_stream(response: httpx.Response) -> None:

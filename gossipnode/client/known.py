@@ -2,122 +2,192 @@
 
 Theory of operation. When a client connects again, the node sends the events that it remembers. If
 these do not reach back far enough, the keys are read again and compared with what was reported. A
-change that was found this way may come again as an event, and an older one before it. The last
-report on a key always has its current value.
+change that was found this way may come again as an event, which is no news then.
 
-Events and keys may come from different processes of a node, one of them some milliseconds behind.
-So a reading never reverts an event: a lower version is ignored, and a missing key counts as deleted
-only when it is missing for the second time.
+A node that shows an older version, or lacks a key, usually lags: one of its processes by some
+milliseconds, another node by any time. So the watch ignores that, and remembers deletes, lest an
+older value revive a key. It only notes that the node disputes the key.
 
-Another node may be behind by any time. So a watch of several nodes ignores older events too, and
-remembers deletes, lest an older value revive a key. A missing key counts as deleted only at the
-node that last showed it: any other may not have got it yet.
+But a node may also have lost changes, as in a restore, or dropped a tombstone. The witnesses of a
+version are the URLs that have shown it, whichever node is there now. Once a witness has disputed a
+key for `SETTLE` seconds without a mark, the watch goes back. If it follows another node by then, it
+reads at the witness too, and that hands its role to the followed node.
 """
 
 import json
+import logging
+import math
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Final, NamedTuple
 
 from gossipnode.client.values import Change
 
 DELETES: Final = 100_000
-"""Deletes that a watch of several nodes remembers: as many as the old ones that a node keeps."""
+"""Deletes that a watch remembers: as many as the old ones that a node keeps."""
+SETTLE: Final = 30.0
+"""Seconds after which an older state is no lag: a node without a mark catches up much sooner."""
+
+_log = logging.getLogger("gossipnode.client")
 
 
-class _Value(NamedTuple):
+class _Seen(NamedTuple):
     version: int
-    digest: int
-    node: Hashable
-    """The node that last showed it."""
+    digest: int | None
+    """Of the value; None for a delete."""
+    witnesses: int
+    """One bit for each URL."""
 
 
 class Known:
-    """The version and a hash of the value of each key that has one."""
+    """The last version of each key, and the nodes that show an older one."""
 
-    def __init__(self, *, several_nodes: bool) -> None:
-        self._several_nodes = several_nodes
-        self._values: dict[str, _Value] = {}
-        self._deletes: OrderedDict[str, int] = OrderedDict()
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._values: dict[str, _Seen] = {}
+        self._deletes: OrderedDict[str, _Seen] = OrderedDict()
         self._silent: dict[str, Hashable] = {}
-        """Keys that were read but not reported, with the node: an event is news even if it says
+        """Keys that were read but not reported, with the source: an event is news even if it says
         the same."""
+        self._node = 0
+        """The node of the stream."""
+        self._source: Hashable = None
+        self._disputes: dict[int, dict[str, float]] = {}
+        """By node and key: since when."""
+        self._unmarked_since: dict[int, float] = {}
+        self._reading_node, self._reading_began = 0, 0.0
         self._unseen: set[str] = set()
-        self._missing: set[str] = set()
-        self._node: Hashable = None
+        self._reverted = 0
+
+    @property
+    def is_disputed(self) -> bool:
+        """Whether the node of the stream shows an older state than the watch has reported."""
+        return bool(self._disputes.get(self._node))
+
+    def witnesses(self) -> list[int]:
+        """Return the other nodes that must settle disputes, because this one is no witness."""
+        bits = 0
+        for key in self._disputes.get(self._node, ()):
+            if (seen := self._seen(key)) and not seen.witnesses >> self._node & 1:
+                bits |= seen.witnesses
+        return [node for node in range(bits.bit_length()) if bits >> node & 1]
+
+    def connect(self, node: int, source: Hashable) -> None:
+        """Take events from this node. `source` changes with the node, and when that restarts."""
+        if source != self._source:
+            self._node, self._source = node, source
+            self._disputes.clear()
+
+    def distrust(self, node: int) -> None:
+        """Let the time of a node's disputes begin anew: it has shown a mark, or has failed."""
+        self._unmarked_since.pop(node, None)
+
+    def trust(self, node: int) -> None:
+        """Note a listing without a mark."""
+        self._unmarked_since.setdefault(node, self._clock())
 
     def hear(self, change: Change) -> bool:
         """Remember the change in an event; return whether to report it."""
         was_silent = change.key in self._silent
         # The first reading may be ahead of the events of its own node, which are still news.
-        is_early = was_silent and self._silent[change.key] == self._node
-        if self._several_nodes and self._is_outdated(change) and not is_early:
+        is_early = was_silent and self._silent[change.key] == self._source
+        if self._is_outdated(change) and not is_early:
+            if change.key in self._values or not change.deleted:
+                self._dispute(self._node, change.key)
             return False
         self._silent.pop(change.key, None)
         return self._learn(change) or was_silent
 
-    def begin_reading(self, node: Hashable) -> None:
-        """Prepare for a reading of all keys. The events come from this node too from now on."""
-        if node != self._node:
-            self._node, self._missing = node, set()
-        self._unseen = {key for key, value in self._values.items() if value.node == node}
+    def begin_reading(self, node: int) -> None:
+        """Prepare for a reading of all keys: at the node of the stream, or at a witness."""
+        self._reading_node, self._reading_began = node, self._clock()
+        self._unseen = set(self._disputes.get(self._node, ()))
+        if node == self._node:
+            self._unseen.update(self._values)
 
     def read(self, change: Change, *, tells: bool) -> bool:
         """Remember a change that was read; return whether to report it.
 
         Without `tells`, a key that is read for the first time is not reported.
         """
-        self._unseen.discard(change.key)
+        key, had_value = change.key, change.key in self._values
+        if self._reading_node != self._node:
+            if not self._is_outdated(change):
+                self._unseen.discard(key)
+                self._agree(self._reading_node, key)
+            return False
+        self._unseen.discard(key)
         if self._is_outdated(change):
-            return False
-        had_value = change.key in self._values
-        if not self._learn(change):
-            return False
-        if had_value or (tells and not change.deleted):
-            self._silent.pop(change.key, None)
-            return True
-        if not tells and (change.key in self._values or change.key in self._deletes):
-            self._silent[change.key] = self._node
-        return False
-
-    def infer_no_deletes(self) -> None:
-        """Take no key for missing in this reading: the node says that it may lack some."""
-        self._unseen.clear()
+            if change.deleted and not had_value:
+                self._agree(self._node, key)
+                return False
+            if not self._settles(key):
+                return False
+            self._reverted += 1
+        is_news = self._learn(change)
+        if is_news and not had_value and not tells:
+            self._silent[key] = self._source
+        return is_news and (had_value or (tells and not change.deleted))
 
     def finish_reading(self) -> list[Change]:
         """Return the deletions of keys that are gone, without a tombstone in the state."""
-        gone = sorted(self._unseen & self._missing)
-        self._missing, self._unseen = self._unseen, set()
-        for key in gone:
-            self._silent.pop(key, None)
-            # The node may have lost the entry, so the same version must be able to return.
-            self._remember_delete(key, self._values.pop(key).version - 1)
-        return [Change(key, deleted=True) for key in gone]
+        gone: list[Change] = []
+        for key in sorted(self._unseen):
+            table = self._values if key in self._values else self._deletes
+            if self._reading_node != self._node:
+                if self._settles(key):
+                    table[key] = table[key]._replace(witnesses=1 << self._node)
+            elif table is self._deletes:
+                self._agree(self._node, key)
+            elif self._settles(key):
+                gone.append(Change(key, deleted=True))
+                self._forget(key)
+        if count := self._reverted + len(gone):
+            _log.warning("the node has lost or forgotten changes; keys that go back: %d", count)
+        self._unseen, self._reverted = set(), 0
+        return gone
+
+    def _seen(self, key: str) -> _Seen | None:
+        return self._values.get(key) or self._deletes.get(key)
 
     def _is_outdated(self, change: Change) -> bool:
-        version = change.version or 0
-        if (known := self._values.get(change.key)) is not None:
-            return version < known.version
+        if (seen := self._seen(change.key)) is None:
+            return False
         # A delete wins over a value of the same version.
-        return version <= self._deletes.get(change.key, -1)
+        return (change.version or 0, change.deleted) < (seen.version, seen.digest is None)
+
+    def _dispute(self, node: int, key: str) -> float:
+        return self._disputes.setdefault(node, {}).setdefault(key, self._clock())
+
+    def _agree(self, node: int, key: str) -> None:
+        self._disputes.get(node, {}).pop(key, None)
+
+    def _settles(self, key: str) -> bool:
+        """Note that this reading has an older state of a key; return whether to go back to it."""
+        node, seen = self._reading_node, self._seen(key)
+        since = max(self._dispute(node, key), self._unmarked_since.get(node, math.inf))
+        is_witness = seen is not None and bool(seen.witnesses >> node & 1)
+        return is_witness and self._reading_began - since >= SETTLE
 
     def _learn(self, change: Change) -> bool:
         """Remember a change; return whether it is news."""
-        if change.deleted:
-            self._values.pop(change.key, None)
-            self._remember_delete(change.key, change.version or 0)
-            return True
-        self._deletes.pop(change.key, None)
+        key, old = change.key, self._seen(change.key)
         # Two nodes may write different values with the same version.
-        new = _Value(change.version or 0, hash(json.dumps(change.value)), self._node)
-        old = self._values.get(change.key)
-        self._values[change.key] = new
-        return old is None or (old.version, old.digest) != (new.version, new.digest)
+        state = change.version or 0, None if change.deleted else hash(json.dumps(change.value))
+        witnesses, is_news = 1 << self._node, True
+        if old is not None and (old.version, old.digest) == state:
+            witnesses, is_news = witnesses | old.witnesses, False
+            self._agree(self._node, key)
+        else:
+            self._forget(key)
+        (self._deletes if change.deleted else self._values)[key] = _Seen(*state, witnesses)
+        if len(self._deletes) > DELETES:
+            self._forget(next(iter(self._deletes)))
+        return is_news
 
-    def _remember_delete(self, key: str, version: int) -> None:
-        if self._several_nodes:
-            self._deletes[key] = version
-            self._deletes.move_to_end(key)
-            if len(self._deletes) > DELETES:
-                oldest, _ = self._deletes.popitem(last=False)
-                self._silent.pop(oldest, None)
+    def _forget(self, key: str) -> None:
+        self._values.pop(key, None)
+        self._deletes.pop(key, None)
+        self._silent.pop(key, None)
+        for keys in self._disputes.values():
+            keys.pop(key, None)

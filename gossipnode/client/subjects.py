@@ -1,11 +1,12 @@
 """What a watch follows: keys or members. No I/O."""
 
+import time
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from typing import Any, Generic, TypeVar
 
-from gossipnode.client.calls import PAGE, Call, Page, change, checked_key, members, page
+from gossipnode.client.calls import PAGE, Call, Page, Roster, change, checked_key, page, roster
 from gossipnode.client.events import Event
 from gossipnode.client.known import Known
 from gossipnode.client.values import Change, Member
@@ -25,8 +26,24 @@ class Subject(ABC, Generic[T]):
         self.is_small = True
         """Whether the last reading took one request."""
 
+    @property
+    def is_disputed(self) -> bool:
+        """Whether the node shows an older state than was reported, so that readings must go on."""
+        return False
+
+    def witnesses(self) -> list[int]:
+        """Return the other nodes whose readings can settle that."""
+        return []
+
+    def distrust(self, node: int) -> None:
+        """Note that a node has shown a mark, or has failed."""
+
     @abstractmethod
-    def begin_reading(self, node: Hashable) -> None:
+    def connect(self, node: int, source: Hashable) -> None:
+        """Take events from this node. `source` changes with the node, and when that restarts."""
+
+    @abstractmethod
+    def begin_reading(self, node: int) -> None:
         """Set `to_read` to the first call of a reading at this node."""
 
     @abstractmethod
@@ -41,26 +58,46 @@ class Subject(ABC, Generic[T]):
 class Keys(Subject[Change]):
     """The keys with a prefix, or with `exact` only the key of that name."""
 
-    def __init__(self, prefix: str, *, current: bool, exact: bool, nodes: int) -> None:
-        """`current`: begin with the current values; `nodes`: how many the client has."""
+    def __init__(
+        self,
+        prefix: str,
+        *,
+        current: bool,
+        exact: bool,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """`current`: begin with the current values."""
         query = {"types": "data_set,data_deleted", "prefix": prefix}
         # An older node ignores `key`, and selects by the prefix.
         super().__init__(prefix, query | {"key": checked_key(prefix)} if exact else query)
         self._tells = current
         self._exact = exact
-        self._known = Known(several_nodes=nodes > 1)
+        self._known = Known(clock)
+        self._reading_node = 0
 
-    def begin_reading(self, node: Hashable) -> None:
+    @property
+    def is_disputed(self) -> bool:
+        return self._known.is_disputed
+
+    def witnesses(self) -> list[int]:
+        return self._known.witnesses()
+
+    def distrust(self, node: int) -> None:
+        self._known.distrust(node)
+
+    def connect(self, node: int, source: Hashable) -> None:
+        self._known.connect(node, source)
+
+    def begin_reading(self, node: int) -> None:
         self._known.begin_reading(node)
-        self.is_small = True
+        self._reading_node, self.is_small = node, True
         self.to_read = page(self.name, limit=1 if self._exact else PAGE)
 
     def take(self, read: Page) -> Iterator[Change]:
+        (self._known.distrust if read.stale else self._known.trust)(self._reading_node)
         for each in read.changes:
             if self._concerns(each.key) and self._known.read(each, tells=self._tells):
                 yield each
-        if read.stale:
-            self._known.infer_no_deletes()
         self.to_read = None if self._exact else read.next
         if self.to_read is not None:
             self.is_small = False
@@ -89,15 +126,17 @@ class Members(Subject[Member]):
         super().__init__("members", {"prefix": "\x7f"})
         self._tells = current
         self._known: dict[str, Member] = {}
-        self._node: Hashable = None
-        self._last_node: Hashable = None
+        self._source: Hashable = None
+        self._last_source: Hashable = None
 
-    def begin_reading(self, node: Hashable) -> None:
-        self._node = node
-        self.to_read = members("all")
+    def connect(self, node: int, source: Hashable) -> None:  # noqa: ARG002
+        self._source = source
 
-    def take(self, read: list[Member]) -> Iterator[Member]:
-        for member in read:
+    def begin_reading(self, node: int) -> None:  # noqa: ARG002
+        self.to_read = roster()
+
+    def take(self, read: Roster) -> Iterator[Member]:
+        for member in read.members:
             old = self._known.get(member.node_id)
             self._known[member.node_id] = member
             if self._tells and (
@@ -105,11 +144,11 @@ class Members(Subject[Member]):
             ):
                 yield member
         # Another node may not have met everybody yet: it has until its second reading.
-        if self._node == self._last_node:
-            for node_id in sorted(self._known.keys() - {member.node_id for member in read}):
+        if self._source == self._last_source and not read.stale:
+            for node_id in sorted(self._known.keys() - {each.node_id for each in read.members}):
                 yield replace(self._known.pop(node_id), status="removed")
-        self.to_read, self._tells, self._last_node = None, True, self._node
+        self.to_read, self._tells, self._last_source = None, True, self._source
 
     def hear(self, event: Event) -> None:
         if event.kind.startswith("peer_"):
-            self.begin_reading(self._node)
+            self.to_read = roster()

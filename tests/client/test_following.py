@@ -2,6 +2,8 @@
 
 import json
 import logging
+import time
+from itertools import chain, repeat
 from typing import Any
 
 import httpx
@@ -24,8 +26,9 @@ from tests.client.answers import URL, answer, refused, state
 def follow(
     prefix: str, *, current: bool, exact: bool = False, nodes: int = 1, **options: Any
 ) -> Following[Change]:
-    keys = Keys(prefix, current=current, exact=exact, nodes=nodes)
-    return Following(keys, Nodes(nodes), **options)
+    clock = options.pop("clock", time.monotonic)
+    keys = Keys(prefix, current=current, exact=exact, clock=clock)
+    return Following(keys, Nodes(nodes, clock), **options)
 
 
 def event(kind: str, number: int | None = None, **data: Any) -> bytes:
@@ -88,10 +91,7 @@ def test_an_outdated_answer_does_not_revert_reported_changes(following: Followin
     connect(following)
     assert read(following, state("p/", a=1, b=1)) == []
     assert list(following.receive(b":\n\n")) == []
-    assert read(following, state("p/", a=1, b=2)) == [
-        Change("p/b", 2, 1),
-        Change("p/c", deleted=True),
-    ]
+    assert read(following, state("p/", a=1, b=2)) == [Change("p/b", 2, 1)]
 
 
 def test_a_marked_listing_deletes_no_key(following: Following[Change]) -> None:
@@ -200,7 +200,7 @@ def test_a_wait_with_a_timeout_of_zero_reads_once() -> None:
 
 
 def test_a_pause_is_not_negative_if_the_timeout_ends_meanwhile() -> None:
-    times = iter((0.0, 0.98, 1.02))
+    times = chain((0.0, 0.0, 0.98), repeat(1.02))
     following = follow(
         "k", current=True, exact=True, retries=9, within=1, clock=lambda: next(times)
     )
@@ -248,14 +248,6 @@ def test_a_node_that_lags_brings_no_older_version_and_no_delete(moved: Following
     )
     assert list(moved.receive(b"".join(catching_up))) == []
     assert list(moved.receive(written("c", "back", 6, 5))) == [Change("c", "back", 6)]
-
-
-def test_a_key_is_deleted_if_the_node_that_showed_it_lacks_it(moved: Following[Change]) -> None:
-    assert read(moved, listing(a=(5, "new"))) == []
-    for expected in ([], [Change("a", deleted=True)]):
-        connect(moved)
-        assert read(moved, listing()) == expected
-    assert list(moved.receive(written("a", "new", 5, 1))) == [Change("a", "new", 5)]
 
 
 def test_a_silent_node_gets_one_more_connection(moved: Following[Change]) -> None:

@@ -51,6 +51,7 @@ async def stream(
     heartbeat: float = HEARTBEAT,
     *,
     key: str | None = None,
+    beats: bool = False,
     rights: Rights = UNLIMITED,
 ) -> AsyncIterator[bytes]:
     """Yield the lines of a stream that begins behind the event with the id `after`.
@@ -62,16 +63,20 @@ async def stream(
         try:
             with scopes.while_valid(rights, watch):
                 while True:
-                    for piece in pieces(await _next(watch, heartbeat, rights)):
+                    for piece in pieces(await _next(watch, heartbeat, beats, rights)):
                         yield piece
         except services.WatchEnded as ended:
             yield end(ended.reason, str(ended))
 
 
-def comment() -> bytes:
-    """Return a heartbeat, with the word of `Gossip-Stale` while the node is in doubt."""
+def comment(*, beats: bool = False) -> bytes:
+    """Return a heartbeat, with the word of `Gossip-Stale` while the node is in doubt.
+
+    With `beats` it is also an event, since an `EventSource` hides comments.
+    """
     word = mark()
-    return b": %b\n\n" % word.encode() if word else b":\n\n"
+    text = b": %b\n\n" % word.encode() if word else b":\n\n"
+    return text + event("heartbeat", {"stale": word or None}) if beats else text
 
 
 def come_again(refusal: Exception) -> bytes:
@@ -101,12 +106,12 @@ async def _opening(watch: Watch, after: str | None) -> bytes:
     return opened + event("gap", {"message": message})
 
 
-async def _next(watch: Watch, heartbeat: float, rights: Rights) -> Iterable[bytes]:
+async def _next(watch: Watch, heartbeat: float, beats: bool, rights: Rights) -> Iterable[bytes]:
     try:
         async with asyncio.timeout(heartbeat):
             changes = await scopes.batch(rights, "read", watch)
     except TimeoutError:
-        return [comment()]
+        return [comment(beats=beats)]
     return map(_texts.of, changes)
 
 

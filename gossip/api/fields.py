@@ -41,6 +41,14 @@ class TextParameter(serializers.CharField):
         self.validators = []
 
 
+class FlagParameter(serializers.BooleanField):
+    """An option that is off unless the query turns it on."""
+
+    def __init__(self, **kwargs: Any) -> None:
+        messages = {"invalid": "must be true or false"}
+        super().__init__(default=False, error_messages=messages, **kwargs)
+
+
 class PositiveParameter(serializers.IntegerField):
     """A positive integer in plain digits. DRF's own field also takes `1.0`, `+1` and `1_0`."""
 

@@ -19,6 +19,7 @@ from rest_framework.request import Request
 from gossip.api.events import HEARTBEAT
 from gossip.api.fields import (
     CountField,
+    FlagParameter,
     PositiveParameter,
     RawObjectField,
     TextParameter,
@@ -70,6 +71,7 @@ class StreamQuerySerializer(QuerySerializer):
         default=int(HEARTBEAT),
         help_text=f"Seconds of silence before a comment is sent, and never over {HEARTBEAT:.0f}",
     )
+    beats = FlagParameter(help_text="Send each such comment also as an event `heartbeat`")
 
     def validate_heartbeat(self, seconds: int) -> float:
         return min(seconds, HEARTBEAT)

@@ -43,6 +43,7 @@ class EventsView(NodeView):
             after,
             query["heartbeat"],
             key=query["key"],
+            beats=query["beats"],
             rights=rights_of(request),
         )
         return await event_stream(request, stream)

@@ -1,6 +1,7 @@
 """Reads the body of `POST /gossip/messages`, and writes messages as server-sent events."""
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import lru_cache, partial
 from typing import NamedTuple
@@ -67,38 +68,45 @@ async def read(request: HttpRequest) -> Sending:
     return Sending([_outgoing(single)], wait)
 
 
-async def stream(prefix: str, heartbeat: float, rights: Rights = UNLIMITED) -> AsyncIterator[bytes]:
+async def stream(
+    prefix: str, heartbeat: float, rights: Rights = UNLIMITED, *, beats: bool = False
+) -> AsyncIterator[bytes]:
     """Yield the lines for a listener. Only the first step raises what `alisten` raises."""
     async with services.alisten(prefix) as listener:
-        now = await services.aoverview()
-        yield events.event("hello", {"nodeId": now.me.node_id, "startedAt": iso(now.started)})
+        node = await services.aoverview()
+        now = time.time_ns() // 1_000_000
+        hello = {"nodeId": node.me.node_id, "startedAt": iso(node.started), "now": now}
+        yield events.event("hello", hello)
         with scopes.while_valid(rights, listener):
             heard = partial(scopes.batch, rights, "listen", listener)
-            async for text in _events(heard, "message", heartbeat):
+            async for text in _events(heard, "message", heartbeat, beats):
                 yield text
 
 
 async def replies(
-    query: Outgoing, wait: float, heartbeat: float, rights: Rights
+    query: Outgoing, wait: float, heartbeat: float, rights: Rights, *, beats: bool = False
 ) -> AsyncIterator[bytes]:
     """Send a query and yield the lines of its replies. Only the first step raises."""
     async with services.aask(query.topic, query.value, to=query.to, wait=wait) as listener:
         # Some servers and proxies send the status only with the first bytes of the body.
         yield events.comment()
         with scopes.while_valid(rights, listener):
-            async for text in _events(listener.batch, "reply", heartbeat):
+            async for text in _events(listener.batch, "reply", heartbeat, beats):
                 yield text
 
 
 async def _events(
-    batch: Callable[[], Awaitable[Sequence[Message | Gap]]], kind: str, heartbeat: float
+    batch: Callable[[], Awaitable[Sequence[Message | Gap]]],
+    kind: str,
+    heartbeat: float,
+    beats: bool,
 ) -> AsyncIterator[bytes]:
     while True:
         try:
             async with asyncio.timeout(heartbeat):
                 items = await batch()
         except TimeoutError:
-            yield events.comment()
+            yield events.comment(beats=beats)
         except services.WatchEnded as ended:
             yield events.end(ended.reason, str(ended))
             return
@@ -112,18 +120,22 @@ async def _events(
 def _event(kind: str, item: Message | Gap) -> bytes:
     if isinstance(item, Gap):
         return events.event("gap", {"from": item.sender})
-    return _message_event(kind, item, item.position)
+    return _message_event(kind, item, item.position, item.deadline)
 
 
-# Listeners that stall at the same message share its text. Equal messages differ in their position.
+# Listeners that stall at the same message share its text. Equality ignores the last arguments.
 @lru_cache(maxsize=16)
-def _message_event(kind: str, item: Message, position: tuple[int, ...] | None) -> bytes:
+def _message_event(
+    kind: str, item: Message, position: tuple[int, ...] | None, deadline: int | None
+) -> bytes:
     about: dict[str, object] = {"from": item.sender, "topic": item.topic}
     about["value"] = msgspec.Raw(item.value)
     if item.to:
         about["to"] = item.to
     if item.reply:
         about["reply"] = item.reply
+    if deadline is not None:
+        about["deadline"] = deadline
     if position:
         about["position"] = position
     return events.event(kind, about)

@@ -5,6 +5,7 @@ long frame looks like silence. `members.slow` keeps that from raising an alarm, 
 asks for pages that fit the line.
 """
 
+from collections import deque
 from math import inf
 
 import msgspec
@@ -15,6 +16,8 @@ PAGE_TAKES = 2.0
 """Seconds that a page should take, besides two round trips. New writes wait behind it."""
 LEAST_ROOM = 4_000
 """Bytes of the shortest page that we ask for."""
+CLOCK_READINGS = 60
+"""Ticks for which a reading of the peer's clock counts: too few for clocks to drift apart."""
 
 
 class Pace(msgspec.Struct):
@@ -74,3 +77,5 @@ class Line(msgspec.Struct, kw_only=True):
     """When we last sent entries, or an exchange about a set."""
     acked_at: float = -inf
     """When we last sent an `ack` that the peer had not asked for."""
+    clocks: deque[int] = msgspec.field(default_factory=lambda: deque(maxlen=CLOCK_READINGS))
+    """The peer's `Member.clock` at the last ticks (`posts.deadlines`)."""

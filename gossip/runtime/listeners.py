@@ -7,14 +7,17 @@ listener that comes later.
 
 import asyncio
 from collections.abc import Iterable
-from typing import Any, Final, TypeAlias
+from math import inf
+from typing import Any, Final
 
 import msgspec
 
 from gossip.core import posts
 from gossip.core.posts.items import Position
+from gossip.runtime.timers import instant
 from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
 from gossip.runtime.watchers import Kind, WatchCounts, Watchers
+from gossip.utils.log import get_logger
 
 QUEUED: Final = 16 * 1_048_576
 """Bytes that may wait for one listener: a burst of 10,000 messages of a kilobyte."""
@@ -24,6 +27,10 @@ REPLIES: Final = "_reply/"
 """The prefix of the topics of replies, which only the asker gets."""
 LISTENERS: Final = Kind("listener", descriptors=8)
 """Half as many as watchers if file descriptors are scarce, so that a quarter is left to others."""
+LOG_EVERY: Final = 10.0
+"""Seconds between two lines about expired queries."""
+
+_log = get_logger()
 
 
 class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
@@ -40,6 +47,9 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     """The topic for replies, if the message is a query."""
     position: Position | None = None
     """Its place among the sender's messages for all. Equality does not depend on it."""
+    deadline: int | None = None
+    """When the asker of a query stops waiting: milliseconds since the epoch, by the clock of this
+    process. None if its node is too old to say. Equality does not depend on it either."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Message) and self._content == other._content
@@ -54,6 +64,11 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     @property
     def _content(self) -> tuple[object, ...]:
         return self.sender, self.topic, self.value, self.to, self.reply
+
+    @property
+    def expired(self) -> bool:
+        """Whether this is a query whose asker has stopped waiting."""
+        return self.deadline is not None and instant().wall >= self.deadline
 
     @property
     def data(self) -> Any:
@@ -85,7 +100,42 @@ class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):
         return RECORD
 
 
-Listener: TypeAlias = Subscription[Message | Gap]
+class _ExpiredQueries:
+    """Logs the queries that the listeners of this process skip, at a bounded rate."""
+
+    def __init__(self) -> None:
+        self._logged_at = -inf
+        self._total = 0
+
+    def skips(self, item: Message | Gap) -> bool:
+        """Whether a listener is not to start on this item. Ask just before it would."""
+        if isinstance(item, Gap) or not item.expired:
+            return False
+        self._total += 1
+        if (now := instant().monotonic) - self._logged_at >= LOG_EVERY:
+            self._logged_at = now
+            _log.warning("query_expired", topic=item.topic, sender=item.sender, total=self._total)
+        return True
+
+
+skips: Final = _ExpiredQueries().skips
+
+
+class Listener(Subscription[Message | Gap]):
+    """The messages for one reader, without the queries that expire before it takes them."""
+
+    async def batch(self) -> list[Message | Gap]:
+        """See `Subscription.batch`. A query may expire while the reader works on earlier ones."""
+        while True:
+            if items := [item for item in await super().batch() if not skips(item)]:
+                return items
+            # If a batch never has to wait, no other task would run.
+            await asyncio.sleep(0)
+
+    async def __anext__(self) -> Message | Gap:
+        while skips(item := await super().__anext__()):
+            pass
+        return item
 
 
 class Topics(msgspec.Struct, frozen=True):
@@ -123,7 +173,7 @@ class Listeners:
         if self._closed:
             raise WatchRefused("the node is stopping")
         self._listeners.admit(topics)
-        listener: Listener = Subscription(topics, self._leave, reader=reader, bound=QUEUED)
+        listener = Listener(topics, self._leave, reader=reader, bound=QUEUED)
         self._listeners.add(listener)
         return listener
 
@@ -140,7 +190,7 @@ class Listeners:
             listener.end(WatchEnded("stopping", "the node is stopping"))
             self._leave(listener)
 
-    def _leave(self, listener: Listener) -> None:
+    def _leave(self, listener: Subscription[Message | Gap]) -> None:
         self._listeners.remove(listener)
 
 
@@ -149,4 +199,4 @@ def heard(item: posts.Message | posts.Gap) -> Message | Gap:
     if isinstance(item, posts.Gap):
         return Gap(item.sender)
     to, reply = item.to or None, item.reply or None
-    return Message(item.sender, item.topic, item.value, to, reply, item.position)
+    return Message(item.sender, item.topic, item.value, to, reply, item.position, item.deadline)

@@ -6,18 +6,23 @@ from collections import deque
 from collections.abc import AsyncIterator, Coroutine
 from concurrent import futures
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from typing import Any, Final, Generic, Self, cast
+from math import ceil
+from typing import Any, Final, Generic, Self, TypeVar, cast
+
+from msgspec.structs import replace
 
 from gossip.core import posts
 from gossip.core.errors import EntryFault, WriteUnanswered
-from gossip.runtime.listeners import REPLIES, Gap, Listener, Message, Topics
-from gossip.runtime.watch import Subscription, T, WatchEnded
+from gossip.runtime.listeners import REPLIES, Gap, Listener, Message, Topics, skips
+from gossip.runtime.watch import Subscription, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services import asking
 from gossip.services.asking import read, serving_port
 from gossip.services.checks import checked_topic
 from gossip.services.sending import Outgoing, asend_checked, checked_message
 from gossip.services.watching import opened
+
+T = TypeVar("T", bound=Message | Gap)
 
 LONGEST_WAIT: Final = 300
 """Seconds that a query may wait for replies. For that time it takes the place of a listener."""
@@ -34,10 +39,10 @@ async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[
                 if isinstance(message, services.Message) and message.reply:
                     await services.areply(message, sign(message.data))
 
-    A `Gap` says that messages of a member were lost. Iterating ends when the node stops. It raises
-    `WatchEnded` if 16 MiB of messages is unread, or if this process loses the worker. Works in any
-    event loop. Raises `EntryFault`, `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for
-    the node's own use.
+    A `Gap` says that messages of a member were lost. A query whose `deadline` passes before its
+    turn is skipped. Iterating ends when the node stops. It raises `WatchEnded` if 16 MiB of
+    messages is unread, or if this process loses the worker. Works in any event loop. Raises
+    `EntryFault`, `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for the node itself.
     """
     with opened(await _begin(_topics(prefix, internal=internal))) as listener:
         yield listener
@@ -136,11 +141,12 @@ class Blocking(Generic[T]):
         return self
 
     def __next__(self) -> T:
-        while not self._closed and not self._batch and self._loop.is_running():
-            self._fetch()
-        if self._closed or not self._batch:
-            raise StopIteration
-        return self._batch.popleft()
+        while not self._closed and (self._batch or self._loop.is_running()):
+            if not self._batch:
+                self._fetch()
+            elif not skips(item := self._batch.popleft()):
+                return item
+        raise StopIteration
 
     def _fetch(self) -> None:
         asking.refuse_own_loop(self._port, "alisten")
@@ -170,7 +176,8 @@ def _check_wait(wait: float) -> None:
 
 def _query(topic: str, value: object, to: str | None, wait: float) -> posts.Outgoing:
     _check_wait(wait)
-    return checked_message(topic, value, to, REPLIES + secrets.token_hex(8))
+    query = checked_message(topic, value, to, REPLIES + secrets.token_hex(8))
+    return replace(query, timeout=ceil(wait * 1000))
 
 
 async def _begin(topics: Topics) -> Listener:

@@ -1,6 +1,7 @@
 """`/gossip/messages`: sending, listening and queries, and who may do them."""
 
 import asyncio
+import time
 from typing import Any
 
 import httpx
@@ -43,6 +44,34 @@ async def test_equal_messages_keep_their_positions(port: FakePort) -> None:
         port.listeners.deliver([Message("0xa", "t", b"1", position=(7, n, 0)) for n in (1, 2)])
         positions = [event.data["position"] for event in await heard(listener, 2)]
     assert positions == [[7, 1, 0], [7, 2, 0]]
+
+
+async def test_a_query_has_its_deadline_by_the_clock_of_hello(port: FakePort) -> None:
+    async with browsing(path=PATH.encode()) as listener:
+        await until(lambda: listener.events)
+        now = listener.events[0].data["now"]
+        assert abs(now - time.time() * 1000) < 20_000
+        deadlines = now + 60_000, now, now + 70_000
+        port.listeners.deliver(Message("0xa", "t", b"1", "", "r", None, at) for at in deadlines)
+        told = [event.data["deadline"] for event in await heard(listener, 2)]
+    assert told == [now + 60_000, now + 70_000]
+
+
+async def test_heartbeats_are_events_only_for_a_listener_that_asks(port: FakePort) -> None:
+    async with (
+        browsing(b"heartbeat=1", path=PATH.encode()) as plain,
+        browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as asking,
+    ):
+        await until(lambda: len(asking.events) > 1)
+        assert (asking.events[1].kind, asking.events[1].data) == ("heartbeat", {"stale": None})
+        assert [event.kind for event in plain.events] == ["hello"]
+
+
+async def test_heartbeats_are_events_only_for_an_asker_that_asks(client: httpx.AsyncClient) -> None:
+    urls = f"{PATH}?heartbeat=1", f"{PATH}?heartbeat=1&beats=true"
+    responses = await asyncio.gather(*(client.post(url, json=NEWS | {"wait": 2}) for url in urls))
+    kinds = [{event.kind for event in parse(response.content)} for response in responses]
+    assert kinds == [{"end"}, {"heartbeat", "end"}]
 
 
 async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
@@ -130,7 +159,7 @@ async def test_a_query_streams_its_replies_until_its_time_is_over(
     asking = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
     await until(lambda: port.sent)
     [query] = port.sent
-    assert query == Outgoing("news", b"1", "", query.reply)
+    assert query == Outgoing("news", b"1", "", query.reply, timeout=300)
     port.listeners.deliver([Message("0xa", query.reply, b'"yes"', "0xme", "")])
     answer = await asking
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")

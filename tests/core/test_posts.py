@@ -16,7 +16,7 @@ from gossip.core.posts import CAPABILITY, Gap, Outgoing
 from gossip.core.posts.posts import signed_text
 from gossip.core.posts.senders import FRESH
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import MOST_POSTED, Post
+from gossip.core.wire.messages import MOST_POSTED, Post, Round
 from tests.support import meeting
 from tests.support.core import ME, Subject, closed, sent
 from tests.support.frames import WALL, Frame, key_of, record, row, rows
@@ -76,6 +76,63 @@ def test_messages_share_frames_and_go_only_to_peers_that_take_them() -> None:
     assert reasons == [None, None, "unsupported", "unsupported", "unknown"]
 
 
+def query(n: int, sent_at: int) -> Post:
+    item = b'{"topic":"t","value":1,"reply":"r","sent":%d,"timeout":9000}' % sent_at
+    return post(n, items=(Raw(item),))
+
+
+def time_left(subject: Subject, effects: Iterable[Effect]) -> int | None:
+    """Milliseconds until the deadline of the only message that listeners got."""
+    [item] = (item for each in effects if isinstance(each, Deliver) for item in each.items)
+    assert not isinstance(item, Gap)
+    return item.deadline and item.deadline - subject.wall
+
+
+def test_our_query_says_when_it_was_sent_even_after_our_clock_was_set_back() -> None:
+    subject = linked()
+    asked = SendRequested((Outgoing("t", b"1", "", "r", 9_000),))
+    effects = subject.handle(asked)
+    assert time_left(subject, effects) == 9_000
+    effects += subject.node.handle(asked, subject.now._replace(wall=subject.wall - 3_600_000))
+    for frame in posts(effects, 1):
+        assert frame["items"][0]["timeout"] == 9_000
+        assert frame["items"][0]["sent"] == pytest.approx(subject.wall, abs=2)
+
+
+@pytest.mark.parametrize("skew", [0, 3_600_000, -3_600_000])
+@pytest.mark.parametrize(("delay", "left"), [(0, 9_000), (4_000, 5_000), (20_000, 0)])
+def test_the_time_under_way_counts_whatever_the_clocks_say(
+    skew: int, delay: int, left: int
+) -> None:
+    subject = linked()
+    subject.receive(1, framed(Round(subject.wall + skew)))
+    subject.wait(65)
+    # A thin line, or a pause of this node, delays the readings of the clock as well.
+    subject.receive(1, framed(Round(subject.wall + skew - delay)))
+    effects = subject.receive(1, framed(query(1, subject.wall + skew - delay)))
+    assert time_left(subject, effects) == pytest.approx(left, abs=2)
+
+
+@pytest.mark.parametrize(
+    ("skew", "delay", "left"),
+    [(0, 0, 9_000), (-3_600_000, 0, 9_000), (3_600_000, 0, 9_000), (0, 4_000, 7_000)],
+)
+def test_a_query_of_a_member_without_a_link_never_expires_early(
+    skew: int, delay: int, left: int
+) -> None:
+    subject = linked()
+    subject.receive(1, rows(row(record("far", **ABLE))))
+    at = subject.wall - delay
+    frame = signed(subject, query(1, at + skew), key_of("far"), origin="far", at=at)
+    assert time_left(subject, subject.receive(1, frame)) == left
+
+
+def test_a_query_of_an_earlier_release_has_no_deadline() -> None:
+    subject = linked()
+    old = post(1, items=(Raw(b'{"topic":"t","value":1,"reply":"r"}'),))
+    assert time_left(subject, subject.receive(1, framed(old))) is None
+
+
 def test_a_first_frame_that_was_overtaken_is_delivered_first() -> None:
     subject = linked()
     assert heard(subject.receive(1, framed(post(2)))) == []
@@ -109,13 +166,15 @@ def test_early_frames_take_bounded_memory() -> None:
         b'{"topic":"%b","value":1}' % (b"t" * 513),
         b'{"topic":"t","value":1,"reply":"%b"}' % (b"r" * 513),
         b'{"topic":"t"}',
+        b'{"topic":"t","value":1,"reply":"r","timeout":-1}',
+        b'{"topic":"t","value":1,"reply":"r","timeout":86400001}',
         b'{"topic":"t","value":"%b"}' % (b"x" * 131_072),
         b'{"topic":"t","value":%b}' % (b"[" * 33 + b"]" * 33),
         b'{"topic":"t","value":1,"more":%b}' % (b"[" * 33 + b"]" * 33),
         b'{"topic":"t","value":1,"more":"\xff"}',
         b'{"topic":"t","value":1,"more":"%b"}' % (b"x" * 256_000),
     ],
-    ids=range(9),
+    ids=range(11),
 )
 def test_an_invalid_message_is_neither_delivered_nor_forwarded(item: bytes) -> None:
     subject = linked()

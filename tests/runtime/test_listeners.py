@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from structlog.testing import capture_logs
 
 from gossip.core.posts import Message
 from gossip.runtime.listeners import QUEUED, Listeners, Topics
@@ -19,6 +20,21 @@ async def test_stalled_listeners_are_bounded_together_and_a_prompt_one_stays() -
         listeners.deliver([Message("b", topic, value)])
         assert (await anext(prompt)).key == topic
     assert (listeners.counts.watching, listeners.counts.dropped) == (1, len(stalled))
+
+
+async def test_expired_queries_are_logged_at_a_bounded_rate(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    listeners, lines = Listeners(), []
+    listener = listeners.listen(Topics(), asyncio.get_running_loop())
+    for pause in 0.0, 1e9:
+        monkeypatch.setattr("gossip.runtime.listeners.LOG_EVERY", pause)
+        listeners.deliver([Message("b", "late", b"1", "", "r", deadline=1)] * 3)
+        listeners.deliver([Message("b", "of an earlier release", b"1", "", "r")])
+        with capture_logs() as logged:
+            assert (await anext(listener)).key == "of an earlier release"
+        lines.append([(line["event"], line["topic"]) for line in logged])
+    assert lines == [[("query_expired", "late")] * 3, []]
 
 
 async def test_at_a_stop_listeners_get_what_waits_and_new_ones_are_refused() -> None:

@@ -1,9 +1,10 @@
 """Messages, queries and tags as a program uses them, with the node of a test."""
 
 import asyncio
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from itertools import islice, repeat
+from itertools import islice, repeat, takewhile
 
 import pytest
 
@@ -42,6 +43,32 @@ def test_a_thread_hears_its_topics_and_gaps_and_replies(node: MemoryNode) -> Non
     assert nobody_listens()
 
 
+def leave_a_query_behind() -> None:
+    """Send a job, a query that expires while the listener works on that, and one that does not."""
+    services.send("job", None)
+    services.ask("abandoned", None, wait=0.3).close()
+    services.ask("wanted", None, wait=300).close()
+
+
+def test_a_thread_does_not_start_on_a_query_that_expired_while_it_worked() -> None:
+    with services.listen(wait=20) as messages:
+        leave_a_query_behind()
+        assert next(messages).key == "job"
+        time.sleep(0.4)  # Slowness is the input.
+        wanted = next(messages)
+    assert isinstance(wanted, Message)
+    assert (wanted.topic, wanted.expired) == ("wanted", False)
+    assert wanted.deadline == pytest.approx((time.time() + 300) * 1000, abs=20_000)
+
+
+async def test_a_task_does_not_start_on_a_query_that_expired_while_it_worked() -> None:
+    async with services.alisten() as messages:
+        await asyncio.to_thread(leave_a_query_behind)
+        assert (await anext(messages)).key == "job"
+        await asyncio.sleep(0.4)  # Slowness is the input.
+        assert (await anext(messages)).key == "wanted"
+
+
 def test_a_waiting_thread_ends_when_another_closes_its_listener() -> None:
     messages = services.listen()
     with ThreadPoolExecutor() as pool:
@@ -58,8 +85,10 @@ def test_a_query_yields_the_replies_of_those_asked_until_its_time_is_over(node: 
         replies = services.ask("double", 2, wait=0.01)
         assert [(reply.sender, reply.data) for reply in replies] == [("b", 4), ("c", 4)]
         assert [reply.sender for reply in services.ask("double", 2, to="c", wait=0.01)] == ["c"]
-        services.send("last", None)
-        assert [each.key for each in islice(bystander, 2)] == ["double", "last"]
+        with services.ask("double", 2, wait=300):
+            services.send("last", None)
+            heard = takewhile(lambda each: each.key != "last", bystander)
+            assert {each.key for each in heard} == {"double"}
     assert nobody_listens()
 
 

@@ -40,6 +40,8 @@ class MessagesView(NodeView):
         if sending.wait is None:
             await services.asend_many(sending.messages)
             return success(status=202, sent=len(sending.messages))
-        heartbeat = self.query.read(request)["heartbeat"]
-        replies = messages.replies(sending.messages[0], sending.wait, heartbeat, rights)
+        query = self.query.read(request)
+        replies = messages.replies(
+            sending.messages[0], sending.wait, query["heartbeat"], rights, beats=query["beats"]
+        )
         return await event_stream(request, replies)

@@ -9,6 +9,7 @@ last frame shows too.
     posts          makes frames, and checks those of others
     routes         which links a frame takes, and what a full link does
     destinations   the numbers of our own frames, and when marks are due
+    deadlines      when the asker of a query stops waiting
     senders        the runs and streams of the other members
     stream         puts the frames of one stream in order
 """

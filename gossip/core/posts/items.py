@@ -19,6 +19,8 @@ class Outgoing(msgspec.Struct, frozen=True, gc=False):
     """The id of a member or of this node; empty: all."""
     reply: str = ""
     """The topic for replies; empty if the sender expects none."""
+    timeout: int = 0
+    """Milliseconds for which the sender waits for replies."""
 
 
 class Message(msgspec.Struct, frozen=True, gc=False):
@@ -32,6 +34,8 @@ class Message(msgspec.Struct, frozen=True, gc=False):
     reply: str = ""
     position: Position | None = None
     """None unless the message is for all."""
+    deadline: int | None = None
+    """When the asker stops waiting, in milliseconds of our wall clock; None if that is unknown."""
 
 
 class Gap(msgspec.Struct, frozen=True, gc=False):

@@ -19,6 +19,7 @@ from gossip.core.members.member import Member, Status
 from gossip.core.members.record import NodeKey, is_signed
 from gossip.core.members.rules import Admission
 from gossip.core.members.table import Table
+from gossip.core.posts.deadlines import Deadlines
 from gossip.core.posts.destinations import Destination, Destinations
 from gossip.core.posts.items import CAPABILITY, Message, Outgoing, Position
 from gossip.core.posts.routes import Routes
@@ -55,6 +56,7 @@ class Posts:
         self._id_is_borrowed = is_borrowed(self._me, key.public)
         self._routes = Routes(context, table)
         self._destinations = Destinations(context, table)
+        self._deadlines = Deadlines(context, table)
         self._senders = Senders(context, table)
         self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
         self._started_at = 0.0
@@ -94,15 +96,20 @@ class Posts:
             if self.unreachable(each.to):
                 self._context.refuse("post-unreachable")
             elif each.to != me:
-                item = Item(each.topic, Raw(each.value), each.reply)
+                sent = self._deadlines.stamp() if each.timeout else 0
+                item = Item(each.topic, Raw(each.value), each.reply, sent, each.timeout)
                 by_destination.setdefault(each.to, []).append(to_json(item))
         positions = {to: self._send_items(to, items) for to, items in by_destination.items()}
         of_all = iter(positions.get("", ()))
         self._senders.deliver(
-            Message(me, m.topic, m.value, m.to, m.reply, None if m.to else next(of_all, None))
-            for m in outgoing
-            if m.to in ("", me)
+            self._own(each, None if each.to else next(of_all, None))
+            for each in outgoing
+            if each.to in ("", me)
         )
+
+    def _own(self, sent: Outgoing, position: Position | None) -> Message:
+        deadline = self._context.now.wall + sent.timeout if sent.timeout else None
+        return Message(self._me, sent.topic, sent.value, sent.to, sent.reply, position, deadline)
 
     def _send_items(self, to: str, items: list[bytes]) -> list[Position]:
         positions: list[Position] = []
@@ -135,6 +142,7 @@ class Posts:
     def tick(self) -> None:
         """Report gaps and send marks. Called once a second."""
         self._senders.tick()
+        self._deadlines.tick()
         for to in self._destinations.due():
             if (stream := self._destinations.get(to)) and not self.unreachable(to):
                 self._route(self._post(to, stream))
@@ -176,7 +184,7 @@ class Posts:
         if member is None or not self._senders.may_speak(member, key):
             self._context.refuse("post-origin")
         else:
-            self._take(member, post, self._read(member, post), age=0.0)
+            self._take(member, post, self._read(member, post, age=0.0), age=0.0)
 
     def _receive_signed(self, link: Link, post: Post) -> None:
         name = post.signature, post.flood
@@ -190,9 +198,9 @@ class Posts:
             return
         if len(framed(replace(post, flood=True))) + TAG_SIZE > self._limits.frame_sent:
             raise FrameFault("post")
-        messages = self._read(member, post)
-        self._seen[name] = None
         age = (self._table.clocks.of_most() - post.at) / 1000
+        messages = self._read(member, post, age)
+        self._seen[name] = None
         if not -FRESH <= age <= min(FRESH, self._uptime + _CLOCKS_DIFFER):
             # It may be a replay of a frame that we forgot, or that our last process delivered.
             self._context.refuse("post-stale")
@@ -224,7 +232,7 @@ class Posts:
         signed = is_signed(signed_text(post), post.signature, member.record.node_key)
         return member if signed else None
 
-    def _read(self, member: Member, post: Post) -> tuple[Message, ...]:
+    def _read(self, member: Member, post: Post, age: float) -> tuple[Message, ...]:
         """Check the messages of a frame. Raises `FrameFault`: no node forwards an invalid one."""
         sender, limits, messages = member.record.node_id, self._limits, []
         try:
@@ -237,7 +245,10 @@ class Posts:
                     raise FrameFault("post")
                 value = values.normalise(bytes(item.value), limits)
                 position = None if post.to else (post.run, post.n, index)
-                messages.append(Message(sender, item.topic, value, post.to, item.reply, position))
+                deadline = self._deadlines.of(item, member, age - _CLOCKS_DIFFER)
+                messages.append(
+                    Message(sender, item.topic, value, post.to, item.reply, position, deadline)
+                )
         except (EntryFault, *MALFORMED):
             raise FrameFault("post") from None
         return tuple(messages)

@@ -28,6 +28,8 @@ MOST_NAMED = 16_384
 """Elements that one request names: 175 kB."""
 MOST_POSTED = 500
 """Messages of users in one frame, which a node checks without a pause."""
+LONGEST_TIMEOUT = 86_400_000
+"""Milliseconds that an asker may say that it waits: far more than ours do."""
 MOST_HOPS = 16
 """Nodes that may forward such a frame one after another. Each forwards only its first copy, which
 may have come a long way round."""
@@ -279,6 +281,10 @@ class Item(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     topic: str
     value: Raw
     reply: str = ""
+    sent: Count = 0
+    """For a query, milliseconds of the sender's clock."""
+    timeout: Annotated[int, Meta(ge=0, le=LONGEST_TIMEOUT)] = 0
+    """Milliseconds for which its asker waits from then on. Earlier releases do not say."""
 
 
 class Post(Exchange, frozen=True, tag="post"):

@@ -1,0 +1,66 @@
+"""When the asker of a query stops waiting, by the clock of this node.
+
+Theory of operation. A query says when it was sent, by the sender's clock, and how long its asker
+waits. The receiver subtracts the time that it was under way. To drop a query that is still wanted
+is worse than to start on one that is not, so every estimate errs towards a later deadline.
+
+A reading of a peer's clock is behind by the time that its frame took, which is long exactly when a
+query is late. So the reading that was furthest ahead in the last minute counts, like the sample
+with the least delay in NTP's clock filter (RFC 5905, section 10).
+"""
+
+from collections import deque
+
+from gossip.core.context import Context
+from gossip.core.members.member import Member
+from gossip.core.members.member_list import MemberList
+from gossip.core.wire.messages import Item
+
+_OWN_READINGS = 600
+"""Ticks for which we stamp as if our clock had not been set back. By then every peer has had a
+round of ours, and has forgotten its readings from before."""
+
+
+class Deadlines:
+    """Stamps our queries, and reads those of others. Times are milliseconds.
+
+    A reading is the offset of a wall clock to our monotonic one, as in `Member.clock`.
+    """
+
+    def __init__(self, context: Context, table: MemberList) -> None:
+        self._context = context
+        self._table = table
+        self._own: deque[int] = deque(maxlen=_OWN_READINGS)
+
+    def tick(self) -> None:
+        """Keep a reading of every clock. Called once a second."""
+        self._own.append(self._context.now.wall - self._monotonic)
+        for link in self._context.links.native():
+            member = self._table.get(link.peer or "")
+            if member is not None and member.clock is not None:
+                link.line.clocks.append(member.clock)
+
+    def stamp(self) -> int:
+        """Return `Item.sent` for a query of ours."""
+        readings = (self._monotonic + each for each in self._own)
+        return max([self._context.now.wall, *readings])
+
+    def of(self, query: Item, sender: Member, age: float) -> int | None:
+        """Return the deadline by our wall clock; None if the sender named none.
+
+        `age`: seconds that its frame was under way at least, by the clocks of most members.
+        """
+        if not query.timeout:
+            return None
+        wall, links = self._context.now.wall, self._context.links.to(sender.record.node_id)
+        if links and sender.clock is not None:
+            ahead = max([sender.clock, *(each for link in links for each in link.line.clocks)])
+            under_way = self._monotonic + ahead - query.sent
+        else:
+            # We have no reading of its clock, so two other estimates must agree.
+            under_way = min(round(age * 1000), wall - query.sent)
+        return wall + query.timeout - min(max(0, under_way), query.timeout)
+
+    @property
+    def _monotonic(self) -> int:
+        return round(self._context.now.monotonic * 1000)

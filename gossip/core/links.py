@@ -94,6 +94,10 @@ class Link(msgspec.Struct, kw_only=True):
     """Monotonic seconds since when it does not drain, and the peer has shown no sign of reading."""
     behind: int = 0
     """Bytes of messages of users that it was given since it is blocked."""
+    congested_at: float = inf
+    """Monotonic seconds when `behind` last came to exceed `posts.routes.SLACK`."""
+    slow_until: float = -inf
+    """Monotonic seconds until which messages for other members do not wait for it."""
     sole_way_at: float = -inf
     """Monotonic seconds when it last carried messages that took no other way."""
     marked: bool = False

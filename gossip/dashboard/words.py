@@ -187,6 +187,14 @@ REASONS = (
         " nodes name the cause.",
     ),
     Word(
+        "slow",
+        "Members take messages too slowly",
+        "The named members do not take messages as fast as this node sends them. They get them"
+        " late, or get gaps, and a message to one of them may be refused. Others are not held up.",
+        "Look at their network and their load, or at those of this node if all peers are named. Or"
+        " send less to all members.",
+    ),
+    Word(
         "standby",
         "No standby",
         "This node is several processes, and the one that stood by to go on with it is gone.",

@@ -4,7 +4,7 @@ A node that has a link to every addressee sends a plain frame: the link says who
 adds its id, the time and its signature, and others forward the frame.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from math import inf
 
 import msgspec
@@ -82,8 +82,16 @@ class Posts:
 
     @property
     def congested(self) -> bool:
-        """Whether senders should wait."""
+        """Whether any sender may have to wait."""
         return self._routes.congested
+
+    def holds_up(self, to: str) -> bool:
+        """Whether a message for this member, or for all, should wait."""
+        return to != self._me and self._routes.holds_up(to)
+
+    def reasons(self) -> Iterator[str]:
+        """The health reasons about messages."""
+        return self._routes.reasons()
 
     # Sending
 
@@ -143,6 +151,7 @@ class Posts:
         """Report gaps and send marks. Called once a second."""
         self._senders.tick()
         self._deadlines.tick()
+        self._routes.tick()
         for to in self._destinations.due():
             if (stream := self._destinations.get(to)) and not self.unreachable(to):
                 self._route(self._post(to, stream))

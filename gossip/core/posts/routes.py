@@ -5,12 +5,15 @@ not enough. A frame for one member takes its link, else the *way back*: the link
 signed frame of that member came first. A node that knows neither floods the frame, and so do all
 nodes after it, since their ways back may lead to the one that is stuck.
 
-A link that does not drain makes our own senders wait. We cannot make other nodes wait, so beyond a
-bound the link gets no more messages, and its listeners get a gap.
+A link that does not drain is *congested*: our own senders wait if their messages would take it. One
+that stays so is *slow*: it is no way back any more, and messages that also take other links do not
+wait for it. Nor can we make other nodes wait. So beyond a bound the link gets no more messages, and
+its listeners get a gap.
 
     Dalal, Metcalfe: Reverse path forwarding of broadcast packets (1978).
 """
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -21,6 +24,7 @@ from gossip.core.events import LinkId
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow import send_announced
+from gossip.core.naming import some
 from gossip.core.posts.items import CAPABILITY
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
@@ -28,6 +32,10 @@ from gossip.core.wire.messages import Post
 SLACK = 65_536
 """Bytes of messages for a blocked link before senders wait: a link that is busy with entries does
 not stop a few messages."""
+SLOW_AFTER = 1.5
+"""Seconds of congestion that make a link slow. A tick later, senders are still not refused."""
+SLOW_FOR = 10.0
+"""Seconds for which it then counts as slow, or it would stop all senders at every refill."""
 _WAYS = 4
 """Links that we remember as ways back to one member, since nodes exchange links all the time."""
 
@@ -95,17 +103,20 @@ class Routes:
     def spread(self, post: Post, came_on: Link | None = None) -> int:
         """Send a signed frame on its way. Returns the number of links that it takes."""
         links, sender = self.links(), came_on and came_on.peer
-        working = [link for link in links if post.to and self._works(link)]
-        chosen = [link for link in working if link.peer == post.to]
+        chosen = (self.direct(post.to) or []) if post.to else []
         if post.to and not chosen and not post.flood:
-            back = self._back[post.to].links if post.to in self._back else []
-            ways = (link for each in back for link in working if link.id == each)
-            chosen = [link for link in ways if link.peer != sender][:1]
+            chosen = self._way_back(post.to, links, sender)
             if not chosen:
                 # The nodes that it has passed may know another way.
                 return self.send(links, replace(post, flood=True))
         others = [link for link in links if link.peer not in (sender, post.origin)]
         return self.send(chosen or others, post)
+
+    def _way_back(self, to: str, links: list[Link], sender: str | None = None) -> list[Link]:
+        """The best of these links that leads to this member, if there is one."""
+        back = self._back[to].links if to in self._back else []
+        ways = (link for each in back for link in links if link.id == each and link.peer != sender)
+        return [link for link in ways if self._works(link) and not self._is_slow(link)][:1]
 
     def send(self, links: list[Link], post: Post) -> int:
         """Send a frame on those of these links that have room. Returns their number."""
@@ -117,6 +128,8 @@ class Routes:
             if link.blocked_since is None:
                 ready.append(link)
             elif link.behind <= room:
+                if link.behind <= SLACK:
+                    link.congested_at = self._context.now.monotonic
                 link.behind += len(frame)
                 ready.append(link)
             else:
@@ -134,3 +147,29 @@ class Routes:
         """Whether messages pile up for a peer. One that is silent holds nobody up."""
         links = self._context.links.best()
         return any(link.behind > SLACK and self._works(link) for link in links)
+
+    def holds_up(self, to: str) -> bool:
+        """Whether a message for this member, or for all, should wait."""
+        links = self.links()
+        if to:
+            links = self.direct(to) or self._way_back(to, links) or links
+        links = list(filter(self._works, links))
+        # If all are slow, nobody gains by a loss. It may be our own line that is thin.
+        links = [link for link in links if not self._is_slow(link)] or links
+        return any(link.behind > SLACK for link in links)
+
+    def tick(self) -> None:
+        """Find the slow links. Called once a second."""
+        now = self._context.now.monotonic
+        for link in self._context.links.best():
+            if link.behind > SLACK and now - link.congested_at >= SLOW_AFTER:
+                link.slow_until = now + SLOW_FOR
+
+    def _is_slow(self, link: Link) -> bool:
+        return self._context.now.monotonic < link.slow_until
+
+    def reasons(self) -> Iterator[str]:
+        """The health reason that names the peers of slow links, if any."""
+        links = filter(self._is_slow, self._context.links.best())
+        if peers := sorted(link.peer or "" for link in links):
+            yield f"slow: messages pile up for {some(peers)}"

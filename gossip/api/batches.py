@@ -33,11 +33,13 @@ class _Write(parsers.Terms, forbid_unknown_fields=True, kw_only=True):
 
 class _Keyed(msgspec.Struct):
     key: str
+    value: msgspec.Raw = msgspec.Raw()
 
 
 _MALFORMED: Final = (msgspec.DecodeError, UnicodeDecodeError)
 _decode_batch = msgspec.json.Decoder(Batch).decode
 _decode_write = msgspec.json.Decoder(_Write).decode
+_decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 
 async def read(request: HttpRequest) -> Batch:
@@ -69,8 +71,13 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
         )
 
 
+def merged_values(lines: Iterable[msgspec.Raw]) -> Iterator[tuple[str, msgspec.Raw, None]]:
+    """Yield the keys and values of lines that the services have accepted, for `warnings.about`."""
+    return ((line.key, line.value, None) for line in map(_decode_keyed, lines) if line.value)
+
+
 def _key(text: msgspec.Raw) -> str | None:
     try:
-        return msgspec.json.decode(text, type=_Keyed).key
+        return _decode_keyed(text).key
     except _MALFORMED:
         return None

@@ -3,11 +3,12 @@
 from collections.abc import AsyncIterator, Iterable
 from typing import ClassVar
 
+import msgspec
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import batches, parsers, scopes
+from gossip.api import batches, parsers, scopes, warnings
 from gossip.api.permissions import Need, demand, demand_all, rights_of
 from gossip.api.responses import acknowledged, begin, chunked
 from gossip.api.serializers import ExportQuerySerializer
@@ -30,13 +31,19 @@ class BatchView(NodeView):
         if batch.writes is None:
             demand_all(request)
             merged = await amerge_counted(batch.entries or (), copies)
-            return acknowledged(merged, newer=merged.result)
+            changed = warnings.about(batches.merged_values(batch.entries or ()))
+            return acknowledged(merged, newer=merged.result, **changed)
         # One more than the limit is enough for the refusal.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
         for write in writes:
             demand(request, "write", write.key)
         written = await abatch_counted(writes, copies)
-        return acknowledged(written, results=list(map(_result, writes, written.result)))
+        changed = warnings.about(
+            (write.key, write.value, entry.value)
+            for write, entry in zip(writes, written.result, strict=True)
+            if entry is not None and isinstance(write.value, msgspec.Raw)
+        )
+        return acknowledged(written, results=list(map(_result, writes, written.result)), **changed)
 
 
 class ExportView(NodeView):

@@ -14,7 +14,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import conditions, forms, parsers, scopes
+from gossip.api import conditions, forms, parsers, scopes, warnings
 from gossip.api.permissions import Need, demand, rights_of
 from gossip.api.responses import acknowledged, begin, empty, failure, iso, stream, success
 from gossip.api.serializers import PageQuerySerializer
@@ -48,9 +48,8 @@ class DataView(NodeView):
         demand(request, "write", wanted.key)
         only_if = conditions.condition(request, wanted.if_version)
         copies = parsers.given(wanted.copies)
-        return _written(
-            await aset_counted(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
-        )
+        written = await aset_counted(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
+        return _written(written, wanted.value)
 
 
 class KeyView(NodeView):
@@ -82,7 +81,7 @@ class KeyView(NodeView):
         demand(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
         copies = parsers.given(parsers.copies(request.GET))
-        return _written(await aset_counted(name, value, terms.lifetime, only_if, copies))
+        return _written(await aset_counted(name, value, terms.lifetime, only_if, copies), value)
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
@@ -146,7 +145,7 @@ class StateView(NodeView):
         return stream(opened, found, member, b"}}}")
 
 
-def _written(written: Written[Entry]) -> HttpResponseBase:
+def _written(written: Written[Entry], given: msgspec.Raw) -> HttpResponseBase:
     entry = written.result
     told: dict[str, Any] = {
         "message": f"Data set for key '{entry.key}'",
@@ -154,6 +153,7 @@ def _written(written: Written[Entry]) -> HttpResponseBase:
     }
     if entry.expires_at is not None:
         told["expiresAt"] = entry.expires_at
+    told |= warnings.about([(entry.key, given, entry.value)])
     return acknowledged(written, status=201, **told)
 
 

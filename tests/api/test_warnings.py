@@ -1,0 +1,76 @@
+"""A response says what the node has changed in a value."""
+
+import json
+from typing import Any
+
+import httpx
+import pytest
+
+from gossip.api.warnings import MOST
+from tests.support.fake_port import NOW
+
+JSON = {"Content-Type": "application/json"}
+WAYS = {
+    "put": ("PUT", "/gossip/data/k", "VALUE"),
+    "post": ("POST", "/gossip/data", '{"key":"k","value":VALUE}'),
+    "writes": (
+        "POST",
+        "/gossip/batch",
+        '{"writes":[{"key":"gone","delete":true},{"key":"k","value":VALUE}]}',
+    ),
+    "entries": (
+        "POST",
+        "/gossip/batch",
+        (
+            f'{{"entries":[{{"key":"gone","deleted":true,"version":{NOW}}},'
+            f'{{"key":"k","value":VALUE,"version":{NOW}}}]}}'
+        ),
+    ),
+}
+
+
+async def write(client: httpx.AsyncClient, way: str, value: str) -> Any:
+    method, path, body = WAYS[way]
+    response = await client.request(
+        method, path, content=body.replace("VALUE", value), headers=JSON
+    )
+    assert response.is_success, response.text
+    return response.json()
+
+
+@pytest.mark.parametrize("way", WAYS)
+async def test_a_changed_value_is_written_with_warnings(
+    client: httpx.AsyncClient, way: str
+) -> None:
+    body = await write(client, way, '{"a": 1, "a": 2, "id": 9007199254740993}')
+    assert body["warnings"] == [
+        {
+            "key": "k",
+            "reason": "rounded",
+            "message": "The integer 9007199254740993 was rounded to 9007199254740992:"
+            " write integers beyond 2^53 as text",
+        },
+        {
+            "key": "k",
+            "reason": "repeated_name",
+            "message": "The name 'a' is repeated in an object: only its last value was kept",
+        },
+    ]
+    assert (await client.get("/gossip/data/k")).json()["data"] == {"a": 2, "id": 2**53}
+
+
+@pytest.mark.parametrize("way", WAYS)
+async def test_other_responses_lack_the_field(client: httpx.AsyncClient, way: str) -> None:
+    assert "warnings" not in await write(client, way, '{"a": 1.0, "id": "9007199254740993"}')
+
+
+@pytest.mark.parametrize("more", [0, 1, 900])
+async def test_a_list_that_is_cut_says_so(client: httpx.AsyncClient, more: int) -> None:
+    writes = [{"key": f"k{n}", "value": 2**53 + 1} for n in range(MOST + more)]
+    response = await client.post(
+        "/gossip/batch", content=json.dumps({"writes": writes}), headers=JSON
+    )
+    warnings = response.json()["warnings"]
+    assert [each["key"] for each in warnings[:MOST]] == [f"k{n}" for n in range(MOST)]
+    message = f"The list is cut: it omits {more} more with the reason `rounded`"
+    assert warnings[MOST:] == ([{"reason": "rounded", "message": message}] if more else [])

@@ -44,11 +44,10 @@ _decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 async def read(request: HttpRequest) -> Batch:
     """Return the body, once it has its turn. Raises DRF's exceptions, and `WriteRefused`."""
-    parsers.refuse_options(request)
     conditions.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
     text = parsers.body(request, MAX_BATCH)
     await turns.take(len(text), services.WriteRefused)
-    batch = parsers.decoded(text, _decode_batch)
+    batch = parsers.decoded(text, _decode_batch, Batch)
     if (batch.writes is None) == (batch.entries is None):
         raise ParseError("Invalid request body: expected either `writes` or `entries`")
     return batch
@@ -61,7 +60,8 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
             wanted = _decode_write(text)
             only_if = conditions.at_version(wanted.if_version)
         except (*_MALFORMED, ParseError) as error:
-            raise EntryFault("batch", f"invalid `writes[{index}]`: {error}", _key(text)) from None
+            problem = f"invalid `writes[{index}]`: {parsers.explained(error, _Write)}"
+            raise EntryFault("batch", problem, _key(text)) from None
         yield services.Write(
             wanted.key,
             wanted.value or msgspec.UNSET,

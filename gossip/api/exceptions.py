@@ -34,7 +34,14 @@ RETRY_AFTER = {"Retry-After": "1"}
 EXPECTED = (APIException, GossipError)
 """Errors that views raise on purpose. Any other is a bug and gets a 500 and a log line."""
 
-_BY_REASON = {"owner": 403, "unproven": 403, "unreachable": 404, "setting": 409, "tags": 413}
+_BY_REASON = {
+    "version": 400,
+    "owner": 403,
+    "unproven": 403,
+    "unreachable": 404,
+    "setting": 409,
+    "tags": 413,
+}
 """Refusals that need nothing but their status."""
 
 
@@ -102,12 +109,15 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
 
 
 def _fields(error: Exception) -> dict[str, object]:
-    """Return the copies of an unconfirmed write, or the key for which a write was refused."""
+    """Return the copies of an unconfirmed write, or the key and the reason of a refusal."""
     if isinstance(error, WriteUnconfirmed):
         return {"copies": error.copies}
+    fields: dict[str, object] = {}
     if isinstance(error, EntryFault | WriteRefused | OutOfScope) and error.key is not None:
-        return {"key": error.key}
-    return {}
+        fields["key"] = error.key
+    if isinstance(error, WriteRefused | Unavailable) and hasattr(error, "reason"):
+        fields["reason"] = error.reason
+    return fields
 
 
 def _has_precondition(request: HttpRequest) -> bool:

@@ -26,7 +26,6 @@ def is_form(request: HttpRequest) -> bool:
 
 def write(request: HttpRequest) -> parsers.Write:
     """Return the write, whose value is a text. Raises DRF's exceptions."""
-    parsers.refuse_options(request)
     body = parsers.raw_body(request)
     if body.lstrip().startswith(b"{"):
         # curl declares every body as a form unless it is told otherwise.

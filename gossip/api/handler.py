@@ -39,6 +39,9 @@ BODIES: Final = 32 * 1_048_576
 """Bytes of all bodies under way: more batches than get their turn in time (`gossip.api.turns`)."""
 _UPLOAD: Final = "gossip.upload"
 """The key in `META` by which the end of the chain finds the body."""
+RECEIVE: Final = "gossip.receive"
+"""The key in `META` of ASGI's `receive`, which returns when the client has gone. This handler
+cancels no view then, so a long poll must watch it."""
 
 
 class ApiHandler(ASGIHandler):
@@ -63,7 +66,7 @@ class ApiHandler(ASGIHandler):
         most = MAX_BATCH if _takes_many(scope) else MAX_BODY
         with Upload(scope, receive, most, self._budget) as upload:
             try:
-                response = await self._respond(scope, upload)
+                response = await self._respond(scope, upload, receive)
             except asyncio.CancelledError:
                 # A server that ends cancels its last requests, and would answer them with 500.
                 await self.send_response(self._readable(scope, _stopping(scope)), send)
@@ -74,7 +77,7 @@ class ApiHandler(ASGIHandler):
             # A write goes on when its client has gone. A stream ends, because nobody reads it.
             await (_send_while_connected(sending, receive) if response.streaming else sending)
 
-    async def _respond(self, scope: Scope, upload: Upload) -> HttpResponseBase:
+    async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
         set_script_prefix(get_script_prefix(scope))
         # Django looks there for the views of errors as well.
         set_urlconf(self._urlconf or settings.ROOT_URLCONF)
@@ -82,6 +85,7 @@ class ApiHandler(ASGIHandler):
         if request is None:
             return self._readable(scope, failure(400, "The query string is not valid UTF-8"))
         request.META[_UPLOAD] = upload
+        request.META[RECEIVE] = receive
         response: HttpResponseBase = await self._chain(request)
         return response
 

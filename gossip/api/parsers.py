@@ -13,8 +13,10 @@ import msgspec
 from django.http import HttpRequest
 from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
+from gossip.api import options
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
 from gossip.core.replica.values import depth_exceeds
+from gossip.core.spelling import suggestion
 from gossip.services import LIMITS
 from gossip.utils.texts import Undecodable, utf8
 
@@ -23,21 +25,12 @@ ENVELOPE = 4_096
 MAX_BODY = LIMITS.value + ENVELOPE
 NOT_JSON = "The body must have Content-Type: application/json"
 
-OPTIONS = {
-    "ttl": "`PUT`, and a field in the body of `POST`",
-    "ifVersion": "`PUT` and `DELETE`, and a field in the body of `POST`",
-    "copies": "`PUT` and `DELETE` of a key, and a field in the body of a write or a batch",
-    "prefix": "`GET /gossip/data`, `/gossip/state` and `/gossip/export`",
-    "after": "`GET /gossip/data` and `/gossip/state`",
-    "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
-}
-"""The query parameters of the data, and the requests that take each."""
-
 T = TypeVar("T")
 CopiesField: TypeAlias = int | float | str | msgspec.UnsetType
 """`copies` in a request. The services check its value."""
 
 _is_count = re.compile(r"[0-9]{1,18}").fullmatch
+_unknown_field = re.compile(r"unknown field `([^`]*)`").search
 _unit = re.compile(rb"%[0-9A-Fa-f]{2}|.", re.DOTALL).finditer
 # Skips plain text, whole surrogate pairs and other escapes, and finds half a pair.
 # The atomic group is for early releases of Python 3.11, whose `*+` misplaces the end of a failed
@@ -127,11 +120,10 @@ def body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
 
 def write(request: HttpRequest) -> Write:
     """Return the body of `POST /gossip/data`."""
-    refuse_options(request)
     text = body(request)
     if depth_exceeds(text, LIMITS.depth + 1):
         raise ParseError(f"The value is nested deeper than {LIMITS.depth}")
-    return decoded(text, _decode_write)
+    return decoded(text, _decode_write, Write)
 
 
 def text(request: HttpRequest) -> str:
@@ -139,31 +131,31 @@ def text(request: HttpRequest) -> str:
     return decoded(body(request), _decode_text)
 
 
-def decoded(text: bytes, decode: Callable[[bytes], T]) -> T:
-    """Return what a decoder of msgspec makes of a body."""
+def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Struct]) -> T:
+    """Return what a decoder of msgspec makes of a body. `shapes` are those of `explained`."""
     try:
         return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ParseError(f"Invalid request body: {error}") from None
+        raise ParseError(f"Invalid request body: {explained(error, *shapes)}") from None
     except RecursionError:
         raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
 
 
-def terms(request: HttpRequest, *allowed: str) -> Terms:
-    """Return the options of a write in the query; others than `allowed` are refused."""
-    refuse_options(request, *allowed)
+def explained(error: Exception, *shapes: type[msgspec.Struct]) -> str:
+    """Return a decoder's error as text, with the field of `shapes` that an unknown one meant."""
+    found = _unknown_field(str(error))
+    known = [name for shape in shapes for name in shape.__struct_encode_fields__]
+    return f"{error}{suggestion(found[1], known) if found and found[1] not in known else ''}"
+
+
+def terms(request: HttpRequest) -> Terms:
+    """Return the options of a write in the query."""
     return Terms(ttl=number(request.GET, "ttl"), if_version=number(request.GET, "ifVersion"))
 
 
-def refuse_options(request: HttpRequest, *allowed: str) -> None:
-    """Refuse options that only other requests take: a client that sends one relies on it.
-
-    Names that no request takes are ignored.
-    """
-    query = request.GET if request.META.get("QUERY_STRING") else ()
-    for name, use in OPTIONS.items():
-        if name in query and name not in allowed:
-            raise ParseError(f"`{name}` is no option of this request: it is one of {use}")
+def refuse_options(request: HttpRequest) -> None:
+    """Refuse every option in the query."""
+    options.check(request, ())
 
 
 def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:

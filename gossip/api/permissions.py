@@ -110,10 +110,13 @@ class Guard:
 
 
 def guarded(
-    view: Callable[..., Any], needs: Mapping[str, Need], headers: Mapping[str, str] | None = None
+    view: Callable[..., Any],
+    needs: Mapping[str, Need],
+    headers: Mapping[str, str] | None = None,
+    guard_class: type[Guard] = Guard,
 ) -> View:
     """Return the view behind a `Guard`, which `guard_of` finds."""
-    guard = Guard(needs, headers or {})
+    guard = guard_class(needs, headers or {})
 
     @wraps(view)
     async def checked(request: HttpRequest, **arguments: str) -> HttpResponseBase:

@@ -7,32 +7,27 @@ one that they get when they are written.
 import json
 import re
 from base64 import b64decode
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, NoReturn, TypeAlias
 
 import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.losses import Reason, losses
 from gossip.core.replica.values import normalise
+from gossip.core.spelling import meant
 from gossip.core.wire import fields
-from gossip.core.wire.decoding import decode_entry
+from gossip.core.wire.exported import CAUSES, FIELDS, NO_VALUE, decode_line, refuse_unknown
 from gossip.formats import export
-from gossip.formats.recognizing import ENTRY_FIELDS, Format, recognize
+from gossip.formats.keys import NamedKeys
+from gossip.formats.recognizing import Format, recognize
 from gossip.formats.scanning import ArchiveFault, Scanner, Value, refuse
 
 Placed: TypeAlias = tuple[int, Entry]
 """An entry, after the line at which it begins."""
-
-_CAUSES: Final = {
-    "entry": "a text is not valid Unicode, or a number is out of range",
-    "version": "`version` must be a whole number from 1 to 2^53 - 1",
-    "expiry": "`expiresAt` must be a whole number of milliseconds since 1970",
-    "deleted-value": "it has both `value` and `deleted`",
-}
-"""For those faults of `decode_entry` that have only a word."""
 
 _has_surrogate = re.compile(r"[\ud800-\udfff]").search
 
@@ -63,6 +58,8 @@ class Reader:
         self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
         """What the file holds beside entries, counted by kind."""
+        self.changed = defaultdict[Reason, NamedKeys](NamedKeys)
+        """The keys whose values lose something."""
 
     def __iter__(self) -> Iterator[Placed]:
         read = {
@@ -97,9 +94,9 @@ class Reader:
             if _is_last(item):
                 refuse(item.line, "it ends an export, but the first line of that is missing")
             if self._wants(key := _key(_object(item), item.line), item.line):
-                if unknown := item.data.keys() - ENTRY_FIELDS:
-                    _refuse_key(item, key, f"`{min(unknown)[:40]}` is no field of an entry")
-                _check_deleted(key, item)
+                _check_names(key, item, item.data)
+                if "value" not in item.data and item.data.get("deleted") is not True:
+                    _refuse_key(item, key, NO_VALUE)
                 yield item.line, self._described(key, item)
 
     def _object(self) -> Iterator[Placed]:
@@ -154,6 +151,9 @@ class Reader:
             if self._wants(key, item.line):
                 if not _object(item).keys() & {"value", "version"}:
                     _refuse_key(item, key, "it has neither `value` nor `version`")
+                # Legacy nodes may keep fields of their own, so only near misses are refused.
+                others = (name for name in item.data if name not in FIELDS)
+                _check_names(key, item, (name for name in others if meant(name, FIELDS)))
                 yield item.line, self._described(key, item)
 
     def _inside(self, *wanted: str) -> Iterator[str]:
@@ -182,14 +182,15 @@ class Reader:
         return True
 
     def _versioned(self, key: str, item: Value) -> Entry:
-        _check_deleted(key, item)
         try:
-            entry = decode_entry(item.text.encode(), self._limits)
+            entry = decode_line(item.text.encode(), self._limits)
         except EntryFault as fault:
-            _refuse_key(item, key, _CAUSES.get(fault.reason, str(fault)))
+            _refuse_key(item, key, str(fault))
         if entry.version > self._latest:
             problem = f"version {entry.version} lies too far ahead of this machine's clock"
             _refuse_key(item, key, problem)
+        if entry.value is not None:
+            self._note_losses(key, _value_text(key, item), entry.value)
         return entry
 
     def _described(self, key: str, item: Value) -> Entry:
@@ -199,18 +200,20 @@ class Reader:
         given = item.data.get("expiresAt")
         expires_at = None if given is None else fields.integer(given)
         if given is not None and expires_at is None:
-            _refuse_key(item, key, _CAUSES["expiry"])
-        try:
-            text = bytes(msgspec.json.decode(item.text, type=_Fields).value)
-        except (msgspec.DecodeError, RecursionError):
-            _refuse_key(item, key, _CAUSES["entry"])
-        return Entry(key, 1, self._value(key, item, text), expires_at)
+            _refuse_key(item, key, CAUSES["expiry"])
+        return Entry(key, 1, self._value(key, item, _value_text(key, item)), expires_at)
 
     def _value(self, key: str, item: Value, text: bytes) -> bytes:
         try:
-            return normalise(text, self._limits)
+            value = normalise(text, self._limits)
         except EntryFault as fault:
             _refuse_key(item, key, str(fault))
+        self._note_losses(key, text, value)
+        return value
+
+    def _note_losses(self, key: str, text: bytes, value: bytes) -> None:
+        for loss in losses(text, value):
+            self.changed[loss.reason].add(key)
 
 
 def _object(item: Value) -> dict[str, Any]:
@@ -244,10 +247,18 @@ def _check_last(last: Value, count: int, rest: Iterator[Value]) -> None:
         refuse(item.line, "it comes after the last one")
 
 
-def _check_deleted(key: str, item: Value) -> None:
-    # Between nodes this is a deletion. In a file that somebody edited it is a mistake.
-    if "value" not in item.data and item.data.get("deleted") is not True:
-        _refuse_key(item, key, "it has neither `value` nor `deleted`")
+def _check_names(key: str, item: Value, names: Iterable[str]) -> None:
+    try:
+        refuse_unknown(names)
+    except EntryFault as fault:
+        _refuse_key(item, key, str(fault))
+
+
+def _value_text(key: str, item: Value) -> bytes:
+    try:
+        return bytes(msgspec.json.decode(item.text, type=_Fields).value)
+    except (msgspec.DecodeError, RecursionError):
+        _refuse_key(item, key, CAUSES["entry"])
 
 
 def _consul_text(key: str, pair: dict[str, Any], item: Value) -> str:

@@ -6,12 +6,11 @@ from enum import StrEnum
 from itertools import islice
 from typing import Any, Final
 
+from gossip.core.wire.exported import FIELDS
 from gossip.formats.export import FORMAT
 from gossip.formats.scanning import ArchiveFault, Scanner, refuse
 
-ENTRY_FIELDS: Final = frozenset(
-    {"key", "value", "version", "expiresAt", "deleted", "timestamp", "origin", "signature"}
-)
+ENTRY_FIELDS: Final = frozenset(FIELDS)
 _MOST_NAMES: Final = 12
 """Members of the first object that are read: only a plain object has more."""
 
@@ -81,9 +80,16 @@ def _of_object(scanner: Scanner) -> Format:
         raise ArchiveFault(
             "it may be one entry or several keys: say which with --format list, consul or object"
         )
-    if names >= {"header", "kvs"}:
+    if _is_of_etcd(first):
         raise ArchiveFault("it looks like the output of etcdctl, which is no known format")
     return _of_answer(first) or Format.OBJECT
+
+
+def _is_of_etcd(first: dict[str, Any]) -> bool:
+    header = first.get("header")
+    # An empty listing has no `kvs`.
+    has_header = isinstance(header, dict) and header.keys() >= {"cluster_id", "member_id"}
+    return has_header or first.keys() >= {"header", "kvs"}
 
 
 def _of_answer(first: dict[str, Any]) -> Format | None:

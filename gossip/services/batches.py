@@ -11,8 +11,8 @@ from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.events import Copies, KeyWrite, batch_size
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
+from gossip.core.wire.exported import decode_line
 from gossip.runtime.ports import STEP
 from gossip.runtime.writers import Written
 from gossip.services import asking, listing
@@ -36,11 +36,8 @@ class Write:
     only_if: Condition | None = None
 
 
-class _Line(msgspec.Struct):
-    """What `decode_entry` does not tell of a line."""
-
-    key: str | None = None
-    deleted: bool = False
+class _Keyed(msgspec.Struct):
+    key: str
 
 
 async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
@@ -205,21 +202,16 @@ def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Ent
 
 def _decoded(line: bytes) -> Entry:
     try:
-        entry = decode_entry(line, LIMITS)
+        return decode_line(line, LIMITS)
     except EntryFault as fault:
-        problem = EntryFault(fault.reason, f"invalid entry: {fault}")
-        raise _naming(_line(line).key, problem) from None
-    if entry.deleted and not _line(line).deleted:
-        # Between nodes this is a delete. In a file that somebody edited it is a mistake.
-        raise _naming(entry.key, EntryFault("entry", "it has neither `value` nor `deleted`"))
-    return entry
+        raise _naming(_key(line), EntryFault(fault.reason, f"invalid entry: {fault}")) from None
 
 
-def _line(line: bytes) -> _Line:
+def _key(line: bytes) -> str | None:
     try:
-        return msgspec.json.decode(line, type=_Line)
+        return msgspec.json.decode(line, type=_Keyed).key
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        return _Line()
+        return None
 
 
 def _naming(key: str | None, fault: EntryFault) -> EntryFault:

@@ -1,12 +1,15 @@
 """Checks keys, topics, values, times to live and copies. Invalid ones raise `EntryFault`."""
 
+import inspect
 import math
+import warnings
 
 import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
+from gossip.core.replica.losses import losses
 from gossip.core.replica.values import normalise
 
 LIMITS = Limits()
@@ -35,8 +38,19 @@ def _checked_name(what: str, name: str) -> str:
 
 
 def value_text(value: object) -> bytes:
-    """Return the normalised JSON text of a Python object, or of JSON text as `msgspec.Raw`."""
-    return normalise(_json(value), LIMITS)
+    """Return the normalised JSON text of a Python object, or of JSON text as `msgspec.Raw`.
+
+    An integer of a Python object that is rounded causes a `RuntimeWarning`. Callers with JSON text
+    serve somebody else, and ask `losses` themselves.
+    """
+    if isinstance(value, msgspec.Raw):
+        return normalise(bytes(value), LIMITS)
+    given = _json(value)
+    text = normalise(given, LIMITS)
+    if losses(given, text):
+        # Without the number: Python remembers each text that it has warned with.
+        _warn_caller("an integer beyond 2^53 is rounded: write it as text")
+    return text
 
 
 def lifetime(ttl: float | None) -> int | None:
@@ -62,9 +76,15 @@ def checked_copies(copies: object) -> Copies | None:
     raise EntryFault("copies", f'`copies` must be an integer from 1 to {LIMITS.members}, or "all"')
 
 
+def _warn_caller(message: str) -> None:
+    """Warn at the first line outside the services."""
+    frame, level = inspect.currentframe(), 1
+    while frame is not None and frame.f_globals.get("__package__") == __package__:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, RuntimeWarning, stacklevel=level)
+
+
 def _json(value: object) -> bytes:
-    if isinstance(value, msgspec.Raw):
-        return bytes(value)
     _refuse_non_json(value, LIMITS.depth)
     try:
         return msgspec.json.encode(value)

@@ -25,6 +25,7 @@ from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.text import tell
 from gossipnode.client import (
     AnswerLost,
+    BadRequest,
     Client,
     ClientError,
     ConditionFailed,
@@ -42,12 +43,12 @@ FEW: Final = 100
 """Up to so many keys are read one by one: a listing may have a million others between them."""
 _LONGEST_TTL: Final = 3_155_760_000
 """Seconds that a node takes at most."""
-_DAMAGED: Final = "is damaged, and no peer has replaced it yet"
-"""Tells the 503 for one damaged key from that of a node that cannot answer at all."""
-_FOREIGN: Final = "belongs to the node whose id is in it"
-"""Tells the 403 for a key of another node from that for a token without the right."""
-_AHEAD: Final = "is too far ahead"
-"""Tells the 503 for a version that no node takes from all others."""
+_FORMER_TEXTS: Final = {
+    "damaged": "is damaged, and no peer has replaced it yet",
+    "owner": "belongs to the node whose id is in it",
+    "version": "is too far ahead",
+}
+"""How earlier nodes, whose responses have no `reason`, word these refusals."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -114,9 +115,9 @@ def _try_merge(client: Client, plan: Plan) -> None:
         return
     try:
         client.merge([encode_entry(Entry(key, MAX_VERSION, b"null"))], copies=1)
-    except Unavailable as error:
+    except (BadRequest, Unavailable) as error:
         # A node looks at the signature first. So this one asks for none.
-        if _AHEAD not in str(error):
+        if not _has_reason(error, "version"):
             raise
 
 
@@ -136,7 +137,7 @@ def _try_writes(client: Client, plan: Plan) -> None:
             with suppress(ConditionFailed):
                 client.batch([Write(key, None), _never(other)])
         except Refused as error:
-            if _FOREIGN not in str(error):
+            if not _has_reason(error, "owner"):
                 raise
             plan.drop_owned(owner)
 
@@ -178,7 +179,7 @@ def _compare_value(client: Client, plan: Plan, key: str) -> None:
         if client.get(key) is not None:
             plan.has_value(key)
     except Unavailable as error:
-        if _DAMAGED not in str(error):
+        if not _has_reason(error, "damaged"):
             raise
         plan.is_damaged(key)
 
@@ -186,6 +187,11 @@ def _compare_value(client: Client, plan: Plan, key: str) -> None:
 def _common_prefix(first: str, last: str) -> str:
     pairs = zip(first, last, strict=False)
     return "".join(same for same, _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
+
+
+def _has_reason(error: ClientError, reason: str) -> bool:
+    given = getattr(error, "reason", None)
+    return given == reason if given else _FORMER_TEXTS[reason] in str(error)
 
 
 def _wrote_nothing(error: BaseException) -> bool:
@@ -244,7 +250,7 @@ class _Sender:
                 for batch in in_batches(writes):
                     self._write_batch(batch)
             except Refused as error:
-                if owner is None or _FOREIGN not in str(error):
+                if owner is None or not _has_reason(error, "owner"):
                     raise
                 self._plan.drop_owned(owner)
                 self._open = 0
@@ -262,7 +268,7 @@ class _Sender:
                 if isinstance(error, ConditionFailed):
                     # Somebody has written the key since the comparison.
                     self._plan.keep(cast("str", error.key))
-                elif _DAMAGED in str(error):
+                elif _has_reason(error, "damaged"):
                     # A listing omits a damaged key, so the comparison may have missed it.
                     self._plan.is_damaged(cast("str", error.key))
                 else:

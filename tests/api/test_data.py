@@ -382,6 +382,7 @@ async def test_a_refused_write_gets_503_with_the_reason(
     assert answer.json() == {
         "success": False,
         "message": f"The write was refused ({reason}): what happened",
+        "reason": reason,
     }
 
 
@@ -391,7 +392,11 @@ async def test_a_write_of_a_key_of_another_node_gets_403(
     port.refusal = WriteRefused("owner", "it belongs to another node")
     answer = await post(client, '{"key":"@0x1/status","value":1}')
     assert answer.status_code == 403
-    assert answer.json() == {"success": False, "message": "It belongs to another node"}
+    assert answer.json() == {
+        "success": False,
+        "message": "It belongs to another node",
+        "reason": "owner",
+    }
 
 
 async def test_a_thousand_writes_can_wait_at_once_without_more_threads(

@@ -3,10 +3,18 @@
 import httpx
 import pytest
 
+from gossip.api.urls import VIEWS
 from gossip.core.replica.entries import Entry
 from tests.support.fake_port import NOW, FakePort
 
 JSON = {"Content-Type": "application/json"}
+UNRELATED = "&".join(
+    f"{name}=1"
+    for name in (
+        *("_", "t", "ts", "v", "cb", "nocache", "rand", "timestamp", "utm_source", "gclid", ""),
+        *("etag", "tab", "api-version", "apikey", "cookies", "currency", "callback", "x" * 9_000),
+    )
+)
 
 
 async def test_a_key_put_with_a_ttl_expires(client: httpx.AsyncClient, port: FakePort) -> None:
@@ -72,11 +80,88 @@ async def test_an_option_that_belongs_to_another_request_is_refused(
 
 
 async def test_unknown_parameters_are_ignored(client: httpx.AsyncClient) -> None:
-    query = "?_=1700000000&TTL=2&utm_source=x"
+    query = f"?{UNRELATED}"
     for method, path in (("POST", ""), ("PUT", "/k"), ("GET", "/k"), ("GET", ""), ("DELETE", "/k")):
         body = {"key": "k", "value": 2}
         answer = await client.request(method, f"/gossip/data{path}{query}", json=body)
         assert answer.is_success
+
+
+@pytest.mark.parametrize("path", ["peers", "history", "state", "export", "health", "data/k"])
+async def test_a_read_ignores_cache_busters(
+    client: httpx.AsyncClient, port: FakePort, path: str
+) -> None:
+    port.hold(Entry("k", NOW, b"1"))
+    assert (await client.get(f"/gossip/{path}?{UNRELATED}&version=3&Expires=5")).is_success
+
+
+async def test_probes_and_preflights_take_any_query(client: httpx.AsyncClient) -> None:
+    assert (await client.get("/healthz?limit=1")).is_success
+    assert (await client.options("/gossip/data/k?ttl=1")).is_success
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "wrong", "right"),
+    [
+        *(("GET", "peers", each, "tag") for each in ("tags", "Tag", "tag[]", "tag.role", "tga")),
+        ("GET", "peers", "state", "status"),
+        ("GET", "events", "type", "types"),
+        ("GET", "events", "keys", "key"),
+        ("GET", "messages", "topic", "prefix"),
+        ("GET", "data", "start_after", "after"),
+        *(("PUT", "data/k", each, "ttl") for each in ("TTL", "tll", "expires_at", "expiresIn")),
+        *(("PUT", "data/k", each, "ifVersion") for each in ("version", "if_version", "cas")),
+        ("DELETE", "data/k", "if-version", "ifVersion"),
+        ("DELETE", "data/k", "copy", "copies"),
+        ("PUT", "tags/k", "expires", "ttl"),
+        ("POST", "data", "if_version", "ifVersion"),
+        ("POST", "batch", "Copies", "copies"),
+    ],
+)
+async def test_a_near_miss_is_refused_with_the_right_name(
+    client: httpx.AsyncClient, port: FakePort, method: str, path: str, wrong: str, right: str
+) -> None:
+    stored = Entry("k", NOW, b"1")
+    port.hold(stored)
+    body = {"key": "k", "value": 2}
+    response = await client.request(method, f"/gossip/{path}?{wrong}=1", json=body)
+    assert response.status_code == 400
+    message = response.json()["message"]
+    assert message.startswith(f"`{wrong}` is no option of this request: ")
+    assert f"`{right}`" in message
+    assert await port.get("k") is stored
+
+
+@pytest.mark.parametrize("route", [each for each, view in VIEWS.items() if hasattr(view, "query")])
+async def test_each_option_of_each_route_is_named_for_its_typos(
+    client: httpx.AsyncClient, route: str
+) -> None:
+    fields = vars(VIEWS[route])["query"].fields
+    for name in fields:
+        typos = {name.upper(), f"{name}s", name + name[-1], name[0] + name[2] + name[1] + name[3:]}
+        for wrong in typos - {*fields}:
+            response = await client.get(f"/{route}?{wrong}=1")
+            assert f"did you mean `{name}`" in response.json()["message"]
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "right"),
+    [
+        ("data", {"key": "k", "value": 1, "if_version": 1}, "ifVersion"),
+        ("batch", {"write": []}, "writes"),
+        ("batch", {"writes": [{"key": "k", "value": 1, "expiresAt": 1}]}, "ttl"),
+        ("batch", {"writes": [{"key": "k", "deleted": True}]}, "delete"),
+        ("batch", {"entries": [{"key": "k", "value": 1, "version": 1, "ttl": 1}]}, "expiresAt"),
+        ("batch", {"entries": [{"key": "k", "value": 1, "Version": 1}]}, "version"),
+    ],
+)
+async def test_a_near_miss_in_a_body_is_refused_with_the_right_name(
+    client: httpx.AsyncClient, port: FakePort, path: str, body: object, right: str
+) -> None:
+    response = await client.post(f"/gossip/{path}", json=body)
+    assert response.status_code == 400
+    assert f"did you mean `{right}`" in response.json()["message"]
+    assert await port.get("k") is None
 
 
 async def test_the_state_is_paged_like_the_data(client: httpx.AsyncClient, port: FakePort) -> None:

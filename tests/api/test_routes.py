@@ -121,7 +121,11 @@ def views(patterns: list[URLPattern | URLResolver]) -> Iterator[Any]:
 
 async def test_the_list_has_every_method_of_every_route(port: FakePort) -> None:
     paths = {resolve(where).func: where for _, where, _, _ in REQUESTS}
-    assert set(views(get_resolver().url_patterns)) == paths.keys()
+    # tests/consul/test_access.py has such a list for the routes below /v1/.
+    ours = {
+        view for view in views(get_resolver().url_patterns) if ".consul." not in view.__module__
+    }
+    assert ours == paths.keys()
     listed = {(method, where) for method, where, _, _ in REQUESTS}
     for where in paths.values():
         for method in ("GET", "POST", "PUT", "PATCH", "DELETE"):

@@ -6,8 +6,9 @@ from typing import Any
 import httpx
 import pytest
 
+from gossip import services
 from gossip.api.warnings import MOST
-from tests.support.fake_port import NOW
+from tests.support.fake_port import NOW, FakePort
 
 JSON = {"Content-Type": "application/json"}
 WAYS = {
@@ -74,3 +75,11 @@ async def test_a_list_that_is_cut_says_so(client: httpx.AsyncClient, more: int) 
     assert [each["key"] for each in warnings[:MOST]] == [f"k{n}" for n in range(MOST)]
     message = f"The list is cut: it omits {more} more with the reason `rounded`"
     assert warnings[MOST:] == ([{"reason": "rounded", "message": message}] if more else [])
+
+
+async def test_the_services_warn_at_the_line_of_their_caller(port: FakePort) -> None:
+    with pytest.warns(RuntimeWarning, match="rounded") as caught:
+        await services.aset("k", {"id": 2**53 + 1})
+    with pytest.warns(RuntimeWarning, match="rounded") as more:
+        await services.abatch([services.Write("k", [2**64])])
+    assert [each.filename for each in (*caught, *more)] == [__file__] * 2

@@ -15,7 +15,7 @@ from gossipnode.cli.codes import Code
 from gossipnode.cli.main import main
 from gossipnode.cli.operating import BY_URL, OPERATIONS
 from gossipnode.cli.transfer import FEW
-from gossipnode.client import Client
+from gossipnode.client import BadRequest, Client
 from tests.support.asked_node import url
 from tests.support.command import Ended, Script
 from tests.support.ports import free_port
@@ -47,6 +47,27 @@ def saved(*documents: Any) -> str:
 
 def export_of(*entries: dict[str, Any]) -> list[Any]:
     return [{"format": "gossipnode-state", "release": 1}, *entries, {"entries": len(entries)}]
+
+
+@pytest.mark.parametrize("form", ["export", "list", "object"])
+def test_an_import_names_the_keys_whose_values_change(
+    run: Run, node: NodeProcess, form: str
+) -> None:
+    values = {f"{form}/big": 2**53 + 1, f"{form}/twice": {"a": 1, "b": 2}, f"{form}/fine": 10**18}
+    entries = [{"key": key, "value": value, "version": 5} for key, value in values.items()]
+    file = Path(saved(*{"export": export_of(*entries), "list": entries, "object": [values]}[form]))
+    file.write_text(file.read_text().replace('"b"', '"a"'))
+    ended = run("import", str(file), "--url", url(node))
+    rounded, repeated, _result = ended.errors.splitlines()
+    assert ended.code == Code.DONE
+    assert rounded.endswith(f"rounded, unless you write them as text: 1 key ('{form}/big')")
+    assert repeated.endswith(f"only its last value: 1 key ('{form}/twice')")
+
+
+def test_a_version_that_no_clock_reaches_is_a_bad_request(node: NodeProcess) -> None:
+    with Client(url(node)) as client, pytest.raises(BadRequest, match="in milliseconds") as raised:
+        client.merge([b'{"key":"late","value":1,"version":%d}' % 2**52])
+    assert raised.value.key == "late"
 
 
 def test_an_export_merges_by_url_with_its_versions_deletes_and_expiries(

@@ -1,6 +1,6 @@
 """The base class of all views."""
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from typing import Any, ClassVar, Final, TypeAlias
 
 from django.core.handlers.asgi import ASGIRequest
@@ -13,6 +13,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from gossip import services
+from gossip.api import options
 from gossip.api.exceptions import EXPECTED, exception_handler
 from gossip.api.permissions import Need
 from gossip.api.renderers import FirstRenderer, JSONRenderer
@@ -52,6 +53,10 @@ class NodeView(APIView):
 
     needs: ClassVar[Mapping[str, Need]] = {}
     """What each method needs. `gossip.api.urls` serves no other method."""
+    parameters: ClassVar[Mapping[str, Collection[str]]] = {}
+    """The names that each method takes in its query. `GET` takes the fields of `query`."""
+    checks_query = True
+    """Whether near misses of these names are refused. A probe takes any query."""
     tells_age = True
     """Whether the answer is data of the node, which may be old in another process."""
     marked = True
@@ -67,6 +72,8 @@ class NodeView(APIView):
         try:
             handler: Handler = getattr(self, (request.method or "").lower())
             self.initial(self.request, *args, **kwargs)
+            if request.META.get("QUERY_STRING"):
+                self._check_query(request)
             response = await handler(self.request, *args, **kwargs)
             if isinstance(response, Response):
                 response = _rendered(self.finalize_response(self.request, response))
@@ -96,6 +103,15 @@ class NodeView(APIView):
 
     def get_exception_handler(self) -> Callable[..., HttpResponse | None]:
         return exception_handler
+
+    def _check_query(self, request: HttpRequest) -> None:
+        # A preflight has the query of another request.
+        if request.method == "OPTIONS" or not self.checks_query:
+            return
+        if request.method in {"GET", "HEAD"} and (query := getattr(self, "query", None)):
+            options.check(request, query.fields)
+        else:
+            options.check(request, self.parameters.get(request.method or "", ()))
 
 
 def _rendered(response: Response) -> HttpResponse:

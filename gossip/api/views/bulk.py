@@ -30,7 +30,7 @@ class BatchView(NodeView):
         copies = parsers.given(batch.copies)
         if batch.writes is None:
             demand_all(request)
-            merged = await amerge_counted(batch.entries or (), copies)
+            merged = await _merge(batch.entries or (), copies)
             changed = warnings.about(batches.merged_values(batch.entries or ()))
             return acknowledged(merged, newer=merged.result, **changed)
         # One more than the limit is enough for the refusal.
@@ -55,13 +55,23 @@ class ExportView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries and tombstones, as the file that `gossipnode export` writes."""
-        parsers.refuse_options(request, *self.query.fields)
         found = await begin(
             scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
         )
         if damaged := (await services.aoverview()).damaged:
             raise services.Unavailable(f"the export would lack keys that are damaged: {damaged}")
         return chunked(_lines(found), "application/x-ndjson")
+
+
+async def _merge(lines: Iterable[msgspec.Raw], copies: object) -> services.Written[int]:
+    try:
+        return await amerge_counted(lines, copies)
+    except services.WriteRefused as refusal:
+        if refusal.reason != "clock" or refusal.key is None:
+            raise
+        # The version is a thousand years ahead: no clock is to blame, and no retry helps.
+        why = f"{refusal}: a version is a time in milliseconds since 1970"
+        raise services.WriteRefused("version", why, refusal.key) from None
 
 
 def _result(write: services.Write, entry: Entry | None) -> dict[str, object]:

@@ -38,7 +38,6 @@ class DataView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All keys with a value, in their order."""
-        parsers.refuse_options(request, *self.query.fields)
         found = scopes.slices(rights_of(request), **self.query.read(request))
         return stream(b'{"success":true,"data":{', await begin(found), _value_member, b"}}")
 
@@ -56,10 +55,13 @@ class KeyView(NodeView):
     """`/gossip/data/:key`."""
 
     needs: ClassVar = {"GET": Need.READ, "PUT": Need.WRITE, "DELETE": Need.WRITE}
+    parameters: ClassVar = {
+        "PUT": ("ttl", "ifVersion", "copies"),
+        "DELETE": ("ifVersion", "copies"),
+    }
 
     async def get(self, request: Request, key: str) -> HttpResponseBase:
         """Read a key."""
-        parsers.refuse_options(request)
         name = services.checked_key(parsers.key_in_path(request, key))
         demand(request, "read", name)
         entry = await services.aget(name)
@@ -75,7 +77,7 @@ class KeyView(NodeView):
 
     async def put(self, request: Request, key: str) -> HttpResponseBase:
         """Write a key: the body is the value."""
-        terms = parsers.terms(request, "ttl", "ifVersion", "copies")
+        terms = parsers.terms(request)
         only_if = conditions.condition(request, terms.if_version)
         name = parsers.key_in_path(request, key)
         demand(request, "write", name)
@@ -85,7 +87,7 @@ class KeyView(NodeView):
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
-        terms = parsers.terms(request, "ifVersion", "copies")
+        terms = parsers.terms(request)
         only_if = conditions.condition(request, terms.if_version)
         name = services.checked_key(parsers.key_in_path(request, key))
         demand(request, "write", name)
@@ -99,9 +101,8 @@ class AsideView(NodeView):
 
     needs: ClassVar = {"GET": Need.READ}
 
-    async def get(self, request: Request) -> HttpResponseBase:
+    async def get(self, _request: Request) -> HttpResponseBase:
         """Always empty: a node defers no update."""
-        parsers.refuse_options(request)
         return Response({"success": True, "aside": []}, headers=_DEPRECATED)
 
 
@@ -112,7 +113,6 @@ class AsideKeyView(NodeView):
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Always 404: a node defers no update."""
-        parsers.refuse_options(request)
         name = services.checked_key(parsers.key_in_path(request, key))
         demand(request, "write", name)
         return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
@@ -127,7 +127,6 @@ class StateView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries with their versions; a deleted key has no value."""
-        parsers.refuse_options(request, *self.query.fields)
         found = await begin(
             scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
         )

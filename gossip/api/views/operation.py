@@ -19,6 +19,7 @@ class AliveView(NodeView):
     """`/healthz`."""
 
     needs: ClassVar = {"GET": Need.PROBE}
+    checks_query = False
     tells_age = False
     marked = False
 
@@ -31,6 +32,7 @@ class ReadyView(NodeView):
     """`/readyz`."""
 
     needs: ClassVar = {"GET": Need.PROBE}
+    checks_query = False
     tells_age = False
     marked = False
 
@@ -64,6 +66,7 @@ class LinkView(NodeView):
     """`/ws` without an upgrade; with one, it is a link of a peer and does not get here."""
 
     needs: ClassVar = {"GET": Need.PROBE}
+    checks_query = False
     tells_age = False
     marked = False
 

@@ -17,9 +17,8 @@ class TagsView(NodeView):
 
     needs: ClassVar = {"GET": Need.READ}
 
-    async def get(self, request: Request) -> HttpResponseBase:
+    async def get(self, _request: Request) -> HttpResponseBase:
         """The tags of this node."""
-        parsers.refuse_options(request)
         return success(tags=await services.atags())
 
 
@@ -27,10 +26,11 @@ class TagView(NodeView):
     """`/gossip/tags/:name`."""
 
     needs: ClassVar = {"PUT": Need.TAGS, "DELETE": Need.TAGS}
+    parameters: ClassVar = {"PUT": ("ttl",)}
 
     async def put(self, request: Request, name: str) -> HttpResponseBase:
         """Set a tag of this node: the body is its value."""
-        ttl = parsers.terms(request, "ttl").lifetime
+        ttl = parsers.terms(request).lifetime
         conditions.refuse(request, "A tag takes no condition")
         name = parsers.key_in_path(request, name)
         demand(request, "tags", name)
@@ -39,7 +39,6 @@ class TagView(NodeView):
 
     async def delete(self, request: Request, name: str) -> HttpResponseBase:
         """Remove a tag of this node."""
-        parsers.refuse_options(request)
         conditions.refuse(request, "A tag takes no condition")
         name = parsers.key_in_path(request, name)
         demand(request, "tags", name)

@@ -3,37 +3,24 @@
 import sys
 import time
 from collections import Counter
+from collections.abc import Mapping
 from typing import Final
 
 from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.losses import Reason
 from gossip.core.replica.owners import owner_of
+from gossip.formats.keys import NamedKeys, counted
 from gossip.formats.spool import Spool
 from gossip.management.transfer.options import Options
 from gossip.utils.escaping import in_line
 
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
-_NAMED: Final = 100
-"""Damaged keys that a message names."""
-
-
-class DamagedKeys:
-    """Counts damaged keys, and keeps the first for a message."""
-
-    def __init__(self) -> None:
-        self.count = 0
-        self._names: list[str] = []
-
-    def add(self, key: str | None) -> None:
-        """Count a key; None is one that cannot be read."""
-        self.count += 1
-        if self.count <= _NAMED:
-            self._names.append("an unreadable key" if key is None else repr(key))
-
-    def __str__(self) -> str:
-        more = f" and {self.count - _NAMED:,} more" if self.count > _NAMED else ""
-        return f"{_keys(self.count)} ({', '.join(self._names)}{more})"
+_LOSSES: Final[dict[Reason, str]] = {
+    "rounded": "integers beyond 2^53 are rounded, unless you write them as text",
+    "repeated_name": "a name that is repeated in an object keeps only its last value",
+}
 
 
 class Plan:
@@ -47,8 +34,8 @@ class Plan:
         """Whether the entries keep their versions. Otherwise their values are written anew."""
         self.left_out = Counter[str]()
         """What the source holds and the import does not write, counted by kind."""
-        self.damaged_in_source = DamagedKeys()
-        self._damaged_at_node = DamagedKeys()
+        self.damaged_in_source = NamedKeys()
+        self._damaged_at_node = NamedKeys()
         self._source = source
         self._began = int(time.time() * 1_000)
         self._kept = 0
@@ -107,7 +94,7 @@ class Plan:
         if self.merges:
             parts = [f"would import {count + self._kept:,} entries: {count:,} are newer"]
         else:
-            told = f"would write {_keys(count)} from {self._source}"
+            told = f"would write {counted(count)} from {self._source}"
             told += f", {self._replaced:,} of which have a value" if self._replaced else ""
             parts = [told, *self._notes()]
         return self._result(*parts, "this dry run wrote nothing")
@@ -118,7 +105,7 @@ class Plan:
         Raises it as a `GossipError` if damaged keys were left out: a script must notice that.
         """
         if not self.merges:
-            return self._result(f"wrote {_keys(changed)} from {self._source}", *self._notes())
+            return self._result(f"wrote {counted(changed)} from {self._source}", *self._notes())
         if changed < len(self.spool):
             # A line of its own: scripts read the result of a merge from the last one.
             sys.stderr.write("gossipnode: a merge undoes no later write or delete: see --restore\n")
@@ -144,5 +131,7 @@ class Plan:
         return notes
 
 
-def _keys(count: int) -> str:
-    return "1 key" if count == 1 else f"{count:,} keys"
+def warn_of_changes(changed: Mapping[Reason, NamedKeys]) -> None:
+    """Name the keys of a source whose values a node cannot hold as they are."""
+    for reason, keys in changed.items():
+        sys.stderr.write(f"gossipnode: warning: {_LOSSES[reason]}: {keys}\n")

@@ -18,7 +18,7 @@ from gossip.formats.scanning import ArchiveFault
 from gossip.formats.spool import Spool
 from gossip.management.transfer.backups import Damaged, backup_entries, database_of
 from gossip.management.transfer.options import STANDARD, Options
-from gossip.management.transfer.plan import Plan
+from gossip.management.transfer.plan import Plan, warn_of_changes
 from gossip.management.transfer.progress import Progress
 from gossip.utils.texts import Undecodable, lines
 
@@ -80,6 +80,7 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> Plan:
     for line, entry in Progress("read").through(reader):
         plan.add(entry, line)
     plan.left_out.update(reader.left_out)
+    warn_of_changes(reader.changed)
     return plan
 
 

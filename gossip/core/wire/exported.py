@@ -1,0 +1,56 @@
+"""Reads a line of an export, in a file or in a batch.
+
+Peers may send fields that we do not know, and a delete without `deleted`. In a line that somebody
+has edited, both are mistakes.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from gossip.core.errors import EntryFault
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import Entry
+from gossip.core.spelling import suggestion
+from gossip.core.wire.decoding import decode_entry
+from gossip.core.wire.fields import MALFORMED, WireEntry
+
+FIELDS: Final = WireEntry.__struct_encode_fields__
+NO_VALUE: Final = "it has neither `value` nor `deleted`"
+CAUSES: Final = {
+    "entry": "a text is not valid Unicode, or a number is out of range",
+    "key": f"`key` must be a text of 1 to {Limits().key} bytes",
+    "version": "`version` must be a whole number from 1 to 2^53 - 1",
+    "expiry": "`expiresAt` must be a whole number of milliseconds since 1970",
+    "deleted-value": "it has both `value` and `deleted`",
+}
+"""For those faults of `decode_entry` that have only a word."""
+
+_KNOWN: Final = frozenset(FIELDS)
+_decode_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+
+
+def decode_line(line: bytes, limits: Limits) -> Entry:
+    """Read and normalise one entry. Raises `EntryFault`, whose text says what to correct."""
+    try:
+        members = _decode_members(line)
+    except MALFORMED as error:
+        raise EntryFault("entry", f"it is no valid JSON object: {error}") from None
+    refuse_unknown(members)
+    if bytes(members.get("key", b""))[:1] != b'"':
+        raise EntryFault("entry", CAUSES["key"])
+    if "value" not in members and bytes(members.get("deleted", b"")) != b"true":
+        raise EntryFault("entry", NO_VALUE)
+    try:
+        return decode_entry(line, limits)
+    except EntryFault as fault:
+        raise EntryFault(fault.reason, CAUSES.get(fault.reason, str(fault))) from None
+
+
+def refuse_unknown(names: Iterable[str]) -> None:
+    """Raise `EntryFault` for the first name that is no field of an entry."""
+    for name in names:
+        if name not in _KNOWN:
+            problem = f"`{name[:40]}` is no field of an entry{suggestion(name, FIELDS)}"
+            raise EntryFault("entry", problem)

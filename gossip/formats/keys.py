@@ -1,0 +1,29 @@
+"""Keys in the messages of an import."""
+
+from typing import Final
+
+_NAMED: Final = 100
+"""Keys that a message names."""
+
+
+class NamedKeys:
+    """Counts keys, and keeps the first for a message."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self._names: list[str] = []
+
+    def add(self, key: str | None) -> None:
+        """Count a key; None is one that cannot be read."""
+        self.count += 1
+        if self.count <= _NAMED:
+            self._names.append("an unreadable key" if key is None else repr(key))
+
+    def __str__(self) -> str:
+        more = f" and {self.count - _NAMED:,} more" if self.count > _NAMED else ""
+        return f"{counted(self.count)} ({', '.join(self._names)}{more})"
+
+
+def counted(count: int) -> str:
+    """Return "1 key", or "2 keys"."""
+    return "1 key" if count == 1 else f"{count:,} keys"

@@ -166,7 +166,14 @@ class Blocking(Generic[T]):
 
 
 def _topics(prefix: str, *, internal: bool = False) -> Topics:
-    return Topics(prefix and checked_topic(prefix), internal)
+    return Topics(_audible(prefix) if prefix else "", internal)
+
+
+def _audible(topic: str) -> str:
+    """Return this topic or prefix if a listener can get it. Raises `EntryFault`."""
+    if checked_topic(topic).startswith(REPLIES):
+        raise EntryFault("topic", f"topics under {REPLIES} are for replies: no listener gets them")
+    return topic
 
 
 def _check_wait(wait: float) -> None:
@@ -176,7 +183,7 @@ def _check_wait(wait: float) -> None:
 
 def _query(topic: str, value: object, to: str | None, wait: float) -> posts.Outgoing:
     _check_wait(wait)
-    query = checked_message(topic, value, to, REPLIES + secrets.token_hex(8))
+    query = checked_message(_audible(topic), value, to, REPLIES + secrets.token_hex(8))
     return replace(query, timeout=ceil(wait * 1000))
 
 

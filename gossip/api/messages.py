@@ -53,7 +53,6 @@ class Sending(NamedTuple):
 
 async def read(request: HttpRequest) -> Sending:
     """Return the body. Raises DRF's exceptions, and `SendRefused`."""
-    parsers.refuse_options(request)
     conditions.refuse(request, "A message takes no condition")
     for name in _Single.__struct_fields__:
         # An ignored `?to=` would send the message to all.
@@ -62,8 +61,9 @@ async def read(request: HttpRequest) -> Sending:
     text = parsers.body(request, MAX_BATCH)
     await turns.take(len(text), services.SendRefused)
     if parsers.decoded(text, _decode_form).messages:
-        return Sending(list(map(_outgoing, parsers.decoded(text, _decode_several).messages)))
-    single = parsers.decoded(text, _decode_single)
+        several = parsers.decoded(text, _decode_several, _Several, _Message)
+        return Sending(list(map(_outgoing, several.messages)))
+    single = parsers.decoded(text, _decode_single, _Single)
     wait = None if isinstance(single.wait, msgspec.UnsetType) else single.wait
     return Sending([_outgoing(single)], wait)
 

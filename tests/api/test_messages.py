@@ -81,6 +81,11 @@ async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
     assert listener.events[-1].data["reason"] == "stopping"
 
 
+async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient) -> None:
+    response = await client.post(PATH, json=NEWS | {"value": 2**53 + 1})
+    assert (response.status_code, len(response.json()["warnings"])) == (202, 1)
+
+
 async def test_messages_never_show_among_the_events(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
@@ -111,6 +116,8 @@ async def test_several_messages_are_sent_in_order_and_may_exceed_the_size_of_one
         (NEWS | {"to": ""}, 400, "addressee"),
         (NEWS | {"to": "0xnobody"}, 404, "0xnobody"),
         (NEWS | {"to": "0xnobody", "wait": 1}, 404, "0xnobody"),
+        (NEWS | {"topic": "_reply/1", "wait": 1}, 400, "for replies"),
+        (NEWS | {"wiat": 1}, 400, "`wait`"),
         (NEWS | {"wait": 0}, 400, "wait"),
         (NEWS | {"wait": None}, 400, "wait"),
         (NEWS | {"wait": LONGEST_WAIT + 1}, 400, "wait"),

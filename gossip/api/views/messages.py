@@ -1,15 +1,16 @@
 """Messages and queries to the members, and the messages that this node gets."""
 
-from typing import ClassVar
+from typing import ClassVar, cast
 
+import msgspec
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import messages
+from gossip.api import messages, warnings
 from gossip.api.permissions import Need, demand, rights_of
 from gossip.api.responses import empty, success
-from gossip.api.serializers import MessagesQuerySerializer
+from gossip.api.serializers import MessagesQuerySerializer, StreamQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.api.views.events import HEADERS, event_stream
 from gossip.services.listening import is_reply
@@ -20,6 +21,7 @@ class MessagesView(NodeView):
 
     needs: ClassVar = {"GET": Need.LISTEN, "POST": Need.SEND}
     query = MessagesQuerySerializer()
+    parameters: ClassVar = {"POST": tuple(StreamQuerySerializer().fields)}
     tells_age = False
 
     async def get(self, request: Request) -> HttpResponseBase:
@@ -39,7 +41,8 @@ class MessagesView(NodeView):
                 demand(request, "send", message.topic)
         if sending.wait is None:
             await services.asend_many(sending.messages)
-            return success(status=202, sent=len(sending.messages))
+            values = ((None, cast("msgspec.Raw", each.value), None) for each in sending.messages)
+            return success(status=202, sent=len(sending.messages), **warnings.about(values))
         query = self.query.read(request)
         replies = messages.replies(
             sending.messages[0], sending.wait, query["heartbeat"], rights, beats=query["beats"]

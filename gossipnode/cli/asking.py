@@ -1,20 +1,19 @@
-"""Shared by all commands that ask a node: the options for it, and the exit codes of errors."""
+"""The options that several commands share, and the completion of keys."""
 
-import logging
+import os
 import re
 import shlex
-from collections.abc import Iterator
-from contextlib import contextmanager
 from itertools import islice
 from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 
 import typer
 
+from gossip import __version__
 from gossipnode.cli.codes import Code, Failure
-from gossipnode.cli.text import tell
+from gossipnode.cli.text import say
 
 if TYPE_CHECKING:
-    from gossipnode.client import Client, Copies
+    from gossipnode.client import Copies
 
 Url: TypeAlias = Annotated[
     str | None,
@@ -31,21 +30,6 @@ Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print JSON, an ob
 COPIES: Final = "Wait until so many nodes, or `all`, have it on their disks."
 CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
 
-_MEANING: Final = {
-    "BadRequest": Code.USAGE,
-    "KeyMissing": Code.NOT_FOUND,
-    "MemberMissing": Code.NOT_FOUND,
-    "ConditionFailed": Code.CONDITION,
-    "Unreachable": Code.UNREACHABLE,
-    "Unavailable": Code.UNREACHABLE,
-    "Congested": Code.UNREACHABLE,
-    "Refused": Code.REFUSED,
-    "StateFull": Code.REFUSED,
-    "AnswerLost": Code.UNKNOWN,
-    "Unconfirmed": Code.UNCONFIRMED,
-    "WaitTimeout": Code.TIMEOUT,
-}
-"""Exit codes by the class names of errors: the classes would load the client too early."""
 OFFERED: Final = 50
 """Keys that completion offers at once."""
 PATIENCE: Final = 1.0
@@ -85,32 +69,21 @@ def parsed_copies(given: str | None) -> "Copies | None":
     raise Failure(f"--copies takes a whole number from 1, or `all`, not {given!r}", Code.USAGE)
 
 
-@contextmanager
-def node(url: str | None, token: str | None) -> Iterator["Client"]:
-    """Yield the client of a node; its errors end the command."""
-    from gossipnode.client import Client, ClientError
-
-    try:
-        with Client(url, token) as client:
-            yield client
-    except ClientError as error:
-        raise Failure(str(error), _MEANING.get(type(error).__name__, Code.FAILED)) from error
-
-
-class _Told(logging.Handler):
-    """Prints warnings of the client in the form of our own."""
-
-    def emit(self, record: logging.LogRecord) -> None:
-        tell(record.getMessage())
-
-
-@contextmanager
-def telling_of_breaks() -> Iterator[None]:
-    """Print a line whenever the client has to connect again."""
-    log = logging.getLogger("gossipnode.client")
-    log.addHandler(_Told())
-    try:
-        yield
-    finally:
-        # The thread of `--debounce` would report that the client closes its connection.
-        log.disabled = True
+def global_options(
+    ctx: typer.Context,
+    version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False,
+    # Without `envvar`: some commands must tell the option from the variable.
+    url: Annotated[
+        str | None, typer.Option(help="Of the node, or several with commas; see GOSSIP_URL.")
+    ] = None,
+    token: Annotated[str | None, typer.Option(help="For the node; see GOSSIP_TOKEN.")] = None,
+) -> None:
+    """Run a node of gossipnode, and ask any node."""
+    # The options of each command read these variables.
+    given = {"GOSSIP_URL": url, "GOSSIP_TOKEN": token}
+    os.environ.update({name: text for name, text in given.items() if text})
+    if version:
+        say(__version__)
+        raise typer.Exit
+    if ctx.invoked_subcommand is None:
+        say(ctx.get_help())

@@ -1,9 +1,12 @@
 """Gathers the changes of `watch --debounce` into bursts."""
 
+import math
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Generic, TypeVar
+
+from gossipnode.cli.text import tell
 
 LONGEST_QUIET: Final = 3_600.0
 """Seconds of the longest `--debounce`: a greater number was probably meant as milliseconds."""
@@ -22,41 +25,61 @@ class Bursts(Generic[T]):
     caller handles a burst, so all changes of that time form the next one.
     """
 
-    def __init__(self, items: Iterable[T], subject: Callable[[T], str], quiet: float) -> None:
+    def __init__(self, subject: Callable[[T], str], quiet: float) -> None:
         """A burst ends when no item came for `quiet` seconds."""
-        self._items = items
         self._subject = subject
         self._quiet = quiet
         self._changed = threading.Condition()
         self._burst: dict[str, T] = {}
         self._first = self._last = 0.0
+        self._due = math.inf
+        """When the next burst begins, even if no item comes."""
+        self._failed: list[T] = []
         self._has_ended = False
         self._error: Exception | None = None
 
-    def __iter__(self) -> Iterator[list[T]]:
+    def of(self, items: Iterable[T]) -> Iterator[list[T]]:
         """Yield the bursts. An error of the items is raised after the last one."""
-        threading.Thread(target=self._gather, daemon=True).start()
-        while burst := self._next():
+        threading.Thread(target=self._gather, args=(items,), daemon=True).start()
+        while (burst := self._next()) is not None:
             yield burst
         if self._error is not None:
             raise self._error
 
-    def _next(self) -> list[T]:
+    def schedule(self, after: float = 0.0, failed: Iterable[T] = ()) -> None:
+        """Yield a burst in so many seconds at the latest, even an empty one.
+
+        It begins with the `failed` items, unless it has later ones of their subjects.
+        """
         with self._changed:
-            self._changed.wait_for(lambda: self._burst or self._has_ended)
+            self._due = time.monotonic() + after
+            self._failed.extend(failed)
+            self._changed.notify_all()
+
+    def _next(self) -> list[T] | None:
+        with self._changed:
             while not self._has_ended and len(self._burst) < MOST and (left := self._left()) > 0:
-                self._changed.wait(left)
-            burst, self._burst = self._burst, {}
-            self._changed.notify()
-        return list(burst.values())
+                self._changed.wait(min(left, threading.TIMEOUT_MAX))
+            if self._has_ended and not self._burst:
+                return None
+            again = [item for item in self._failed if self._subject(item) not in self._burst]
+            burst = [*again, *self._burst.values()]
+            if len(burst) > MOST:
+                # Only a program that keeps failing gets here.
+                tell(f"the oldest {len(burst) - MOST:,} changes are not repeated")
+            self._burst, self._failed, self._due = {}, [], math.inf
+            self._changed.notify_all()
+        return burst[-MOST:]
 
     def _left(self) -> float:
+        if not self._burst:
+            return self._due - time.monotonic()
         end = min(self._last + self._quiet, self._first + LONGEST_BURST * self._quiet)
         return end - time.monotonic()
 
-    def _gather(self) -> None:
+    def _gather(self, items: Iterable[T]) -> None:
         try:
-            for item in self._items:
+            for item in items:
                 self._add(item)
         except Exception as error:  # noqa: BLE001  # the caller's thread raises it
             self._error = error

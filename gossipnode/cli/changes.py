@@ -1,21 +1,29 @@
 """`gossipnode watch` and `gossipnode wait`."""
 
+from collections.abc import Callable, Iterator
+from functools import partial
+from hashlib import sha256
 from operator import attrgetter
-from typing import TYPE_CHECKING, Annotated, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
 
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import Json, Key, Token, Url, node, telling_of_breaks
+from gossipnode.cli.asking import Json, Key, Token, Url
 from gossipnode.cli.bursts import LONGEST_QUIET, Bursts
 from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.connection import CLIENT_LOG, node
 from gossipnode.cli.data import described, say_entry
 from gossipnode.cli.programs import Program
 from gossipnode.cli.progress import waiting
-from gossipnode.cli.text import as_json, as_text, say, tag_list
+from gossipnode.cli.text import as_json, as_text, say, tag_list, tell
 
 if TYPE_CHECKING:
-    from gossipnode.client import Change, Member
+    from gossipnode.client import Change, Client, Member
+
+FIRST_PAUSE: Final = 1.0
+"""Seconds before a rendering program runs again after a failure. Each failure doubles them."""
+LONGEST_PAUSE: Final = 60.0
 
 
 def watch(
@@ -49,6 +57,9 @@ def watch(
             " with a line for each key as its input.",
         ),
     ] = None,
+    changed_only: Annotated[
+        bool, typer.Option("--changed-only", help="Leave out writes that change no value.")
+    ] = False,
     json: Json = False,
 ) -> None:
     """Print each change of the keys that begin with PREFIX, as it happens."""
@@ -57,25 +68,37 @@ def watch(
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
         raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", Code.USAGE)
     run = None if command is None else Program(command, "GOSSIP_WATCH_")
-    with node(url, token) as client, telling_of_breaks():
+    bursts = None if debounce is None else Bursts[_Report](attrgetter("subject"), debounce)
+    # With these options a program renders the state, so its result must exist and stay current.
+    renders = current and run is not None and bursts is not None
+    on_synced = bursts.schedule if bursts and renders else lambda: None
+    with node(url, token) as client:
         if members:
-            found = client.watch_members(current=current)
+            # It reports only changes of status and tags anyway.
+            found = client.watch_members(current=current, on_synced=on_synced)
             reports = (_of_member(member, whole=json) for member in found)
         else:
-            changes = client.watch(prefix, current=current, exact=exact)
+            follow = partial(_changed_values, client) if changed_only else client.watch
+            changes = follow(prefix, current=current, exact=exact, on_synced=on_synced)
             reports = (_of_change(change, whole=json) for change in changes)
-        if debounce is not None:
-            # A burst of one exact key is its last change, so the program still gets the value.
-            gathered = Bursts(reports, attrgetter("subject"), debounce)
-            reports = (burst[-1] if exact else _of_burst(burst) for burst in gathered)
-        for report in reports:
-            status = 0
-            if run is not None:
-                status = run(report.variables, report.input, report.subject)
-            else:
-                say(report.output)
-            if once:
-                raise typer.Exit(status)
+        if bursts is None:
+            for report in reports:
+                _deliver(report, run, once=once)
+            return
+        pause = FIRST_PAUSE
+        try:
+            for burst in bursts.of(reports):
+                # A burst of one exact key is its last change, so the program still gets the value.
+                report = _last_of(burst, prefix, whole=json) if exact else _of_burst(burst)
+                if _deliver(report, run, once=once) == 0:
+                    pause = FIRST_PAUSE
+                elif renders:
+                    tell(f"--exec runs again in {pause:g} s")
+                    bursts.schedule(pause, burst)
+                    pause = min(2 * pause, LONGEST_PAUSE)
+        finally:
+            # The thread of the bursts would report that the client closes its connection.
+            CLIENT_LOG.disabled = True
 
 
 def wait(
@@ -91,7 +114,7 @@ def wait(
     json: Json = False,
 ) -> None:
     """Wait until a key has a value, and print that."""
-    with node(url, token) as client, telling_of_breaks(), waiting(f"waiting for {key}"):
+    with node(url, token) as client, waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
     say_entry(entry, whole=json)
 
@@ -103,6 +126,39 @@ class _Report(NamedTuple):
     output: str
     input: str
     variables: dict[str, str]
+
+
+def _deliver(report: _Report, run: Program | None, *, once: bool) -> int:
+    """Print the report or run the program with it, and return the exit code."""
+    status = 0
+    if run is not None:
+        status = run(report.variables, report.input, report.subject)
+    else:
+        say(report.output)
+    if once:
+        raise typer.Exit(status)
+    return status
+
+
+def _changed_values(
+    client: "Client", prefix: str, *, current: bool, exact: bool, on_synced: Callable[[], object]
+) -> Iterator["Change"]:
+    """Watch like `client.watch`, but leave out the changes after which a value is as before."""
+    digests: dict[str, bytes] = {}
+    is_reporting = current
+
+    def synced() -> None:
+        nonlocal is_reporting
+        is_reporting = True
+        on_synced()
+
+    # Only the present values tell whether the first write of a key is a renewal.
+    for change in client.watch(prefix, current=True, exact=exact, on_synced=synced):
+        before = digests.pop(change.key, None)
+        if not change.deleted:
+            digests[change.key] = sha256(ascii(change.value).encode()).digest()
+        if is_reporting and digests.get(change.key) != before:
+            yield change
 
 
 def _of_change(change: "Change", *, whole: bool) -> _Report:
@@ -135,8 +191,14 @@ def _of_member(member: "Member", *, whole: bool) -> _Report:
 
 
 def _of_burst(reports: list[_Report]) -> _Report:
-    lines = "\n".join(report.output for report in reports)
-    return _Report("", lines, f"{lines}\n", {"EVENT": "burst", "COUNT": str(len(reports))})
+    lines = "".join(f"{report.output}\n" for report in reports)
+    return _Report("", lines[:-1], lines, {"EVENT": "burst", "COUNT": str(len(reports))})
+
+
+def _last_of(reports: list[_Report], key: str, *, whole: bool) -> _Report:
+    from gossipnode.client import Change
+
+    return reports[-1] if reports else _of_change(Change(key, deleted=True), whole=whole)
 
 
 def _line(*cells: str) -> str:

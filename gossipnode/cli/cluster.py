@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import Json, Token, Url, node
+from gossipnode.cli.asking import Json, Token, Url
 from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.connection import node
 from gossipnode.cli.tables import show
 from gossipnode.cli.text import as_json, say, say_value, tag_list
 

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import CopiesText, Json, Key, Token, Url, node, parsed_copies
+from gossipnode.cli.asking import CopiesText, Json, Key, Token, Url, parsed_copies
 from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.connection import node, read_entry
 from gossipnode.cli.progress import counted, waiting
 from gossipnode.cli.tables import show
 from gossipnode.cli.text import as_json, as_text, parsed, read_input, say, say_value, tell
@@ -30,10 +31,7 @@ def get(
     as_json: Json = False,
 ) -> None:
     """Print the value of a key."""
-    with node(url, token) as client:
-        entry = client.get(key)
-    if entry is None:
-        raise Failure(f"Key '{key}' not found", Code.NOT_FOUND)
+    entry = read_entry(key, url, token)
     if version:
         say(str(entry.version))  # A number is JSON too, and scripts rely on it.
     else:

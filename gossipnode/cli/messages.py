@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import Json, Token, Url, node, telling_of_breaks
+from gossipnode.cli.asking import Json, Token, Url
 from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.connection import node
 from gossipnode.cli.programs import Program
 from gossipnode.cli.text import as_json, as_text, decoded, parsed, read_input, say, tell
 
@@ -103,7 +104,7 @@ def listen(
     if parse and command is None:
         raise Failure("--parse needs --exec", Code.USAGE)
     program = None if command is None else Program(command, "GOSSIP_MESSAGE_")
-    with node(url, token) as client, telling_of_breaks(), client.listen(prefix) as heard:
+    with node(url, token) as client, client.listen(prefix) as heard:
         # A script that must not miss the first message waits for this line.
         tell("listening")
         for message in heard:

@@ -1,17 +1,28 @@
 """The program of `--exec`. It runs without a shell, so keys, topics and values are only data."""
 
 import os
+import select
 import shlex
 import shutil
 import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
+from typing import IO, Final, TypeAlias
 
 from gossipnode.cli.codes import Code, Failure
 from gossipnode.cli.text import LONGEST_INPUT, tell
+
+STOP_TIMEOUT: Final = 5.0
+"""Seconds between SIGTERM and SIGKILL: half of what Docker gives the command itself."""
+POLL_INTERVAL: Final = 0.02
+"""Seconds between two checks whether a program has ended."""
+
+Process: TypeAlias = "subprocess.Popen[bytes]"
 
 
 class Program:
@@ -27,7 +38,9 @@ class Program:
         if not self._words or shutil.which(self._words[0]) is None:
             raise Failure(f"--exec names no program: {text!r}", Code.USAGE)
         # This way the program that is running ends with the command.
-        signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) != signal.SIG_IGN:
+                signal.signal(number, lambda received, _: sys.exit(128 + received))
 
     def __call__(self, about: Mapping[str, str], given: str, subject: str) -> int:
         """Run it with `given` as its input, and return its exit code, as a shell would.
@@ -48,7 +61,7 @@ class Program:
             return Code.FAILED, b""
         variables = {f"{self._prefix}{name}": text for name, text in about.items()}
         with self._started(os.environ | variables, given.encode(), output) as process:
-            read = process.stdout.read(LONGEST_INPUT + 1) if process.stdout else b""
+            read = _read_output(process, process.stdout) if process.stdout else b""
             if len(read) > LONGEST_INPUT:
                 tell(f"--exec prints too much for {subject!r}")
                 return Code.FAILED, b""
@@ -62,30 +75,89 @@ class Program:
     @contextmanager
     def _started(
         self, variables: dict[str, str], given: bytes, output: int | None
-    ) -> Iterator["subprocess.Popen[bytes]"]:
+    ) -> Iterator[Process]:
         # The value is not in a variable, because it may be longer than the system allows.
         reading, writing = os.pipe()
         # A thread writes it, because the program may print before it has read everything.
         threading.Thread(target=_feed, args=(writing, given), daemon=True).start()
+        # Outside the foreground group of a terminal, a program could not ask for a password.
+        own_group = not _is_in_foreground()
         try:
             process = subprocess.Popen(  # noqa: S603  # the operator's own command
-                self._words, env=variables, stdin=reading, stdout=output
+                self._words,
+                env=variables,
+                stdin=reading,
+                stdout=output,
+                process_group=0 if own_group else None,
             )
         except OSError as error:
             line = f"--exec cannot run {self._words[0]!r}: {error.strerror}"
             raise Failure(line, Code.FAILED) from error
         finally:
             os.close(reading)
-        with process:
-            try:
-                yield process
-            except KeyboardInterrupt:
-                # The terminal has interrupted the program too, which may want to clean up.
+        try:
+            yield process
+        except KeyboardInterrupt:
+            # The terminal has interrupted the program too, which may want to clean up.
+            if not own_group:
                 with suppress(subprocess.TimeoutExpired):
                     process.wait(0.25)
-                raise
-            finally:
-                process.kill()
+            raise
+        finally:
+            # What a program that has ended leaves behind, such as a daemon, is not ours to stop.
+            if process.returncode is None:
+                _stop(process, own_group=own_group)
+
+
+def _is_in_foreground() -> bool:
+    with suppress(OSError), open("/dev/tty", "rb", buffering=0) as terminal:  # noqa: PTH123
+        return os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
+    return False
+
+
+def _read_output(process: Process, pipe: IO[bytes]) -> bytes:
+    """Read until the program ends. A child that it leaves behind may keep the pipe for ever."""
+    output = b""
+    while len(output) <= LONGEST_INPUT:
+        has_ended = process.poll() is not None
+        if select.select([pipe], [], [], 0 if has_ended else POLL_INTERVAL)[0]:
+            # One read empties a pipe.
+            if not (more := os.read(pipe.fileno(), LONGEST_INPUT)):
+                break
+            output += more
+        if has_ended:
+            # If we closed the pipe, that child would die of SIGPIPE at its next line.
+            threading.Thread(target=_forward, args=(pipe,), daemon=True).start()
+            return output
+    pipe.close()
+    return output
+
+
+def _forward(pipe: IO[bytes]) -> None:
+    """Copy what children print after the program's end to standard error."""
+    with pipe:
+        while more := os.read(pipe.fileno(), select.PIPE_BUF):
+            with suppress(OSError):
+                os.write(sys.stderr.fileno(), more)
+
+
+def _stop(process: Process, *, own_group: bool) -> None:
+    """Send SIGTERM to the program or its group, and kill what is left after `STOP_TIMEOUT`."""
+    send = partial(os.killpg if own_group else os.kill, process.pid)
+    deadline = time.monotonic() + STOP_TIMEOUT
+    # Each signal raises this once no process is left.
+    with suppress(ProcessLookupError):
+        try:
+            send(signal.SIGTERM)
+            while time.monotonic() < deadline:
+                time.sleep(POLL_INTERVAL)
+                process.poll()
+                send(0)
+            tell(f"--exec has not ended {STOP_TIMEOUT:g} s after SIGTERM, and is killed")
+        finally:
+            # A second signal to the command gets here early.
+            send(signal.SIGKILL)
+    process.wait()
 
 
 def _feed(descriptor: int, given: bytes) -> None:

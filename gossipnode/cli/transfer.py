@@ -20,8 +20,9 @@ from gossip.management.transfer.plan import Plan
 from gossip.management.transfer.progress import Progress
 from gossip.management.transfer.sources import checked
 from gossip.management.transfer.targets import replacing, writer
-from gossipnode.cli.asking import node, parsed_copies
+from gossipnode.cli.asking import parsed_copies
 from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.connection import node
 from gossipnode.cli.text import tell
 from gossipnode.client import (
     AnswerLost,

@@ -1,6 +1,7 @@
 """How `watch --debounce` gathers changes."""
 
 import itertools
+import queue
 from collections.abc import Iterator
 from operator import itemgetter
 
@@ -16,7 +17,7 @@ def test_a_burst_has_the_last_change_of_each_key_and_an_error_follows_it() -> No
         yield from ("a1", "b1", "a2")
         raise Refused("no more")
 
-    found = iter(Bursts(changes(), itemgetter(0), 60))
+    found = Bursts(itemgetter(0), 60).of(changes())
     assert next(found) == ["b1", "a2"]
     with pytest.raises(Refused):
         next(found)
@@ -25,10 +26,26 @@ def test_a_burst_has_the_last_change_of_each_key_and_an_error_follows_it() -> No
 def test_changes_that_never_pause_are_reported_too() -> None:
     seen: list[list[str]] = []
     changes = itertools.takewhile(lambda _: not seen, itertools.repeat("a"))
-    seen.append(next(iter(Bursts(changes, str, 0.05))))
+    seen.append(next(Bursts(str, 0.05).of(changes)))
     assert seen == [["a"]]
 
 
 def test_a_burst_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bursts, "MOST", 2)
-    assert list(Bursts("abc", str, 60)) == [["a", "b"], ["c"]]
+    assert list(Bursts(str, 60).of("abc")) == [["a", "b"], ["c"]]
+
+
+def test_failed_items_come_again_unless_later_ones_replace_them() -> None:
+    items: queue.Queue[str] = queue.Queue()
+    gathering = Bursts(itemgetter(0), 0.01)
+    found = gathering.of(iter(items.get, "end"))
+    gathering.schedule()
+    assert next(found) == []
+    gathering.schedule(0.01, ["a1", "b1"])
+    assert next(found) == ["a1", "b1"]
+    # A new item does not wait for the pause.
+    gathering.schedule(3600, ["a1", "b1"])
+    items.put("a2")
+    assert next(found) == ["b1", "a2"]
+    items.put("end")
+    assert list(found) == []

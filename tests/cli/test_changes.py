@@ -1,6 +1,10 @@
 """`gossipnode watch` and `wait`: which changes end the wait of a script."""
 
+import itertools
 import json
+import os
+import pty
+import select
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -10,7 +14,7 @@ from shlex import quote
 
 import pytest
 
-from tests.support.command import Script
+from tests.support.command import COMMAND, Script
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -180,3 +184,111 @@ def test_watch_members_begins_with_the_node_itself(script: Script, node: NodePro
 def test_watch_refuses_options_that_it_cannot_follow(script: Script) -> None:
     for options in (("--members", "a"), ("--exact",), ("--debounce", "0"), ("--debounce", "nan")):
         assert script("watch", *options).code == 2
+
+
+def is_running(pid_file: Path) -> bool:
+    try:
+        status = Path(f"/proc/{pid_file.read_text().strip()}/stat").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+    return status.rpartition(") ")[2][0] != "Z"
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
+def test_a_stop_lets_the_children_of_the_program_clean_up(
+    script: Script, node: NodeProcess, tmp_path: Path, number: int
+) -> None:
+    (tmp_path / "child").write_text(
+        "trap 'sleep 0.3; touch cleaned; exit' TERM; touch begun; while :; do sleep 0.1; done"
+    )
+    with waiting(script, node, "watch", "stop/", "--exec", "sh -c 'sh child; :'") as process:
+        node.client.set("stop/a", 1)
+        eventually((tmp_path / "begun").exists)
+        process.send_signal(number)
+        assert process.wait(30) in {128 + number, -number}
+        assert (tmp_path / "cleaned").exists()
+
+
+def test_a_stop_kills_children_that_ignore_it(
+    script: Script, node: NodeProcess, tmp_path: Path
+) -> None:
+    (tmp_path / "child").write_text("trap '' TERM; echo $$ > new; mv new pid; exec sleep 60")
+    with waiting(script, node, "watch", "deaf/", "--exec", "sh -c 'sh child; :'") as process:
+        node.client.set("deaf/a", 1)
+        eventually((tmp_path / "pid").exists)
+        process.terminate()
+        assert process.communicate(timeout=30)[1].endswith("after SIGTERM, and is killed\n")
+        eventually(lambda: not is_running(tmp_path / "pid"))
+
+
+def test_a_program_can_ask_at_the_terminal(script: Script, node: NodeProcess) -> None:
+    node.client.set("terminal/a", 1)
+    program = "sh -c 'read word < /dev/tty; echo got $word'"
+    screen, side = pty.openpty()
+    # setsid(1) makes the terminal the command's own, as a shell's job has it.
+    words = ["setsid", "-wc", *COMMAND, "watch", "terminal/", "--current", "--once"]
+    os.write(screen, b"secret\n")
+    try:
+        done = subprocess.run(
+            [*words, "--exec", program],
+            env=script.environment,
+            stdin=side,
+            capture_output=True,
+            timeout=30,
+            check=False,
+        )
+    finally:
+        os.close(screen)
+        os.close(side)
+    assert (done.returncode, done.stdout) == (0, b"got secret\n")
+
+
+def test_a_rendering_program_runs_at_the_start_without_keys(script: Script) -> None:
+    program = "sh -c 'echo $GOSSIP_WATCH_EVENT $GOSSIP_WATCH_COUNT; wc -c'"
+    options = ("--current", "--once", "--debounce", "0.1", "--exec", program)
+    assert script("watch", "nothing/", *options) == (0, "burst 0\n0\n", "")
+    assert script("watch", "nothing", "--exact", *options) == (0, "deleted\n0\n", "")
+
+
+def test_a_rendering_program_runs_again_until_it_succeeds(
+    script: Script, node: NodeProcess
+) -> None:
+    node.client.set("render/a", 1)
+    program = "sh -c 'echo >> runs; [ $(wc -l < runs) -ge 3 ] && cat'"
+    options = ("--current", "--debounce", "0.1", "--exec", program)
+    with waiting(script, node, "watch", "render/", *options) as process:
+        assert process.stdout.readline() == "set\trender/a\t1\n"
+        node.client.set("render/b", 2)
+        assert process.stdout.readline() == "set\trender/b\t2\n"
+        process.terminate()
+        pauses = [line for line in process.stderr if "again" in line]
+    assert pauses == [f"gossipnode: --exec runs again in {seconds} s\n" for seconds in (1, 2)]
+
+
+@pytest.mark.parametrize("current", [True, False])
+def test_changed_only_leaves_out_renewals(script: Script, node: NodeProcess, current: bool) -> None:
+    prefix = f"renewed/{current}/"
+    node.client.set(f"{prefix}a", 1)
+    options = ["--changed-only"] + ["--current"] * current
+    with waiting(script, node, "watch", prefix, *options) as process:
+        if current:
+            assert process.stdout.readline() == f"set\t{prefix}a\t1\n"
+        else:
+            # Only a reported change shows that the command has read the present values.
+            numbers = itertools.count()
+            eventually(
+                lambda: (
+                    node.client.set(f"{prefix}begun", next(numbers))
+                    and select.select([process.stdout], [], [], 0.2)[0]
+                )
+            )
+        lines = (line for line in process.stdout if "begun" not in line)
+        node.client.set(f"{prefix}a", 1)
+        node.client.set(f"{prefix}b", 1)
+        assert next(lines) == f"set\t{prefix}b\t1\n"
+        node.client.set(f"{prefix}a", True)
+        assert next(lines) == f"set\t{prefix}a\ttrue\n"
+        node.client.delete(f"{prefix}a")
+        assert next(lines) == f"deleted\t{prefix}a\n"
+        node.client.set(f"{prefix}a", True)
+        assert next(lines) == f"set\t{prefix}a\ttrue\n"

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipnode.cli.asking import node
 from gossipnode.cli.codes import Failure
+from gossipnode.cli.connection import node
 from gossipnode.client import (
     AnswerLost,
     ClientError,

@@ -37,6 +37,18 @@ def test_a_command_loads_only_the_packages_it_needs(script: Script, node: NodePr
     assert {"django", "httpx"} & loaded(script, "--version") == set()
     assert {"django", "httpx"} & loaded(script, "get", "quick", "--json") == {"httpx"}
     assert "httpx" not in loaded(script, "key")
+    assert {"typer", "pydantic"} & loaded(script, "get", "quick") == set()
+
+
+@pytest.mark.parametrize("key", ["plain/a", "plain/none", "", "plain/\x1b ü", "k" * 5000])
+def test_a_plain_get_ends_as_it_would_through_the_parser(
+    script: Script, node: NodeProcess, key: str
+) -> None:
+    node.client.set("plain/a", {"a": [1]})
+    node.client.set("plain/\x1b ü", "text")
+    assert script("get", key) == script("get", "--", key)
+    for url in (script.environment["GOSSIP_URL"], "", "--json"):
+        assert script("get", key, "--url", url) == script("get", "--url", url, "--", key)
 
 
 def test_the_package_installs_the_command() -> None:

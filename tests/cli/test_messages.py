@@ -91,3 +91,15 @@ def test_count_wants_different_members(script: Script, node: NodeProcess) -> Non
         asked = script("ask", "twice", "v", "--count", "2", "--wait", "1")
     refusal = "gossipnode: only 1 of 2 members replied in time\n"
     assert asked == Ended(124, f"{node.client.node_id()}\tv\n", refusal)
+
+
+def test_a_child_that_outlives_the_program_holds_up_nothing_and_lives_on(
+    script: Script, node: NodeProcess
+) -> None:
+    daemon = "for _ in $(seq 300); do [ -e go ] && break; sleep 0.1; done; echo late; echo later"
+    with listening(script, "run", "--exec", "sh") as process, Client(url(node)) as client:
+        for code, reply in ((f"({daemon}) & echo started", "started"), ("echo well", "well")):
+            with client.ask("run", code, wait=20) as replies:
+                assert next(replies).value == reply
+        (script.directory / "go").touch()
+        assert [process.stderr.readline() for _ in range(2)] == ["late\n", "later\n"]

@@ -1,0 +1,62 @@
+"""The client that a command uses: its warnings are printed, and its errors become exit codes."""
+
+import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Final
+
+from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.text import tell
+
+if TYPE_CHECKING:
+    from gossipnode.client import Client, Entry
+
+CLIENT_LOG: Final = logging.getLogger("gossipnode.client")
+
+_MEANING: Final = {
+    "BadRequest": Code.USAGE,
+    "KeyMissing": Code.NOT_FOUND,
+    "MemberMissing": Code.NOT_FOUND,
+    "ConditionFailed": Code.CONDITION,
+    "Unreachable": Code.UNREACHABLE,
+    "Unavailable": Code.UNREACHABLE,
+    "Congested": Code.UNREACHABLE,
+    "Refused": Code.REFUSED,
+    "StateFull": Code.REFUSED,
+    "AnswerLost": Code.UNKNOWN,
+    "Unconfirmed": Code.UNCONFIRMED,
+    "WaitTimeout": Code.TIMEOUT,
+}
+"""Exit codes by the class names of errors: the classes would load the client too early."""
+
+
+@contextmanager
+def node(url: str | None, token: str | None) -> Iterator["Client"]:
+    """Yield the client of a node; its errors end the command."""
+    from gossipnode.client import Client, ClientError
+
+    handler = _WarningPrinter()
+    CLIENT_LOG.addHandler(handler)
+    try:
+        with Client(url, token) as client:
+            yield client
+    except ClientError as error:
+        raise Failure(str(error), _MEANING.get(type(error).__name__, Code.FAILED)) from error
+    finally:
+        CLIENT_LOG.removeHandler(handler)
+
+
+def read_entry(key: str, url: str | None, token: str | None) -> "Entry":
+    """Read a key. Raises `Failure`, also if it has no value."""
+    with node(url, token) as client:
+        entry = client.get(key)
+    if entry is None:
+        raise Failure(f"Key '{key}' not found", Code.NOT_FOUND)
+    return entry
+
+
+class _WarningPrinter(logging.Handler):
+    """Prints warnings of the client in the form of our own."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        tell(record.getMessage())

@@ -100,7 +100,8 @@ class Stage:
         return process
 
     def site(self, backend: str | None, **settings: str) -> Web:
-        config = {} if backend == MEMORY else {"hosts": [self.redis.tcp_url]}
+        cure = {"socket_timeout": 10} if backend == LISTS else {}
+        config = {} if backend == MEMORY else {"hosts": [{"address": self.redis.tcp_url} | cure]}
         layers = {"default": {"BACKEND": backend, "CONFIG": config}} if backend else {}
         module = "tests.layer.site.settings"
         return self.start(DJANGO_SETTINGS_MODULE=module, SITE_LAYERS=json.dumps(layers), **settings)

@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from gossipnode.client import Client, Entry
 
 CLIENT_LOG: Final = logging.getLogger("gossipnode.client")
+STARTUP_TIMEOUT: Final = 30.0
+"""Seconds that `watch`, `listen` and `wait` give a node to start, as after a reboot."""
 
 _MEANING: Final = {
     "BadRequest": Code.USAGE,
@@ -38,7 +40,7 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
     handler = _WarningPrinter()
     CLIENT_LOG.addHandler(handler)
     try:
-        with Client(url, token) as client:
+        with Client(url, token, startup_timeout=STARTUP_TIMEOUT) as client:
             yield client
     except ClientError as error:
         raise Failure(str(error), _MEANING.get(type(error).__name__, Code.FAILED)) from error

@@ -46,7 +46,12 @@ MODULES = (
 def present() -> Surface:
     """Return the surface of this source. Django must be set up."""
     kinds = (_python(), _settings(), _commands(), _http(), _metrics(), _make_targets())
-    return {name: parts for kind in kinds for name, parts in kind}
+    surface: Surface = {}
+    for kind in kinds:
+        for name, parts in kind:
+            # A request may be described twice, with and without its final slash.
+            surface[name] = parts | surface.get(name, {})
+    return surface
 
 
 def released() -> tuple[str, Surface]:
@@ -171,7 +176,7 @@ def _http() -> Names:
     schemas = openapi["components"]["schemas"]
     for path, operations in openapi["paths"].items():
         for method, operation in operations.items():
-            name = f"{method.upper()} {path}"
+            name = f"{method.upper()} {path.removesuffix('/')}"
             given = operation.get("parameters", ())
             yield name, {one["name"]: None if one.get("required") else "" for one in given}
             bodies = {"request": operation.get("requestBody", {})} | operation["responses"]

@@ -1,16 +1,23 @@
-"""Writes the changes of the data and the members as server-sent events."""
+"""Writes the changes of the data and the members as server-sent events.
+
+Theory of operation of `current`. The watch begins first. Then pages of entries alternate with the
+changes that have come meanwhile, so the changes do not pile up however long the listing takes. Each
+page is read anew, behind the last key of the previous one. So it is newer than all changes taken so
+far, and a change of a key that is still to be listed need not be sent. No event before `synced` has
+an id: a client that is cut off in the listing must not resume.
+"""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator
 from typing import Final
 
 import msgspec
 
 from gossip import services
 from gossip.api import scopes
-from gossip.api.responses import iso, pieces
+from gossip.api.responses import PIECE, iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
-from gossip.services import Change, ChangeKind, Watch
+from gossip.services import Change, ChangeKind, Entry, Watch
 from gossip.services.cluster import mark
 
 HEARTBEAT: Final = 15.0
@@ -20,6 +27,8 @@ RETRY: Final = 3_000
 """Milliseconds after which a refused browser connects again, as after a lost connection."""
 KEPT: Final = 2 * 1_048_576
 """Bytes of changes whose texts are kept: more than the largest batch of writes."""
+INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
+"""Words of `Gossip-Stale` under which a listing must not replace what a client has."""
 
 _text = msgspec.json.Encoder().encode
 
@@ -51,22 +60,38 @@ async def stream(
     heartbeat: float = HEARTBEAT,
     *,
     key: str | None = None,
+    current: bool = False,
     beats: bool = False,
     rights: Rights = UNLIMITED,
 ) -> AsyncIterator[bytes]:
     """Yield the lines of a stream that begins behind the event with the id `after`.
 
-    Raises `EntryFault`, `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
+    With `current` it begins with the present entries, unless it can resume. Raises `EntryFault`,
+    `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
     """
+    now = asyncio.get_running_loop().time
     async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
-        yield await _opening(watch, after)
+        lists = current and not watch.resumed
+        yield await _opening(watch, after, lists=lists)
         try:
             with scopes.while_valid(rights, watch):
-                while True:
-                    for piece in pieces(await _next(watch, heartbeat, beats, rights)):
+                if lists:
+                    async for piece in _listing(watch, rights):
                         yield piece
+                while True:
+                    changes = await scopes.batch(rights, "read", watch, now() + heartbeat)
+                    if not changes:
+                        yield comment(beats=beats)
+                    elif len(changes) == 1 and len(text := _texts.of(changes[0])) <= PIECE:
+                        # The usual case, a thousand times for each change.
+                        yield text
+                    else:
+                        for piece in pieces(map(_texts.of, changes)):
+                            yield piece
         except services.WatchEnded as ended:
             yield end(ended.reason, str(ended))
+        except (services.Unavailable, services.NoEngine) as refusal:
+            yield end("refused", str(refusal))
 
 
 def comment(*, beats: bool = False) -> bytes:
@@ -96,29 +121,79 @@ def event(kind: str, about: object, event_id: str | None = None) -> bytes:
     return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _text(about))
 
 
-async def _opening(watch: Watch, after: str | None) -> bytes:
+async def _opening(watch: Watch, after: str | None, *, lists: bool) -> bytes:
     now = await services.aoverview()
+    if lists:
+        _listing_mark()
     about = {"nodeId": now.me.node_id, "startedAt": iso(now.started), "resumed": watch.resumed}
-    opened = event("hello", about, watch.start)
+    # An empty id makes an `EventSource` forget the one that it has.
+    opened = event("hello", about, "" if lists else watch.start)
     if after is None or watch.resumed:
         return opened
     message = "Events may be missing: read everything again"
     return opened + event("gap", {"message": message})
 
 
-async def _next(watch: Watch, heartbeat: float, beats: bool, rights: Rights) -> Iterable[bytes]:
-    try:
-        async with asyncio.timeout(heartbeat):
-            changes = await scopes.batch(rights, "read", watch)
-    except TimeoutError:
-        return [comment(beats=beats)]
-    return map(_texts.of, changes)
+async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
+    """Yield the present entries, the changes of those that are listed already, and `synced`."""
+    last_key, last_id = "", watch.start
+    while True:
+        # If sending never has to wait, no other task would run.
+        await asyncio.sleep(0)
+        await watch.wait_for_turn()
+        page = await _page(watch, rights, last_key)
+        stale = _listing_mark()
+        for piece in pieces(event(ChangeKind.DATA_SET, _about_entry(entry)) for entry in page):
+            yield piece
+        last_key = page[-1].key if page else last_key
+        async for changes in _waiting(watch):
+            last_id = changes[-1].id
+            due = (
+                change
+                for change in changes
+                if change.key is None
+                or ((not page or change.key <= last_key) and rights.allows("read", change.key))
+            )
+            for piece in pieces(event(change.kind, _about(change)) for change in due):
+                yield piece
+        if not page:
+            yield event("synced", {"stale": stale}, last_id)
+            return
+
+
+async def _page(watch: Watch, rights: Rights, after: str) -> list[Entry]:
+    """Read the next entries of interest; none after the last."""
+    prefix, key = watch.interest.prefix, watch.interest.key
+    if key is None:
+        return await anext(scopes.slices(rights, prefix=prefix, after=after), [])
+    # Not a read of the key, which would show a withheld one.
+    first: list[Entry] = await anext(scopes.slices(rights, prefix=key, after=after, limit=1), [])
+    return [entry for entry in first if entry.key == key and key.startswith(prefix)]
+
+
+async def _waiting(watch: Watch) -> AsyncIterator[list[Change]]:
+    """Yield the changes that wait now. Later ones would hold the listing up for ever."""
+    left = watch.unread
+    while left >= 0 and (changes := await watch.batch(deadline=0)):
+        left -= sum(change.size for change in changes)
+        yield changes
+
+
+def _listing_mark() -> str | None:
+    """Return the word for the listing just read. Raises `Unavailable` if it is `INCOMPLETE`."""
+    word = mark(listing=True)
+    if word in INCOMPLETE:
+        raise services.Unavailable(f"this node may lack entries of its cluster now ({word})")
+    return word
 
 
 def _about(change: Change) -> dict[str, object]:
-    entry = change.entry
-    if entry is None:
+    if change.entry is None:
         return {"nodeId": change.subject, "detail": change.detail, "tags": change.tags}
+    return _about_entry(change.entry)
+
+
+def _about_entry(entry: Entry) -> dict[str, object]:
     about: dict[str, object] = {"key": entry.key}
     if entry.value is not None:
         about["value"] = msgspec.Raw(entry.value)

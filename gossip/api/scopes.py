@@ -21,13 +21,15 @@ def slices(rights: Rights, *, prefix: str = "", **options: Any) -> AsyncIterator
     return _within(rights, prefix, **options)
 
 
-async def batch(rights: Rights, right: Right, subscription: Subscription[T]) -> list[T]:
-    """Wait for the next changes or messages that the client has this right for."""
+async def batch(
+    rights: Rights, right: Right, subscription: Subscription[T], deadline: float | None = None
+) -> list[T]:
+    """`Subscription.batch` of the changes or messages that the client has this right for."""
     while True:
-        items = await subscription.batch()
+        items = await subscription.batch(deadline)
         if rights.scope is not None:
             items = [item for item in items if item.key is None or rights.allows(right, item.key)]
-        if items:
+        if items or (deadline is not None and deadline <= asyncio.get_running_loop().time()):
             return items
         # If a batch never has to wait, no other task would run.
         await asyncio.sleep(0)

@@ -90,6 +90,15 @@ class EventsQuerySerializer(StreamQuerySerializer):
     )
     prefix = TextParameter(help_text="Only keys that begin with this; members are not filtered")
     key = TextParameter(default=None, help_text="Only exactly this key; members are not filtered")
+    current = FlagParameter(
+        help_text="Begin with the present entries and `synced`, unless the stream resumes"
+    )
+
+    def read(self, request: Request) -> dict[str, Any]:
+        query = super().read(request)
+        if query["current"] and ChangeKind.DATA_SET not in query["types"]:
+            raise serializers.ValidationError({"types": ["must list data_set for `current`"]})
+        return query
 
     def validate_types(self, text: str) -> frozenset[ChangeKind]:
         try:

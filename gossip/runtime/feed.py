@@ -12,7 +12,7 @@ import secrets
 from collections import deque
 from typing import Final
 
-from gossip.core.effects import Notice
+from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import (
     Change,
@@ -82,8 +82,13 @@ class Feed:
         self._record(kind, entry.key, entry)
 
     def member(self, notice: Notice) -> None:
-        """Record a notice if it is about a member that joined, left or changed."""
-        if notice.kind in _MEMBER_KINDS:
+        """Record a notice if it is about a member that joined, left or changed.
+
+        One about withheld keys is a gap: they have left the listings, and no change says so.
+        """
+        if notice.kind is NoticeKind.KEYS_WITHHELD:
+            self._break_off(WatchEnded("lost", "the node was away, and now withholds some keys"))
+        elif notice.kind in _MEMBER_KINDS:
             # A copy, since a watcher must not be able to change the node's record.
             tags = dict(notice.tags or {})
             self._record(ChangeKind(notice.kind.value), notice.subject, None, notice.detail, tags)
@@ -95,6 +100,14 @@ class Feed:
             watch.end(self._closed)
             self._watchers.remove(watch)
         self._forget()
+
+    def _break_off(self, ended: WatchEnded) -> None:
+        """End the watches of clients, and let none resume."""
+        self._epoch = secrets.token_hex(4)
+        for watch in self._watchers:
+            if not watch.interest.internal:
+                watch.end(ended)
+                self._leave(watch)
 
     def _record(
         self,

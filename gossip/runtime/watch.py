@@ -2,8 +2,8 @@
 
 WatchRefused   the watch did not begin: there are too many, or the node does not serve
 WatchEnded     the watch is over: `slow`, the reader lagged too far behind; `lost`, the web process
-               lost the worker, and perhaps later changes with it; `stopping`; or `over`, its time
-               has passed
+               lost the worker, or the node has begun to withhold keys; `stopping`; or `over`, its
+               time has passed
 """
 
 import asyncio
@@ -164,12 +164,14 @@ class Subscription(Generic[T]):
         self._put_at_sweep = 0
         self._ended: WatchEnded | None = None
         self._news = asyncio.Event()
+        self._alarm: asyncio.TimerHandle | None = None
+        """Wakes the reader at its deadline or before. Waits share it: timers are costly."""
         self._batch: deque[T] = deque()
 
     def put(self, change: T, size: int = 0) -> bool:
         """Append a change, whose `size` may be known. If too much waits, end and return False."""
         if self._ended is not None:
-            # Ts may be missing already, so the reader must not get a later one.
+            # Items may be missing already, so the reader must not get a later one.
             return True
         self._put += size or change.size
         if self._put - self._taken > self._bound:
@@ -207,25 +209,38 @@ class Subscription(Generic[T]):
         """Whether changes wait, so that `batch` returns at once."""
         return bool(self._queue)
 
-    async def batch(self) -> list[T]:
-        """Wait for the next changes and return them, some 64 KiB at most. Raises `WatchEnded`."""
+    async def batch(self, deadline: float | None = None) -> list[T]:
+        """Wait for the next changes and return them, some 64 KiB at most. Raises `WatchEnded`.
+
+        Returns an empty list if none has come by `deadline`, a time of the reader's event loop.
+        """
         while True:
-            if len(self._queue) > FEW and self.turn is not None and self._reader is self._owner:
-                await self.turn()
+            if len(self._queue) > FEW:
+                await self.wait_for_turn()
             # Looked at first, because the feed may run in another thread: what it put before the
             # end is in the queue by now.
             ended = self._ended
-            if changes := self._take():
+            if self._queue and (changes := self._take()):
                 return changes
             if ended is not None:
                 raise ended
+            if deadline is not None and (self._alarm is None or deadline < self._alarm.when()):
+                if deadline <= self._reader.time():
+                    return []
+                self._cancel_alarm()
+                self._alarm = self._reader.call_at(deadline, self._on_alarm)
+            # Another thread notifies through the reader's event loop, so not before this waits.
             self._news.clear()
-            # The other thread may have set it just before `clear`.
-            if not self._queue and self._ended is None:
-                await self._news.wait()
+            await self._news.wait()
+
+    async def wait_for_turn(self) -> None:
+        """Let other readers of the node's event loop go first, before a large piece of work."""
+        if self.turn is not None and self._reader is self._owner:
+            await self.turn()
 
     def close(self) -> None:
         """Stop watching. Call it in the event loop of the reader, any number of times."""
+        self._cancel_alarm()
         if asyncio.get_running_loop() is self._owner:
             self._leave(self)
             return
@@ -248,6 +263,12 @@ class Subscription(Generic[T]):
 
     def _take(self) -> list[T]:
         taken: list[T] = []
+        if self._reader is self._owner and self._put - self._taken <= BATCH:
+            # The usual case, which spares each reader of a change the sum of its size.
+            taken += self._queue
+            self._queue.clear()
+            self._taken = self._put
+            return taken
         size = 0
         # The feed may empty the queue of a slow reader right now.
         with suppress(IndexError):
@@ -265,6 +286,15 @@ class Subscription(Generic[T]):
         # If the reader's event loop has ended, the watch ends once its queue is full.
         with suppress(RuntimeError):
             self._reader.call_soon_threadsafe(self._news.set)
+
+    def _on_alarm(self) -> None:
+        self._alarm = None
+        self._news.set()
+
+    def _cancel_alarm(self) -> None:
+        if self._alarm is not None:
+            self._alarm.cancel()
+            self._alarm = None
 
 
 class Watch(Subscription[Change]):

@@ -34,9 +34,10 @@ async def watch(
     `prefix` selects keys, and `key` exactly one; neither filters members. `after` is the id of the
     last change that the caller knows: if `resumed` is false then, changes in between may be
     missing. Iterating ends when the node stops. It raises `WatchEnded` if 4 MiB of changes is
-    unread, or if a web process loses the worker: read everything again then. Works in any event
-    loop. Raises `EntryFault` for an invalid key, `WatchRefused`, `Unavailable` and `NoEngine`.
-    `internal` is for the node's own use: see `Interest`.
+    unread, if a web process loses the worker, or if the node begins to withhold keys: read
+    everything again then. Works in any event loop. Raises `EntryFault` for an invalid key,
+    `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for the node's own use: see
+    `Interest`.
     """
     port, reader = serving_port(), asyncio.get_running_loop()
     if key is not None:

@@ -14,19 +14,19 @@ from drf_spectacular.utils import (
     OpenApiResponse,
     PolymorphicProxySerializer,
 )
-from rest_framework.serializers import CharField, DictField, JSONField
+from rest_framework.serializers import CharField, DictField
 
 from gossip.api import serializers
 from gossip.api.fields import CountField
 from gossip.api.permissions import Need
 from gossip.api.responses import STALE
-from gossip.api.schema import bodies
+from gossip.api.schema import bodies, events
 from gossip.api.schema.bodies import ErrorSerializer, TrueField, success
 from gossip.api.urls import VIEWS
 from gossip.services import LIMITS
 
 ERRORS: Final = {
-    400: "Invalid request, key or value",
+    400: "Invalid request, key or value; for a misspelt option, the message has the right name",
     401: "A token is needed",
     403: "This client may not write; the message names the variable to set",
     404: "There is no such key",
@@ -56,6 +56,10 @@ class Operation(NamedTuple):
     errors: Sequence[int] = READ
     parameters: Sequence[Any] = ()
     request: Any = None
+    events: Any = None
+    """The component that describes the events of its stream."""
+    summary: str = ""
+    """Replaces that of the view."""
 
 
 def _header(name: str, description: str, **more: Any) -> OpenApiParameter:
@@ -64,6 +68,11 @@ def _header(name: str, description: str, **more: Any) -> OpenApiParameter:
 
 def _ok(name: str, description: str, **fields: Any) -> dict[Any, Any]:
     return {200: OpenApiResponse(success(name, **fields), description)}
+
+
+def _stream(component: str) -> dict[Any, Any]:
+    text = f"Server-sent events. The schema `{component}` has the data of each, by its name"
+    return {(200, "text/event-stream"): OpenApiResponse(str, text)}
 
 
 _KEY: Final = OpenApiParameter(
@@ -84,7 +93,7 @@ _AGE: Final = _header("Age", "Seconds since the node last reported, if long", re
 _STALE: Final = _header(
     STALE,
     "Only while the node knows that its view may be partial: why",
-    enum=["provisional", "behind", "minority", "worker", "partial"],
+    enum=events.STALE_WORDS,
     response=[200, 201, 202, 304, 404, 409, 412, 503, 504],
 )
 _OF_ERRORS: Final = (
@@ -103,9 +112,7 @@ _UNCONFIRMED: Final = {
     )
 }
 _VALUE: Final = OpenApiResponse(
-    PolymorphicProxySerializer(
-        "ValueOrError", [success("Value", data=JSONField()), ErrorSerializer], None
-    ),
+    bodies.VALUE,
     "The value; with GOSSIP_COMPAT_MISSING_200, also that there is none",
 )
 _BATCH: Final = PolymorphicProxySerializer(
@@ -115,18 +122,23 @@ _BATCHED: Final = OpenApiResponse(
     PolymorphicProxySerializer(
         "BatchResponse",
         [
-            success("Writes", results=bodies.ResultSerializer(many=True), copies=bodies.copies()),
+            success(
+                "Writes",
+                results=bodies.ResultSerializer(many=True),
+                copies=bodies.copies(),
+                warnings=bodies.warnings(),
+            ),
             success(
                 "Entries",
                 newer=CountField(help_text="Entries that were newer than ours"),
                 copies=bodies.copies(),
+                warnings=bodies.warnings(),
             ),
         ],
         None,
     ),
     "All of it is on disk and on its way to the other nodes",
 )
-_EVENTS: Final = "Events `hello`, `data_set`, `data_deleted`, `peer_…`, `gap` and `end`"
 _TAG: Final = "[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}"
 _NAME: Final = OpenApiParameter("name", str, "path", pattern=f"^{_TAG}$", description="Of the tag")
 _TAGS: Final = OpenApiParameter(
@@ -135,17 +147,12 @@ _TAGS: Final = OpenApiParameter(
     description="Only members with all these tags, each as `name` or `name=value`",
 )
 _SENDING: Final = PolymorphicProxySerializer(
-    "Sending", [bodies.MessageSerializer, bodies.QuerySerializer, bodies.MessagesSerializer], None
+    "Sending", [bodies.MessageSerializer, bodies.MessagesSerializer], None
 )
-_MEMBERS: Final = PolymorphicProxySerializer(
-    "PeersOrTargets",
-    [
-        success("Peers", peers=serializers.PeerSerializer(many=True)),
-        bodies.TargetGroupSerializer(many=True),
-    ],
-    None,
-    many=False,
-)
+_SEND: Final = (400, 401, 403, 415, 429, 503)
+_UNREACHABLE: Final = {
+    404: OpenApiResponse(ErrorSerializer, "The member in `to` cannot get messages")
+}
 _EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if the export is whole'
 
 OPERATIONS: Final = {
@@ -195,24 +202,33 @@ OPERATIONS: Final = {
     ),
     "GET /gossip/events": Operation(
         "data",
-        {(200, "text/event-stream"): OpenApiResponse(str, _EVENTS)},
+        _stream("ChangeEvents"),
         parameters=[_header("Last-Event-ID", "Resume behind this event")],
+        events=events.CHANGES,
     ),
     "GET /gossip/messages": Operation(
-        "messages",
-        {(200, "text/event-stream"): OpenApiResponse(str, "`hello`, `message`, `gap` and `end`")},
-        (*READ, 403),
+        "messages", _stream("MessageEvents"), (*READ, 403), events=events.MESSAGES
     ),
     "POST /gossip/messages": Operation(
         "messages",
         {
-            (200, "text/event-stream"): OpenApiResponse(str, "With `wait`: `reply` and `end`"),
-            202: OpenApiResponse(success("Sent", sent=CountField()), "It is on its way"),
-            404: OpenApiResponse(ErrorSerializer, "The member in `to` cannot get messages"),
-        },
-        (400, 401, 403, 415, 429, 503),
+            202: OpenApiResponse(
+                success("Sent", sent=CountField(), warnings=bodies.warnings()), "It is on its way"
+            )
+        }
+        | _UNREACHABLE,
+        _SEND,
+        request={"application/json": _SENDING},
+        summary="Send messages",
+    ),
+    "POST /gossip/messages/": Operation(
+        "messages",
+        _stream("ReplyEvents") | _UNREACHABLE,
+        _SEND,
         [serializers.StreamQuerySerializer],
-        {"application/json": _SENDING},
+        {"application/json": bodies.QuerySerializer},
+        events.REPLIES,
+        "Send a query, and stream its replies",
     ),
     "GET /gossip/tags": Operation(
         "cluster", _ok("Tags", "The values by name", tags=DictField(child=CharField()))
@@ -233,7 +249,15 @@ OPERATIONS: Final = {
         [_NAME],
     ),
     "GET /gossip/peers": Operation(
-        "cluster", {200: OpenApiResponse(_MEMBERS, "The members")}, parameters=[_TAGS]
+        "cluster",
+        _ok("Peers", "The members", peers=serializers.PeerSerializer(many=True)),
+        parameters=[_TAGS, OpenApiParameter("format", enum=["json"])],
+    ),
+    "GET /gossip/peers/": Operation(
+        "cluster",
+        {200: OpenApiResponse(bodies.TargetGroupSerializer(many=True), "The targets")},
+        parameters=[_TAGS, OpenApiParameter("format", enum=["prometheus"], required=True)],
+        summary="The members as targets for the HTTP service discovery of Prometheus",
     ),
     "DELETE /gossip/peers/{id}": Operation(
         "cluster",
@@ -299,7 +323,7 @@ class NodeSchema(AutoSchema):
 
     def get_summary(self) -> str:
         handler = getattr(self.view, self.method.lower())
-        return (inspect.getdoc(handler) or "").removesuffix(".")
+        return self.operation.summary or (inspect.getdoc(handler) or "").removesuffix(".")
 
     def get_description(self) -> str:  # type: ignore[override]  # as in the base class
         return ""
@@ -330,6 +354,9 @@ class NodeSchema(AutoSchema):
         return self.operation.request
 
     def get_response_serializers(self) -> Any:
+        if self.operation.events is not None:
+            # Nothing refers to this component, so it has to be registered.
+            self.resolve_serializer(self.operation.events, "response")
         # Any request may get 413: its body is read before its path is looked up.
         statuses = sorted({*self.operation.errors, 413})
         errors = {status: OpenApiResponse(ErrorSerializer, ERRORS[status]) for status in statuses}
@@ -348,10 +375,22 @@ def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
     return result
 
 
-# The page is for people, and the link is for peers. A subclass has the schema that `NodeView` hides
-# from a host project.
+def _described(route: str) -> Any:
+    """Return the view of a route with the schema that `NodeView` hides from a host project."""
+    view: Any = VIEWS[route.removesuffix("/")]
+    attributes: dict[str, object] = {"schema": NodeSchema()}
+    if route in _SECOND_KINDS:
+        attributes["http_method_names"] = [_SECOND_KINDS[route]]
+    return type(view.__name__, (view,), attributes).as_view()  # type: ignore[attr-defined]
+
+
+_SECOND_KINDS: Final = {"gossip/messages/": "post", "gossip/peers/": "get"}
+"""Requests with a second kind of response. A path can have only one operation for each method, and
+generators join all its responses into a union, of which no field can be used without a cast."""
+
+# The page is for people, and the link is for peers.
 urlpatterns = [
-    path(route, type(view.__name__, (view,), {"schema": NodeSchema()}).as_view())  # type: ignore[attr-defined]
-    for route, view in VIEWS.items()
+    path(route, _described(route))
+    for route in (*VIEWS, *_SECOND_KINDS)
     if route not in {"api/docs", "ws"}
 ]

@@ -18,6 +18,8 @@ from gossip.api.serializers import StatsSerializer
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
 
+WARNING_REASONS: Final = ("rounded", "repeated_name")
+
 
 @extend_schema_field({"type": "boolean", "const": True})
 class TrueField(serializers.BooleanField):
@@ -64,6 +66,22 @@ def copies() -> serializers.IntegerField:
     """Return the field of an answer that counts the copies of a write."""
     text = "Nodes that have stored it, if the request names `copies` or GOSSIP_COPIES is not 1"
     return serializers.IntegerField(min_value=1, required=False, help_text=text)
+
+
+class WarningSerializer(serializers.Serializer[Any]):
+    """The node took a value, but not exactly as it was sent."""
+
+    key = serializers.CharField(required=False)
+    reason = serializers.ChoiceField(
+        WARNING_REASONS,
+        help_text="An integer beyond 2^53 was rounded, or an object had a name twice",
+    )
+    message = serializers.CharField()
+
+
+def warnings() -> Any:
+    """Return the field of a response that says how values were changed."""
+    return WarningSerializer(many=True, required=False)
 
 
 def _version(**kwargs: Any) -> serializers.IntegerField:
@@ -135,6 +153,7 @@ class WrittenSerializer(serializers.Serializer[Any]):
     version = _version()
     expiresAt = _version(required=False, help_text="Milliseconds since 1970, if there is a `ttl`")
     copies = copies()
+    warnings = warnings()
 
 
 class BatchSetSerializer(WriteOptionsSerializer):
@@ -226,7 +245,16 @@ class DeferredSerializer(serializers.Serializer[Any]):
     origin = serializers.CharField(allow_null=True)
 
 
-# Not a class: there, a field `data` would hide the property of that name.
+# Not classes: there, a field `data` would hide the property of that name.
+VALUE: Final = inline_serializer(
+    "ValueResponse",
+    {
+        "success": serializers.BooleanField(help_text="False only with GOSSIP_COMPAT_MISSING_200"),
+        "data": serializers.JSONField(required=False, help_text="The value, if `success` is true"),
+        "message": serializers.CharField(required=False, help_text="If `success` is false"),
+        "key": serializers.CharField(required=False),
+    },
+)
 STATE: Final = inline_serializer(
     "State",
     {

@@ -10,7 +10,8 @@ SPECTACULAR_SETTINGS = {
     "DESCRIPTION": (
         "Services that find each other, watch each other's health and share a replicated key-value"
         " state. Any node takes reads and writes. Every path works with or without a final slash,"
-        " and every `GET` also as `HEAD`."
+        " and every `GET` also as `HEAD`. Where a request has two kinds of response, the path with"
+        " the slash describes the second, so that generated clients have one type for each."
     ),
     "LICENSE": {"name": "MIT", "identifier": "MIT"},
     "TAGS": [
@@ -41,6 +42,8 @@ SPECTACULAR_SETTINGS = {
     "ENUM_NAME_OVERRIDES": {
         "MemberStatus": "gossip.api.serializers.MEMBER_STATUSES",
         "HealthStatus": "gossip.api.serializers.HEALTH_STATUSES",
+        "WarningReason": "gossip.api.schema.bodies.WARNING_REASONS",
+        "EndReason": "gossip.api.schema.events.END_REASONS",
     },
     "ENUM_GENERATE_CHOICE_DESCRIPTION": False,
     "SORT_OPERATIONS": False,

@@ -43,6 +43,7 @@ class EventsView(NodeView):
             after,
             query["heartbeat"],
             key=query["key"],
+            current=query["current"],
             beats=query["beats"],
             rights=rights_of(request),
         )

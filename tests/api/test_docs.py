@@ -44,7 +44,8 @@ def test_the_document_describes_exactly_the_served_urls() -> None:
         "/" + re.sub(r"\(\?P<(\w+)>.*?\)", r"{\1}", pattern).strip("^").removesuffix(r"\Z")
         for pattern in patterns
     }
-    assert {path.removesuffix("/?") for path in served} - OTHERS == document()["paths"].keys()
+    described = {path.removesuffix("/") for path in document()["paths"]}
+    assert {path.removesuffix("/?") for path in served} - OTHERS == described
 
 
 def test_the_document_describes_exactly_the_supported_methods() -> None:

@@ -17,6 +17,7 @@ from gossip.conf.tokens import TokensFile, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
+from tests.api.test_current import following
 from tests.api.test_events import Browser, heard
 from tests.api.test_routes import table
 from tests.support.asgi import scope
@@ -214,3 +215,15 @@ async def test_neither_health_nor_the_probe_names_keys_outside_the_scope(
     port.ready, node.reasons = False, reasons
     assert (await shop.get("/gossip/health")).json()["health"]["reasons"] == ["damaged", "withheld"]
     assert "a/1" not in (await shop.get("/readyz")).text
+
+
+async def test_the_present_entries_and_their_changes_are_limited_to_the_scope(
+    shop: httpx.AsyncClient, port: FakePort
+) -> None:
+    rights = tokens_file(settings.GOSSIP).rights("shop")
+    follower = following(rights=rights)
+    while "d/1" not in follower.values:
+        await follower.step()
+    port.hold(*(Entry(key, 6, b"2") for key in ("a/1", "b/1", "c/1")))
+    await follower.finish()
+    assert follower.values == {"b/1": 2, "b/2": 1, "d/1": 1, "f/1": 1}

@@ -218,7 +218,8 @@ OPERATIONS: Final = {
         }
         | _UNREACHABLE,
         _SEND,
-        request={"application/json": _SENDING},
+        [serializers.StreamQuerySerializer],
+        {"application/json": _SENDING},
         summary="Send messages",
     ),
     "POST /gossip/messages/": Operation(

@@ -101,6 +101,10 @@ class ErrorSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
     key = serializers.CharField(required=False, help_text="The key for which a batch was refused")
+    reason = serializers.CharField(
+        required=False,
+        help_text="Why a write or read was refused, such as `condition`, `quota` or `damaged`",
+    )
 
 
 class NotReadySerializer(ErrorSerializer):

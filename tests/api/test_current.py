@@ -1,0 +1,178 @@
+"""`GET /gossip/events?current=true`, judged by the map that a follower ends with."""
+
+import random
+from collections.abc import AsyncIterator
+from typing import Any
+
+import httpx
+import pytest
+
+from gossip.api.events import stream
+from gossip.core.effects import Notice, NoticeKind
+from gossip.core.replica.entries import Entry
+from gossip.runtime.ports import STEP, Unavailable
+from gossip.runtime.watch import QUEUED
+from gossipnode.client.events import Event, EventReader
+from tests.api.test_events import ALL, browsing, heard
+from tests.support.fake_port import FakePort
+from tests.support.runtime import until
+
+
+class Follower:
+    """Reads a stream piece by piece, as slowly as the test likes."""
+
+    def __init__(self, pieces: AsyncIterator[bytes]) -> None:
+        self._pieces = pieces
+        self._reader = EventReader()
+        self.events: list[Event] = []
+        self.values: dict[str, Any] = {}
+        self.last = ""
+
+    async def step(self) -> None:
+        for event in self._reader.read(await anext(self._pieces)):
+            self.events.append(event)
+            self.last = event.kind
+            if event.kind == "data_set":
+                self.values[event.data["key"]] = event.data["value"]
+            elif event.kind == "data_deleted":
+                self.values.pop(event.data["key"], None)
+
+    async def finish(self) -> Event:
+        while self.last not in {"synced", "end"}:
+            await self.step()
+        return self.events[-1]
+
+
+def following(after: str | None = None, **options: Any) -> Follower:
+    return Follower(stream(ALL, options.pop("prefix", ""), after, current=True, **options))
+
+
+def fill(port: FakePort, count: int, value: bytes = b"1") -> None:
+    port.hold(*(Entry(f"k{number:05}", 1, value) for number in range(count)))
+
+
+async def test_the_entries_come_first_then_synced_then_the_changes(port: FakePort) -> None:
+    port.hold(Entry("a/1", 1, b"1"), Entry("a/deleted", 1, None), Entry("b", 1, b"1"))
+    port.hold(Entry("a/expired", 1, b"1", 2))
+    async with browsing(b"current=true&prefix=a/") as browser:
+        await heard(browser, 2)
+        port.hold(Entry("a/1", 2, None))
+        listed, synced, deleted = await heard(browser, 3)
+    assert (listed.kind, listed.data["key"], listed.data["value"]) == ("data_set", "a/1", 1)
+    assert synced[:2] == ("synced", {"stale": None})
+    assert deleted.kind == "data_deleted"
+
+
+@pytest.mark.parametrize(
+    ("key", "prefix", "listed"), [("ab", "", {"ab"}), ("a", "", set()), ("ab", "b", set())]
+)
+async def test_one_key_is_listed_alone(
+    port: FakePort, key: str, prefix: str, listed: set[str]
+) -> None:
+    port.hold(*(Entry(each, 1, b"1") for each in ("ab", "abc", "b")))
+    follower = following(key=key, prefix=prefix)
+    assert (await follower.finish()).kind == "synced"
+    assert follower.values.keys() == listed
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_no_change_during_the_listing_is_missed(port: FakePort, seed: int) -> None:
+    fill(port, 4 * STEP)
+    chance, follower = random.Random(seed), following()
+    version = 1
+    while follower.last != "synced":
+        for _ in range(20):
+            version += 1
+            value = chance.choice([None, b"%d" % version])
+            port.hold(Entry(f"k{chance.randrange(5 * STEP):05}", version, value))
+        await follower.step()
+    port.feed.close()
+    await follower.step()
+    await follower.finish()
+    held = await port.held()
+    assert follower.values == {entry.key: int(entry.value) for entry in held if entry.value}
+
+
+async def test_a_slow_reader_gets_synced_while_more_changes_than_may_wait(port: FakePort) -> None:
+    value = b'"%b"' % (b"x" * 500)
+    fill(port, 30 * STEP, value)
+    follower, written = following(), 0
+    while follower.last not in {"synced", "end"}:
+        await follower.step()
+        written += 8
+        port.hold(*(Entry(f"a{number}", written, value) for number in range(8)))
+    assert follower.last == "synced"
+    assert written * (len(value) + 350) > QUEUED
+
+
+async def test_only_a_complete_listing_can_be_resumed(port: FakePort) -> None:
+    fill(port, 2 * STEP)
+    first = following("elsewhere-1")
+    await first.step()
+    await first.step()
+    port.hold(Entry("a", 1, b"1"))
+    port.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
+    synced = await first.finish()
+    hello, gap, *listing, _ = first.events
+    assert (hello.id, hello.data["resumed"], gap.kind) == ("", False, "gap")
+    assert {event[::2] for event in listing} == {("data_set", None), ("peer_left", None)}
+
+    port.hold(Entry("b", 1, b"1"))
+    second = following(synced.id)
+    await second.step()
+    await second.step()
+    assert second.events[0].data["resumed"] is True
+    assert second.values == {"b": 1}
+
+
+@pytest.mark.parametrize("word", ["provisional", "behind", "worker"])
+async def test_a_node_that_may_lack_the_state_never_says_synced(
+    client: httpx.AsyncClient, port: FakePort, word: str
+) -> None:
+    fill(port, 2 * STEP)
+    follower = following()
+    await follower.step()
+    await follower.step()
+    port.stale = word
+    assert (await follower.finish()).data["reason"] == "refused"
+    response = await client.get("/gossip/events?current=true")
+    assert (response.status_code, word in response.json()["message"]) == (503, True)
+
+
+async def test_a_listing_that_fails_ends_the_stream(port: FakePort) -> None:
+    follower = following()
+    await follower.step()
+    port.unavailable = Unavailable("the node does not answer")
+    assert (await follower.finish()).kind == "end"
+
+
+@pytest.mark.parametrize(("stale", "word"), [("minority", "minority"), (None, "partial")])
+async def test_synced_has_the_word_of_a_listing(
+    port: FakePort, stale: str | None, word: str
+) -> None:
+    port.stale, port.partial = stale, True
+    assert (await following().finish()).data == {"stale": word}
+
+
+async def test_withheld_keys_make_a_follower_list_again(port: FakePort) -> None:
+    first = following()
+    synced = await first.finish()
+    port.feed.member(Notice(NoticeKind.KEYS_WITHHELD, "1 keys"))
+    await first.step()
+    assert first.events[-1].data["reason"] == "lost"
+    second = following(synced.id)
+    await second.step()
+    assert [event.kind for event in second.events] == ["hello", "gap"]
+
+
+@pytest.mark.parametrize("query", ["current=true&types=peer_left", "current=", "beats=maybe"])
+async def test_an_option_without_effect_is_refused(client: httpx.AsyncClient, query: str) -> None:
+    assert (await client.get(f"/gossip/events?{query}")).status_code == 400
+
+
+async def test_only_a_stream_that_asks_gets_heartbeats_as_events(port: FakePort) -> None:
+    port.stale = "minority"
+    async with browsing(b"heartbeat=1") as plain, browsing(b"heartbeat=1&beats=true") as asking:
+        await until(lambda: b": minority" in plain.body and b": minority" in asking.body)
+    assert [event.kind for event in plain.events] == ["hello"]
+    assert asking.events[1] == ("heartbeat", {"stale": "minority"}, None)

@@ -1,0 +1,97 @@
+"""Streams with `current=true` at real nodes, in one process and in several."""
+
+import json
+import socket
+from collections.abc import Iterator
+from http.client import HTTPConnection
+from pathlib import Path
+from typing import Any
+
+import pytest
+from jsonschema import validate
+
+from gossip.api.schema import document
+from gossipnode.client.events import Event, EventReader
+from tests.support.client import Client
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.scaled import ScaledNode
+
+pytestmark = pytest.mark.full
+
+KEYS = 12_000
+COMPONENTS = document()["components"]
+
+
+@pytest.fixture(params=["one process", "web process"])
+def node(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Client]:
+    if request.param == "one process":
+        with NodeProcess(free_port(), tmp_path / "node") as alone:
+            yield alone.client
+    else:
+        with ScaledNode(tmp_path / "node", web=1, workers=1) as scaled:
+            yield scaled.clients[0]
+
+
+def events(node: Client, path: str) -> Iterator[Event]:
+    """Yield the events through a small buffer, so that the node feels how slowly they are read."""
+    connection, reader = HTTPConnection("127.0.0.1", node.port, timeout=30), EventReader()
+    try:
+        connection.connect()
+        connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 131_072)
+        connection.request("GET", path)
+        response = connection.getresponse()
+        while received := response.read1(16_384):
+            yield from reader.read(received)
+    finally:
+        connection.close()
+
+
+def post(node: Client, path: str, body: object) -> None:
+    headers = {"Content-Type": "application/json"}
+    assert node.request("POST", path, json.dumps(body).encode(), **headers).status < 300
+
+
+def write(node: Client, numbers: range, value: str | None) -> None:
+    what = {"delete": True} if value is None else {"value": value * 1_000}
+    post(node, "/gossip/batch", {"writes": [{"key": f"k{n:05}", **what} for n in numbers]})
+
+
+def test_a_slow_follower_under_writes_ends_with_the_state_of_its_node(node: Client) -> None:
+    for first in range(0, KEYS, 500):
+        write(node, range(first, first + 500), "-")
+    values: dict[str, Any] = {}
+    synced = False
+    for count, (kind, data, _) in enumerate(events(node, "/gossip/events?current=true")):
+        assert kind != "end", data
+        if kind == "data_set":
+            values[data["key"]] = data["value"]
+        elif kind == "data_deleted":
+            values.pop(data["key"], None)
+        elif kind == "synced":
+            synced = True
+            node.set("last", 1)
+        if "last" in values:
+            break
+        if not synced and count % 250 == 0:
+            turn = count // 250
+            write(node, range(turn, KEYS + 500, 100), str(turn % 10) if turn % 7 else None)
+    assert values == node.data()
+
+
+def test_the_events_have_the_types_of_the_document(node: Client) -> None:
+    node.set("a", 1)
+    changes = events(node, "/gossip/events?current=true&beats=true&heartbeat=1")
+    messages = events(node, "/gossip/messages?beats=true&heartbeat=1")
+    seen = {"ChangeEvents": [next(changes) for _ in range(3)], "MessageEvents": [next(messages)]}
+    node.delete("a")
+    node.request("PUT", "/gossip/tags/a", b'"b"', **{"Content-Type": "application/json"})
+    post(node, "/gossip/messages", {"topic": "t", "value": 1, "wait": 0.5})
+    seen["ChangeEvents"] += [next(changes) for _ in range(3)]
+    seen["MessageEvents"] += [next(messages) for _ in range(2)]
+    for name, found in seen.items():
+        for kind, data, _ in found:
+            reference = COMPONENTS["schemas"][name]["properties"][kind]
+            validate(data, reference | {"components": COMPONENTS})
+            described = COMPONENTS["schemas"][reference["$ref"].rpartition("/")[2]]
+            assert data.keys() <= described["properties"].keys()

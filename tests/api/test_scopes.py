@@ -220,8 +220,9 @@ async def test_neither_health_nor_the_probe_names_keys_outside_the_scope(
 async def test_the_present_entries_and_their_changes_are_limited_to_the_scope(
     shop: httpx.AsyncClient, port: FakePort
 ) -> None:
-    rights = tokens_file(settings.GOSSIP).rights("shop")
-    follower = following(rights=rights)
+    tokens = tokens_file(settings.GOSSIP)
+    assert tokens is not None
+    follower = following(rights=tokens.find(b"shop"))
     while "d/1" not in follower.values:
         await follower.step()
     port.hold(*(Entry(key, 6, b"2") for key in ("a/1", "b/1", "c/1")))

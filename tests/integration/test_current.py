@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from jsonschema import validate
+from jsonschema_rs import validate
 
 from gossip.api.schema import document
 from gossipnode.client.events import Event, EventReader
@@ -92,6 +92,6 @@ def test_the_events_have_the_types_of_the_document(node: Client) -> None:
     for name, found in seen.items():
         for kind, data, _ in found:
             reference = COMPONENTS["schemas"][name]["properties"][kind]
-            validate(data, reference | {"components": COMPONENTS})
+            validate(reference | {"components": COMPONENTS}, data)
             described = COMPONENTS["schemas"][reference["$ref"].rpartition("/")[2]]
             assert data.keys() <= described["properties"].keys()

@@ -95,7 +95,9 @@ def test_the_service_follows_and_replies_across_a_restart_of_its_node(tmp_path: 
 
 def test_a_generated_client_compiles_without_casts_and_runs(tmp_path: Path) -> None:
     install(tmp_path, "openapi-fetch")
-    with NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_TAGS": "role=pricing"}) as node:
+    with NodeProcess(
+        free_port(), tmp_path / "node", settings={"GOSSIP_TAGS": "role=pricing"}
+    ) as node:
         url = f"http://127.0.0.1:{node.port}"
         node.client.set("prices/tea", 3)
         [generate] = re.findall(r"^npx (.*)$", PAGE, re.MULTILINE)

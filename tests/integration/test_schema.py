@@ -107,7 +107,9 @@ def test_every_answer_matches_the_openapi_document(
 def test_every_request_refuses_a_body_above_the_limit_as_documented(
     node: NodeProcess, method: str, path: str
 ) -> None:
-    most = MAX_BATCH if path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"} else MAX_BODY
+    most = (
+        MAX_BATCH if path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"} else MAX_BODY
+    )
     target = path.format(key="k", id="n", name="t")
     answer = node.client.request(method.upper(), target, bytes(most + 1))
     assert answer.status == 413

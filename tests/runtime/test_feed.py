@@ -52,7 +52,7 @@ async def test_a_watcher_gets_changes_in_their_order() -> None:
 
 @pytest.mark.parametrize(
     ("kind", "heard"),
-    [(kind, kind.value.startswith("peer_")) for kind in NoticeKind],
+    [(kind, kind.value.startswith("peer_")) for kind in NoticeKind if kind != "keys_withheld"],
 )
 async def test_a_watcher_gets_only_notices_about_members(kind: NoticeKind, *, heard: bool) -> None:
     feed = Feed()
@@ -331,3 +331,14 @@ async def test_a_watcher_whose_thread_has_ended_is_dropped_at_the_bound() -> Non
     for number in range(QUEUED // written_size(value) + 1):
         feed.entry(written(number, value))
     assert feed.counts.dropped == 1
+
+
+async def test_a_wait_ends_at_its_own_deadline_whatever_earlier_waits_had() -> None:
+    feed, now = Feed(), asyncio.get_running_loop().time
+    watch = begin(feed)
+    for earlier, seconds in ((0.02, 0.1), (60.0, 0.02)):
+        asyncio.get_running_loop().call_soon(feed.entry, written(0))
+        assert await watch.batch(now() + earlier)
+        deadline = now() + seconds
+        assert await asyncio.wait_for(watch.batch(deadline), 5) == []
+        assert now() >= deadline

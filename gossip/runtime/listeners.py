@@ -124,13 +124,14 @@ skips: Final = _ExpiredQueries().skips
 class Listener(Subscription[Message | Gap]):
     """The messages for one reader, without the queries that expire before it takes them."""
 
-    async def batch(self) -> list[Message | Gap]:
+    async def batch(self, deadline: float | None = None) -> list[Message | Gap]:
         """See `Subscription.batch`. A query may expire while the reader works on earlier ones."""
-        while True:
-            if items := [item for item in await super().batch() if not skips(item)]:
+        while taken := await super().batch(deadline):
+            if items := [item for item in taken if not skips(item)]:
                 return items
             # If a batch never has to wait, no other task would run.
             await asyncio.sleep(0)
+        return []
 
     async def __anext__(self) -> Message | Gap:
         while skips(item := await super().__anext__()):

@@ -1,9 +1,9 @@
 """The local clients that send messages.
 
-Theory of operation. A message is accepted at once while the node is not congested and less than
-`TURN` bytes wait for it. The node takes all accepted messages in one event, so those of one turn of
-the event loop share a frame. Other senders wait in the order of their calls, and are refused after
-`PATIENCE`.
+Theory of operation. A message is accepted at once while no congested link holds it up and less than
+`TURN` bytes wait for the node. The node takes all accepted messages in one event, so those of one
+turn of the event loop share a frame. Other senders wait, and are refused after `PATIENCE`. Those
+with the same destinations keep the order of their calls; they wait for no others.
 """
 
 import asyncio
@@ -21,7 +21,9 @@ PATIENCE: Final = 3.0
 """Seconds that a sender waits. A guess: longer than a busy peer lags, and well below the time-outs
 of clients."""
 WAITING: Final = 16 * 1_048_576
-"""Bytes of all senders that wait; beyond it one is refused at once."""
+"""Bytes of the senders that wait for the same destinations; beyond it one is refused at once."""
+ALL_WAITING: Final = 2 * WAITING
+"""Likewise for all senders: those that wait for one slow member leave room for the others."""
 RECORD: Final = 200
 """Bytes that a message takes beside its topic and value, roughly."""
 CALL: Final = 1_000
@@ -57,6 +59,15 @@ class Routes(Protocol):
     def unreachable(self, to: str) -> str | None: ...
     @property
     def congested(self) -> bool: ...
+    def holds_up(self, to: str) -> bool: ...
+
+
+class _Queue:
+    """The senders that wait for the same destinations."""
+
+    def __init__(self) -> None:
+        self.turns: OrderedDict[asyncio.Future[None], Sequence[Outgoing]] = OrderedDict()
+        self.size = 0
 
 
 class Senders:
@@ -67,7 +78,8 @@ class Senders:
         self._announce = announce
         self._accepted: list[Outgoing] = []
         self._accepted_size = 0
-        self._waiting: OrderedDict[asyncio.Future[None], Sequence[Outgoing]] = OrderedDict()
+        self._queues: OrderedDict[frozenset[str], _Queue] = OrderedDict()
+        """By destinations; the one that was served last comes last."""
         self._waiting_size = 0
         self._open = True
         self.refused = 0
@@ -75,17 +87,19 @@ class Senders:
 
     def __len__(self) -> int:
         """How many senders wait."""
-        return len(self._waiting)
+        return sum(len(queue.turns) for queue in self._queues.values())
 
     async def send(self, messages: Sequence[Outgoing]) -> None:
         """Return once all these messages are accepted. Raises `SendRefused`, and sends none."""
         if not self._open:
             raise SendRefused("stopping", "the node is stopping")
         self._check_addressees(messages)
-        if not self._waiting and self._has_room:
+        destinations = frozenset(message.to for message in messages)
+        queue = self._queues.get(destinations)
+        if not (queue and queue.turns) and self._has_room(destinations):
             self._accept(messages)
         else:
-            await self._wait(messages)
+            await self._wait(destinations, messages)
 
     def take(self) -> SendRequested:
         """Remove the accepted messages, and return them as an event."""
@@ -96,29 +110,34 @@ class Senders:
 
     def admit(self) -> None:
         """Accept the messages of waiting senders while there is room. Call it after events."""
-        while self._waiting and self._has_room:
-            turn, messages = self._waiting.popitem(last=False)
-            if turn.done():  # the sender was cancelled, or refused
-                continue
-            try:
-                # The congestion may have ended because the addressee is gone.
-                self._check_addressees(messages)
-            except SendRefused as refusal:
-                turn.set_exception(refusal)
-            else:
-                self._accept(messages)
-                turn.set_result(None)
+        for destinations, queue in list(self._queues.items()):
+            while queue.turns and self._has_room(destinations):
+                self._queues.move_to_end(destinations)
+                self._admit(*queue.turns.popitem(last=False))
+
+    def _admit(self, turn: asyncio.Future[None], messages: Sequence[Outgoing]) -> None:
+        if turn.done():  # the sender was cancelled, or refused
+            return
+        try:
+            # The congestion may have ended because the addressee is gone.
+            self._check_addressees(messages)
+        except SendRefused as refusal:
+            turn.set_exception(refusal)
+        else:
+            self._accept(messages)
+            turn.set_result(None)
 
     def close(self) -> None:
         """Refuse the senders that wait, and all later ones."""
         self._open = False
-        for turn in self._waiting:
+        for turn in (turn for queue in self._queues.values() for turn in queue.turns):
             if not turn.done():
                 turn.set_exception(SendRefused("stopping", "the node is stopping"))
 
-    @property
-    def _has_room(self) -> bool:
-        return self._accepted_size < TURN and not self._node.congested
+    def _has_room(self, destinations: frozenset[str]) -> bool:
+        if self._accepted_size >= TURN:
+            return False
+        return not (self._node.congested and any(map(self._node.holds_up, destinations)))
 
     def _check_addressees(self, messages: Sequence[Outgoing]) -> None:
         for message in messages:
@@ -135,21 +154,26 @@ class Senders:
         self._accepted += messages
         self._accepted_size += _size(messages)
 
-    async def _wait(self, messages: Sequence[Outgoing]) -> None:
-        size = CALL + _size(messages)
-        if self._waiting_size + size > WAITING:
+    async def _wait(self, destinations: frozenset[str], messages: Sequence[Outgoing]) -> None:
+        size, queue = CALL + _size(messages), self._queues.get(destinations, _Queue())
+        if queue.size + size > WAITING or self._waiting_size + size > ALL_WAITING:
             raise self._overloaded("too many messages wait to be sent")
         loop = asyncio.get_running_loop()
         turn = loop.create_future()
         timer = loop.call_later(PATIENCE, self._give_up, turn)
-        self._waiting[turn] = messages
+        self._queues[destinations] = queue
+        queue.turns[turn] = messages
+        queue.size += size
         self._waiting_size += size
         try:
             await turn
         finally:
             timer.cancel()
-            self._waiting.pop(turn, None)
+            queue.turns.pop(turn, None)
+            queue.size -= size
             self._waiting_size -= size
+            if not queue.size:
+                del self._queues[destinations]
 
     def _give_up(self, turn: asyncio.Future[None]) -> None:
         if not turn.done():

@@ -16,7 +16,7 @@ from gossip.core.posts import CAPABILITY, Gap, Outgoing
 from gossip.core.posts.posts import signed_text
 from gossip.core.posts.senders import FRESH
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import MOST_POSTED, Post, Round
+from gossip.core.wire.messages import MOST_POSTED, Ack, Post, Round
 from tests.support import meeting
 from tests.support.core import ME, Subject, closed, sent
 from tests.support.frames import WALL, Frame, key_of, record, row, rows
@@ -253,6 +253,64 @@ def test_a_blocked_link_makes_senders_wait_until_it_drains() -> None:
     assert subject.node.congested
     subject.handle(LinkWritable(LinkId(1)))
     assert not subject.node.congested
+
+
+def held_up(subject: Subject) -> list[str]:
+    return [to for to in ("", "a", "b", ME) if subject.node.holds_up(to)]
+
+
+def slow_reasons(subject: Subject) -> list[str]:
+    return [reason for reason in subject.reasons() if reason.startswith("slow")]
+
+
+def congest(subject: Subject, link: int, peer: str) -> None:
+    subject.handle(LinkBlocked(LinkId(link)))
+    send(subject, LONG, peer)
+
+
+def pass_time(subject: Subject, seconds: int) -> None:
+    """Let time pass in which a and b answer."""
+    for _ in range(seconds * 4):
+        subject.wait(0.25)
+        for link in 1, 2:
+            subject.receive(link, framed(Ack()))
+
+
+def test_a_slow_peer_holds_up_only_what_is_for_it_and_health_names_it() -> None:
+    subject = linked()
+    congest(subject, 1, "a")
+    pass_time(subject, 1)
+    assert (held_up(subject), slow_reasons(subject)) == (["", "a"], [])
+    pass_time(subject, 2)
+    assert (held_up(subject), slow_reasons(subject)) == (["a"], ["slow: messages pile up for 'a'"])
+    subject.handle(LinkWritable(LinkId(1)))
+    assert held_up(subject) == []
+    congest(subject, 1, "a")
+    assert held_up(subject) == ["a"]
+    subject.handle(LinkWritable(LinkId(1)))
+    pass_time(subject, 11)
+    congest(subject, 1, "a")
+    assert (held_up(subject), slow_reasons(subject)) == (["", "a"], [])
+
+
+def test_if_all_peers_are_slow_senders_wait_and_nothing_is_lost() -> None:
+    subject = linked()
+    congest(subject, 1, "a")
+    congest(subject, 2, "b")
+    pass_time(subject, 3)
+    assert held_up(subject) == ["", "a", "b"]
+
+
+def test_messages_for_another_member_go_round_a_slow_forwarder() -> None:
+    subject = linked()
+    subject.receive(1, rows(row(record("far", **ABLE))))
+    subject.receive(1, signed(subject, post(1), key_of("far"), origin="far"))
+    pass_time(subject, 1)
+    congest(subject, 1, "far")
+    assert subject.node.holds_up("far")
+    pass_time(subject, 3)
+    assert not subject.node.holds_up("far")
+    assert [each["flood"] for each in posts(send(subject, to="far"), 2)] == [True]
 
 
 def test_a_frozen_peer_holds_no_sender_up() -> None:

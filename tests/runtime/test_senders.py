@@ -15,12 +15,17 @@ class Node:
 
     def __init__(self) -> None:
         self.congested = False
+        self.free: set[str] = set()
+        """The destinations that congestion does not hold up."""
         self.gone: set[str] = set()
         self.announced: list[None] = []
         self.senders = Senders(self, lambda: self.announced.append(None))
 
     def unreachable(self, to: str) -> str | None:
         return "gone" if to in self.gone else None
+
+    def holds_up(self, to: str) -> bool:
+        return to not in self.free
 
     async def waiting(self, topic: str, to: str = "", value: bytes = b"1") -> asyncio.Task[None]:
         """Start a sender, and return once it waits."""
@@ -62,6 +67,40 @@ async def test_senders_wait_in_order_and_only_those_that_succeed_send() -> None:
     assert node.taken() == ["first", "last"]
     await asyncio.gather(first, last)
     assert await refusal(too_late) == "unreachable"
+
+
+async def test_senders_wait_only_for_their_own_destinations() -> None:
+    node = Node()
+    node.congested, node.free = True, {"b"}
+    slow = await node.waiting("slow", "c", b"1" * (senders.WAITING - 2_000))
+    both = asyncio.create_task(node.senders.send([Outgoing("both", b"1", to) for to in "bc"]))
+    await until(lambda: len(node.senders) == 2)
+    await node.senders.send([Outgoing("long", b"1" * senders.TURN, "b")])
+    short = await node.waiting("short", "b", b"1" * 5_000)
+    assert [node.taken(), node.taken(), node.taken()] == [["long"], ["short"], []]
+    node.congested = False
+    assert [node.taken(), node.taken()] == [["slow"], ["both", "both"]]
+    await asyncio.gather(slow, both, short)
+
+
+async def test_destinations_take_turns() -> None:
+    node = Node()
+    node.congested = True
+    waiting = [await node.waiting(to, to, b"1" * senders.TURN) for to in "bbbc"]
+    node.congested = False
+    assert [node.taken() for _ in waiting] == [["b"], ["c"], ["b"], ["b"]]
+    await asyncio.gather(*waiting)
+
+
+async def test_the_senders_for_all_destinations_are_bounded_together() -> None:
+    node = Node()
+    node.congested = True
+    third = b"1" * (senders.ALL_WAITING // 3)
+    waiting = [await node.waiting("t", to, third) for to in "ab"]
+    with pytest.raises(SendRefused, match="too many messages wait"):
+        await node.senders.send([Outgoing("t", third, "c")])
+    node.senders.close()
+    assert [await refusal(each) for each in waiting] == ["stopping"] * 2
 
 
 async def test_a_sender_that_waits_too_long_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

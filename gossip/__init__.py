@@ -3,20 +3,52 @@
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from typing import TypeVar
+    from wsgiref.types import WSGIApplication
+
     from gossip.utils.asgi import Application
+
+    A = TypeVar("A", Application, WSGIApplication)
 
 __version__ = "0.2.0"
 
 
-def embed(application: "Application") -> "Application":
+def embed(application: "A") -> "A":
     """Run a node in the processes that serve this Django project: see `docs/django.md`.
 
         application = gossip.embed(get_asgi_application())
 
     Requests go to `application` as before. Peers of the node connect to the path of
     `GOSSIP_PUBLIC_URL`, `/ws` by default.
+
+    A WSGI application cannot run a node. Its processes get the signals of the one that
+    `manage.py rungossip` runs, each from its first request on.
     """
     # Imported here, so that reading the version needs no Django.
+    from django.apps import apps
+    from django.core.exceptions import ImproperlyConfigured
+
+    if not apps.is_installed("gossip"):
+        raise ImproperlyConfigured('Add "gossip" to INSTALLED_APPS.')
+
+    from gossip.host import wsgi
+
+    if wsgi.is_wsgi(application):
+        return wsgi.embed(application)  # type: ignore[arg-type, return-value]
+
     from gossip.host import guest
 
-    return guest.embed(application)
+    return guest.embed(application)  # type: ignore[arg-type, return-value]
+
+
+def start_signals(**_: object) -> None:
+    """Send `gossip.signals` in this process from now on, such as a worker of a task queue.
+
+        task_prerun.connect(gossip.start_signals)
+
+    Call it after Django's setup and after the fork. The first call waits up to two seconds for the
+    signals to begin. Later calls do nothing, nor do those in tests or in a process with a node.
+    """
+    from gossip.host import wsgi
+
+    wsgi.start_signals()

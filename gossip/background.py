@@ -43,7 +43,7 @@ def run_in_background(job: J) -> J:
 def start(tasks: Tasks) -> None:
     """Start the jobs of this process. The runner of the node calls this."""
     for job in _jobs:
-        tasks.start(_lasting(job))
+        tasks.start(keep_running(job))
 
 
 class WithJobs:
@@ -74,7 +74,8 @@ def _is_cancelled() -> bool:
     return task is not None and task.cancelling() > 0
 
 
-async def _lasting(job: Job) -> None:
+async def keep_running(job: Job) -> None:
+    """Run a job until it returns; log each failure, and start it again after a pause."""
     name = getattr(job, "__qualname__", repr(job))
     pause = FIRST_PAUSE
     while True:

@@ -4,13 +4,14 @@
     def forget_flag(key: str, **_: object) -> None:
         cache.delete(key)
 
-The embedded node (`gossip.embed`) sends them in every process that serves the project. Connect
-receivers before the process serves, as in `AppConfig.ready`. A receiver may be a coroutine
-function; others run in a thread, one after another, so that a slow receiver delays the rest.
+They are sent in every process that serves the project (`gossip.embed`), and in those that call
+`gossip.start_signals`. Connect receivers before the process serves, as in `AppConfig.ready`. A
+receiver may be a coroutine function; others run in a thread, one after another, so that a slow
+receiver delays the rest.
 """
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -29,7 +30,8 @@ perhaps a tombstone. If this process may have missed changes, or its node has ju
 entry is sent."""
 member_changed: Final = Signal()
 """Something happened to another member. Arguments: `node_id`; `kind`, a `ChangeKind`; `detail`, for
-people; `tags`, its tags now."""
+people; `tags`, its tags now. If this process may have missed changes, every active member is sent
+as joined."""
 message_received: Final = Signal()
 """A message reached this node. Argument: `message`, a `services.Message`."""
 messages_missed: Final = Signal()
@@ -43,8 +45,14 @@ _OF_DATA: Final = {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 
 
 @run_in_background
-async def send_changes() -> None:
-    """Send a signal for each change, until cancelled."""
+async def send_changes(
+    begun: Callable[[], None] = lambda: None, has_read: Callable[[], bool] = lambda: False
+) -> None:
+    """Send a signal for each change, until cancelled.
+
+    Calls `begun` when there is no reason to wait longer: the receivers are up to date, the node is
+    away, or there are none. `has_read` says whether the process may hold what it read earlier.
+    """
     kinds = {kind for kind in ChangeKind if _signal(kind).has_listeners()}
     after: str | None = None
     late = False
@@ -54,30 +62,37 @@ async def send_changes() -> None:
             # A watch begins only once a new node has caught up, so it misses what that fetched.
             late = late or (after is None and not (await services.aoverview()).complete)
             async with services.watch(kinds=kinds, after=after) as changes:
-                if late and ChangeKind.PEER_JOINED in kinds:
-                    await _send_members()
-                if (late or (after is not None and not changes.resumed)) and kinds & _OF_DATA:
-                    await _send_all()
-                after, late = changes.start, False
+                missed = (late or has_read()) if after is None else not changes.resumed
+                if missed:
+                    await _send_present(kinds)
+                after = changes.start
+                begun()
                 async for change in changes:
                     await _send(change)
                     after = change.id
+        # Without a watch the process goes on reading, from the database if the node is away.
+        late = True
+        begun()
         await asyncio.sleep(RETRY)
+    begun()
 
 
 @run_in_background
-async def send_messages() -> None:
-    """Send a signal for each message and each gap, until cancelled."""
-    listened = False
+async def send_messages(begun: Callable[[], None] = lambda: None) -> None:
+    """Send a signal for each message and each gap, until cancelled. `begun` is as for changes."""
+    late = False
     while message_received.has_listeners() or messages_missed.has_listeners():
         with suppress(GossipError):
             async with services.alisten() as listener:
-                if listened:
+                begun()
+                if late:
                     await _send_heard([None])
-                listened = True
                 while True:
                     await _send_heard(await listener.batch())
+        late = True
+        begun()
         await asyncio.sleep(RETRY)
+    begun()
 
 
 async def _send_heard(items: Iterable[Message | Gap | None]) -> None:
@@ -91,6 +106,15 @@ async def _send_heard(items: Iterable[Message | Gap | None]) -> None:
         await asyncio.sleep(0)
 
 
+async def _send_present(kinds: set[ChangeKind]) -> None:
+    """Send all members and entries as they are now, in place of changes that were missed."""
+    await sync_to_async(close_old_connections)()
+    if ChangeKind.PEER_JOINED in kinds:
+        await _send_members()
+    if kinds & _OF_DATA:
+        await _send_entries()
+
+
 async def _send_members() -> None:
     for view in await services.amembers("active"):
         await member_changed.asend_robust(
@@ -102,7 +126,7 @@ async def _send_members() -> None:
         )
 
 
-async def _send_all() -> None:
+async def _send_entries() -> None:
     async for entries in services.aslices(tombstones=True):
         for entry in entries:
             await entry_changed.asend_robust(None, key=entry.key, entry=entry)

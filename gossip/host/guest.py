@@ -13,7 +13,6 @@ from typing import Final
 
 from django.apps import apps
 from django.conf import settings
-from django.core.exceptions import ImproperlyConfigured
 
 from gossip.core.errors import GossipError
 from gossip.host import daphne_command, runserver_command, signals
@@ -36,8 +35,6 @@ _log = get_logger()
 
 def embed(site: Application) -> Application:
     """Return the site's application, extended by the node and the links of its peers."""
-    if not apps.is_installed("gossip"):
-        raise ImproperlyConfigured('Add "gossip" to INSTALLED_APPS.')
     guest = Guest(site)
     developing = runserver_command.is_running(sys.argv) and apps.is_installed("daphne")
     if not (developing or is_tested()):

@@ -34,12 +34,20 @@ class Serving(Protocol):
 _serving: Serving | None = None
 _draining = False
 _runs_itself = False
+_used = False
 _beside: Callable[[], Serving | None] = lambda: None  # noqa: E731
 
 
 def running() -> Serving | None:
     """Return the node of this process, or else the one beside it; None if neither serves."""
+    global _used  # noqa: PLW0603
+    _used = True
     return _serving or (None if _runs_itself else _beside())
+
+
+def was_used() -> bool:
+    """Whether this process has asked for the node, or its parent had before the fork."""
+    return _used
 
 
 def look_beside(find: Callable[[], Serving | None]) -> None:

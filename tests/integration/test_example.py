@@ -215,7 +215,8 @@ def test_the_guide_quotes_the_code_of_the_example(name: str) -> None:
     sources = "\n".join(path.read_text() for path in site.rglob("*.py"))
     guide = (ROOT / "docs" / name).read_text()
     blocks = re.findall(r"^```python\n(.*?)^```$", guide, re.MULTILINE | re.DOTALL)
-    shown = [block for block in blocks if not block.startswith(("# settings.py", "# asgi.py"))]
+    # A block that names its file is for the reader's own project.
+    shown = [block for block in blocks if not re.match(r"# \w+\.py\n", block)]
     assert shown
     for block in shown:
         assert block in sources, block

@@ -1,0 +1,205 @@
+"""The workers of a real gunicorn get the signals of the node that runs beside them."""
+
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+from channels.routing import ProtocolTypeRouter
+from django.contrib.staticfiles.handlers import ASGIStaticFilesHandler, StaticFilesHandler
+from django.core.handlers.asgi import ASGIHandler
+from django.core.handlers.wsgi import WSGIHandler
+
+import gossip
+from gossip.host import wsgi
+from tests.support.client import Client
+from tests.support.guide import python_files
+from tests.support.marks import mostly_full
+from tests.support.ports import free_port
+from tests.support.process import ROOT, NodeProcess
+from tests.support.serving import Process, running
+from tests.support.waiting import eventually
+
+WORKERS = [
+    "--preload",
+    "--threads 4",
+    "--worker-class sync",
+    "--threads 4 --preload",
+]
+Page = dict[str, Any]
+
+
+class Site:
+    """gunicorn with the `wsgi.py` of the manual, and its node."""
+
+    server: Process
+
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        self._directory, self._stack = directory, stack
+        self._port = free_port()
+        self.client = Client(self._port)
+        self.node = stack.enter_context(NodeProcess(free_port(), directory / "node"))
+        self.node.client.set("price", 100)
+        (directory / "wsgi.py").write_text(*python_files("docs/django.md", "wsgi.py"))
+
+    def serve(self, options: str, application: str = "wsgi:application", **variables: str) -> None:
+        env = {
+            "PYTHONPATH": str(ROOT),
+            "DJANGO_SETTINGS_MODULE": "tests.host.wsgi_site.settings",
+            "GOSSIP_DATA_DIR": str(self.node.data_dir),
+        }
+        typed = f"-m gunicorn -b 127.0.0.1:{self._port} --no-control-socket {options} {application}"
+        command = [sys.executable, *typed.split()]
+        self.server = self._stack.enter_context(running(command, env | variables, self._directory))
+        # A master that is killed leaves its workers behind.
+        self._stack.callback(self.server.stop)
+        self.server.wait_for("Booting worker")
+
+    def page(self) -> Page:
+        page: Page = self.client.get("/").json
+        return page
+
+    def each(self, workers: int, wanted: Callable[[Page], object]) -> dict[int, Page]:
+        """Wait until so many workers have shown such a page; return these by process id."""
+        pages: dict[int, Page] = {}
+
+        def enough() -> bool:
+            # At once, or one worker might take all requests.
+            for page in pool.map(lambda _: self.page(), range(8)):
+                if wanted(page):
+                    pages[page["pid"]] = page
+            return len(pages) >= workers
+
+        with ThreadPoolExecutor(8) as pool:
+            eventually(enough, within=60)
+        return pages
+
+    def reprice(self, price: int, workers: int) -> dict[int, Page]:
+        self.node.client.set("price", price)
+        return self.each(workers, lambda page: page["price"] == price)
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with ExitStack() as stack:
+        site = Site(tmp_path, stack)
+        yield site
+    assert "Traceback" not in site.server.text, site.server.text
+    assert site.server.child.returncode == 0
+
+
+@pytest.mark.parametrize("options", mostly_full(WORKERS))
+def test_each_worker_gets_each_signal_once_also_after_a_reload(site: Site, options: str) -> None:
+    site.serve(f"--workers 2 {options}")
+    first = site.each(2, lambda page: page["price"] == 100)
+    site.reprice(80, 2)
+    site.client.get("/send")
+    for page in site.each(2, lambda page: "message hello" in page["heard"]).values():
+        # Neither the entries from before, nor a job.
+        assert (page["heard"], page["senders"]) == (["price", "message hello"], 1)
+    site.server.child.send_signal(signal.SIGHUP)
+    later = site.each(2, lambda page: page["pid"] not in first)
+    site.node.client.set("price", 60)
+    site.each(2, lambda page: page["pid"] in later and page["price"] == 60)
+
+
+@pytest.mark.parametrize("options", mostly_full(WORKERS[:2]))
+def test_a_worker_learns_what_it_missed_while_the_node_restarted(site: Site, options: str) -> None:
+    site.serve(options)
+    worker = site.page()["pid"]
+    for price, end in (80, site.node.stop), (60, site.node.kill):
+        # Paused, so that it cannot see the write as an ordinary change.
+        os.kill(worker, signal.SIGSTOP)
+        try:
+            end()
+            site.node.bring_up()
+            site.node.client.set("price", price)
+        finally:
+            os.kill(worker, signal.SIGCONT)
+        seen = site.each(1, lambda page, price=price: page["price"] == price)
+        assert list(seen) == [worker]
+    site.each(1, lambda page: "missed" in page["heard"])
+
+
+@pytest.mark.full
+def test_a_worker_that_served_before_its_node_learns_all_entries(site: Site) -> None:
+    site.node.stop()
+    site.serve("")
+    site.page()
+    site.server.wait_for("node_missing")
+    site.node.bring_up()
+    site.each(1, lambda page: "price" in page["heard"] and page["price"] == 100)
+
+
+@pytest.mark.full
+def test_a_worker_that_gave_up_waiting_for_its_signals_learns_all_entries(site: Site) -> None:
+    site.serve("", START_WITHIN="0")
+    site.each(1, lambda page: page["heard"] == ["price"])
+
+
+@pytest.mark.full
+def test_a_recycled_worker_does_not_serve_what_the_master_read_long_ago(site: Site) -> None:
+    site.serve("--preload --max-requests 1", READ_AT_IMPORT="1")
+    pids = set()
+    for price in 80, 60, 40:
+        site.node.client.set("price", price)
+        page = site.page()
+        assert page["price"] == price
+        pids.add(page["pid"])
+    assert len(pids) == 3
+
+
+@pytest.mark.full
+def test_workers_that_are_recycled_amid_changes_end_quietly(site: Site) -> None:
+    site.serve("--preload --max-requests 2")
+    with ThreadPoolExecutor(1) as pool:
+        asking = pool.submit(lambda: {site.page()["pid"] for _ in range(20)})
+        while not asking.done():
+            site.node.client.set("other", 1)
+    assert len(asking.result()) == 10
+    assert "job_failed" not in site.server.text
+
+
+@pytest.mark.full
+def test_a_hook_starts_the_signals_before_the_first_request(site: Site, tmp_path: Path) -> None:
+    hook = "def post_worker_init(worker): gossip.start_signals(); worker.log.info('hooked')"
+    (tmp_path / "gunicorn.conf.py").write_text(f"import gossip\n{hook}\n")
+    site.serve("--preload")
+    site.server.wait_for("hooked")
+    site.node.client.set("early", 1)
+    assert site.each(1, lambda page: page["heard"] == ["early"] and page["senders"] == 1)
+
+
+@pytest.mark.full
+def test_a_site_that_is_not_wrapped_gets_no_signals(site: Site) -> None:
+    site.serve("", "django.core.wsgi:get_wsgi_application()")
+    page = site.page()
+    assert (page["price"], page["senders"]) == (100, 0)
+
+
+def test_the_response_of_the_site_is_passed_on_and_a_test_starts_no_signals() -> None:
+    response = iter([b"home"])
+    assert gossip.embed(lambda environ, start_response: response)({}, print) is response
+    assert wsgi._senders == {}
+
+
+def test_wsgi_is_told_from_asgi() -> None:
+    async def asgi(scope, receive, send): ...
+
+    def optional(environ, start_response, extra=None, *, more=None): ...
+
+    pages, sockets = WSGIHandler(), ASGIHandler()
+    for application in pages, StaticFilesHandler(pages), optional, partial(lambda a, b, c: [], 1):
+        assert wsgi.is_wsgi(application), application
+    for application in (
+        *(sockets, ASGIStaticFilesHandler(sockets), ProtocolTypeRouter({}), asgi),
+        lambda scope, receive, send: asgi(dict(scope), receive, send),
+        lambda *arguments: asgi(*arguments[:3]),
+    ):
+        assert not wsgi.is_wsgi(application), application

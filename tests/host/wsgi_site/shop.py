@@ -1,0 +1,69 @@
+"""The app of the site: its receivers, and a page that shows what they did in this worker."""
+
+import asyncio
+import os
+import threading
+
+from asgiref.sync import sync_to_async
+from django.apps import AppConfig
+from django.core.cache import cache, caches
+from django.http import JsonResponse
+from django.urls import path
+
+from gossip import services
+from gossip.background import run_in_background
+from gossip.host import wsgi
+from gossip.signals import entry_changed, message_received, messages_missed
+
+heard = []
+
+
+def price():
+    try:
+        return cache.get_or_set("price", lambda: caches["gossip"].get("price"), None)
+    except (services.NoEngine, services.Unavailable):
+        cache.set("price", "unknown", None)
+        return "unknown"
+
+
+def forget_price(key, **_):
+    if key == "price":
+        cache.delete("price")
+    heard.append(key)
+
+
+async def note_message(message=None, **_):
+    heard.append("missed" if message is None else f"message {message.data}")
+
+
+async def job():
+    heard.append("job")
+
+
+class Shop(AppConfig):
+    name = "tests.host.wsgi_site"
+
+    def ready(self):
+        # A busy machine must not turn a start into a late one.
+        wsgi.START_WITHIN = float(os.environ.get("START_WITHIN", "20"))
+        entry_changed.connect(forget_price)
+        message_received.connect(note_message)
+        messages_missed.connect(note_message)
+        run_in_background(job)
+        if os.environ.get("READ_AT_IMPORT"):
+            # Through asgiref's shared thread, which a fork does not inherit.
+            asyncio.run(sync_to_async(price)())
+
+
+def show(request):
+    senders = sum(each.name == "gossip signals" for each in threading.enumerate())
+    seen = {"pid": os.getpid(), "heard": list(heard), "price": price(), "senders": senders}
+    return JsonResponse(seen)
+
+
+def send(request):
+    services.send("news", "hello")
+    return JsonResponse({})
+
+
+urlpatterns = [path("", show), path("send", send)]

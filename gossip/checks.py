@@ -12,6 +12,8 @@
 | `gossip.W004` | any node can join the cluster; only with `check --deploy` |
 | `gossip.W005` | `runserver` starts no node |
 | `gossip.W006` | the default cache is the replicated state |
+| `gossip.W007` | django-waffle or django-constance caches its objects in the replicated state |
+| `gossip.W008` | consumers on `RedisChannelLayer` fail after some quiet seconds |
 """
 
 import re
@@ -40,6 +42,7 @@ _CACHED_PAGES = (
     "django.middleware.cache.UpdateCacheMiddleware",
     "django.middleware.cache.FetchFromCacheMiddleware",
 )
+_CONSTANCE_DATABASE = "constance.backends.database.DatabaseBackend"
 _WAL = re.compile(r"journal_mode\s*[=(]\s*'?wal", re.IGNORECASE)
 _FULL = re.compile(r"synchronous\s*[=(]\s*'?(full|extra|2|3)\b", re.IGNORECASE)
 # The first version of each release line without https://sqlite.org/wal.html#walresetbug.
@@ -162,6 +165,67 @@ def default_cache(**_: Any) -> list[CheckMessage]:
     return [CheckWarning(text, hint=hint, id="gossip.W006")]
 
 
+def cached_objects(**_: Any) -> list[CheckMessage]:
+    """Return W007 for each known app that would put Python objects into a `GossipCache`."""
+    hints = {}
+    if apps.is_installed("waffle") and _is_replicated(
+        getattr(settings, "WAFFLE_CACHE_NAME", "default")
+    ):
+        hints["django-waffle"] = "Set WAFFLE_CACHE_NAME to a cache with another backend."
+    # Its other backends ignore this setting.
+    if (
+        apps.is_installed("constance")
+        and _is_replicated(getattr(settings, "CONSTANCE_DATABASE_CACHE_BACKEND", ""))
+        and _extends(getattr(settings, "CONSTANCE_BACKEND", ""), [_CONSTANCE_DATABASE])
+    ):
+        hints["django-constance"] = (
+            "Set CONSTANCE_DATABASE_CACHE_BACKEND to a cache with another backend, or use the"
+            " CONSTANCE_BACKEND of docs/django.md."
+        )
+    text = "{} caches Python objects, and GossipCache stores only JSON."
+    return [
+        CheckWarning(text.format(app), hint=hint, id="gossip.W007") for app, hint in hints.items()
+    ]
+
+
+def layer_timeouts(**_: Any) -> list[CheckMessage]:
+    """Return W008 for each host of a `RedisChannelLayer` whose sockets time out while it blocks.
+
+    The layer blocks for five seconds at a time, and that is the default timeout of redis-py 8.
+    """
+    messages: list[CheckMessage] = []
+    for alias, layer in getattr(settings, "CHANNEL_LAYERS", {}).items():
+        backend = _class(layer.get("BACKEND", ""))
+        if (blocks := getattr(backend, "brpop_timeout", None)) is None:
+            continue
+        hint = (
+            f'Set "socket_timeout" above {blocks:g} for this host, as in "hosts":'
+            f' [{{"address": "redis://localhost:6379", "socket_timeout": {2 * blocks:g}}}].'
+        )
+        for index, timeout in enumerate(_socket_timeouts(backend, layer.get("CONFIG", {}))):
+            if isinstance(timeout, int | float) and timeout <= blocks:
+                # By its index, because the address may contain a password.
+                text = (
+                    f"Consumers on the channel layer {alias!r} fail after {timeout:g} quiet"
+                    f" seconds: the socket of hosts[{index}] times out while the layer waits."
+                )
+                messages.append(CheckWarning(text, hint=hint, id="gossip.W008"))
+    return messages
+
+
+def _socket_timeouts(backend: type, config: Any) -> list[object]:
+    """Return the timeout of each host of a layer. Nothing connects.
+
+    The libraries themselves say what follows from the form of a host, its URL and their versions.
+    """
+    try:
+        layer = backend(**config)
+        pools = map(layer.create_pool, range(len(layer.hosts)))
+        return [pool.make_connection().socket_timeout for pool in pools]
+    except Exception:  # noqa: BLE001  # the layer raises it at its first use; commands must still run
+        return []
+
+
 def _is_replicated(alias: str) -> bool:
     backend = _class(settings.CACHES.get(alias, {}).get("BACKEND", ""))
     return issubclass(backend, GossipCache)
@@ -192,3 +256,5 @@ def register_all() -> None:
     register(cached_sessions, "gossip", Tags.caches, Tags.security)
     register(cached_pages, "gossip", Tags.caches, Tags.security)
     register(default_cache, "gossip", Tags.caches)
+    register(cached_objects, "gossip", Tags.caches)
+    register(layer_timeouts, "gossip")

@@ -1,0 +1,208 @@
+"""django-constance, django-waffle and `RedisChannelLayer` beside a node: manual and checks."""
+
+import asyncio
+import sys
+from collections.abc import Iterator
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import pytest
+import redis
+from channels_redis.core import RedisChannelLayer
+from constance import settings as constance_settings
+from constance import signals, utils
+from constance.base import Config
+from django.core.checks import run_checks
+from pytest_django import Settings
+
+from gossip import services
+from gossip.testing import memory_node
+from tests.support.guide import python_files
+from tests.support.process import ROOT, clean_environment
+from tests.support.valkey import valkey
+from tests.support.warm import run
+
+OURS = {"BACKEND": "gossip.cache.GossipCache"}
+LOCAL = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}
+VALUES = {
+    "PRICE": (Decimal("1.00"), Decimal("19.990")),
+    "DAY": (date(2020, 1, 1), date(2024, 2, 29)),
+    "START": (datetime(2020, 1, 1, tzinfo=UTC), datetime(2024, 2, 29, 1, 2, 3, 4, UTC)),
+    "OPENS": (time(9), time(10, 30)),
+    "DELAY": (timedelta(1), timedelta(hours=1.5)),
+    "OPEN": (True, False),
+    "LARGE": (1, 2**70),
+    "WHOLE": (0.5, 2.0),
+    "STEPS": ([], [Decimal("0.1"), {"until": date(2025, 1, 1)}]),
+    "NOTE": (None, "Grüße"),
+}
+"""A default and another value for each key."""
+
+
+def warnings(check: str) -> list[str]:
+    return [f"{it.msg} {it.hint}" for it in run_checks(tags=["gossip"]) if it.id == check]
+
+
+@pytest.fixture
+def config(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
+    """The values of constance, with the backend of the manual."""
+    module = ModuleType("config")
+    exec(*python_files("docs/django.md", "config.py"), vars(module))
+    monkeypatch.setitem(sys.modules, "config", module)
+    settings.CACHES = {"default": LOCAL, "gossip": OURS}
+    settings.CONSTANCE_CONFIG = {key: (default, "") for key, (default, _) in VALUES.items()}
+    # constance has read the settings at its import.
+    monkeypatch.setattr(constance_settings, "CONFIG", settings.CONSTANCE_CONFIG)
+    monkeypatch.setattr(constance_settings, "BACKEND", "config.GossipBackend")
+    monkeypatch.setattr(utils, "config", Config())
+    with memory_node():
+        yield utils.config
+
+
+def test_constance_gets_its_values_back_with_their_types(config: Any) -> None:
+    for key, (_, value) in VALUES.items():
+        setattr(config, key, value)
+        assert repr(getattr(Config(), key)) == repr(value)
+    # What its admin shows.
+    assert utils.get_values() == {key: value for key, (_, value) in VALUES.items()}
+    assert {it.key for it in services.entries()} == {f"constance/{key}" for key in VALUES}
+    config.NOTE = None
+    assert config.NOTE is None
+
+
+def test_constance_writes_no_default_that_could_replace_the_value_of_a_peer(config: Any) -> None:
+    for key, (default, _) in VALUES.items():
+        assert getattr(config, key) == default
+    assert list(services.entries()) == []
+
+
+async def test_constance_works_in_coroutines_and_sends_its_signal(config: Any) -> None:
+    updates = []
+
+    def note(key: str, old_value: object, new_value: object, **_: object) -> None:
+        updates.append((key, old_value, new_value))
+
+    signals.config_updated.connect(note)
+    await config.aset("PRICE", Decimal("2.50"))
+    assert await config.PRICE == Decimal("2.50")
+    assert await config.amget(["PRICE", "OPEN"]) == {"PRICE": Decimal("2.50"), "OPEN": True}
+    assert updates == [("PRICE", Decimal("1.00"), Decimal("2.50"))]
+
+
+DATABASE = {"CONSTANCE_BACKEND": "constance.backends.database.DatabaseBackend"}
+
+
+@pytest.mark.parametrize(
+    ("app", "default", "given", "named"),
+    [
+        ("waffle", OURS, {}, "WAFFLE_CACHE_NAME"),
+        ("waffle", LOCAL, {"WAFFLE_CACHE_NAME": "gossip"}, "WAFFLE_CACHE_NAME"),
+        ("waffle", LOCAL, {}, None),
+        ("waffle", OURS, {"WAFFLE_CACHE_NAME": "local"}, None),
+        (
+            "constance",
+            LOCAL,
+            DATABASE | {"CONSTANCE_DATABASE_CACHE_BACKEND": "gossip"},
+            "CONSTANCE",
+        ),
+        ("constance", OURS, DATABASE | {"CONSTANCE_DATABASE_CACHE_BACKEND": None}, None),
+        ("constance", OURS, DATABASE, None),
+        ("constance", LOCAL, {"CONSTANCE_DATABASE_CACHE_BACKEND": "gossip"}, None),
+        (None, OURS, DATABASE | {"CONSTANCE_DATABASE_CACHE_BACKEND": "gossip"}, None),
+    ],
+)
+def test_an_app_that_would_cache_objects_in_the_state_gives_a_warning(
+    tmp_path: Path, app: str | None, default: object, given: dict[str, Any], named: str | None
+) -> None:
+    # In a process of its own, because models of an app stay registered for ever.
+    given = given | {
+        "INSTALLED_APPS": ["django.contrib.auth", "django.contrib.contenttypes", "gossip"]
+        + ([app] if app else []),
+        "CACHES": {"default": default, "gossip": OURS, "local": LOCAL},
+    }
+    (tmp_path / "shop.py").write_text(f"globals().update({given!r})")
+    env = clean_environment() | {
+        "DJANGO_SETTINGS_MODULE": "shop",
+        "PYTHONPATH": f"{ROOT}:{tmp_path}",
+    }
+    ended = run([sys.executable, "-m", "django", "check"], cwd=tmp_path, env=env, within=60)
+    output = ended.stderr.decode()
+    assert ended.returncode == 0, output
+    assert output.count("gossip.W007") == bool(named)
+    assert named is None or f"Set {named}" in output
+
+
+LISTS = "channels_redis.core.RedisChannelLayer"
+URL = "redis://:secret@localhost:6379"
+SENTINEL = {"sentinels": [("localhost", 26379)], "master_name": "main"}
+BY_DEFAULT = [0] if redis.VERSION >= (8,) else []
+
+
+@pytest.mark.parametrize(
+    ("hosts", "faulty"),
+    [
+        (None, BY_DEFAULT),
+        ([URL], BY_DEFAULT),
+        (["rediss://localhost"], BY_DEFAULT),
+        (["unix:///run/redis.sock"], BY_DEFAULT),
+        ([("localhost", 6379)], BY_DEFAULT),
+        ([{"address": URL}], BY_DEFAULT),
+        ([{"host": "localhost", "port": 6379}], BY_DEFAULT),
+        ([SENTINEL], BY_DEFAULT),
+        ([SENTINEL | {"sentinel_kwargs": {"socket_timeout": 10}}], BY_DEFAULT),
+        ([SENTINEL | {"socket_timeout": 10, "sentinel_kwargs": {"socket_timeout": 1}}], []),
+        ([f"{URL}?socket_timeout=10"], []),
+        ([{"address": URL, "socket_timeout": None}], []),
+        ([{"host": "localhost", "socket_timeout": 10}], []),
+        ([{"address": URL, "socket_timeout": 5}], [0]),
+        ([{"address": f"{URL}?socket_timeout=2", "socket_timeout": 10}], [0]),
+        ([f"{URL}?socket_timeout=10", f"{URL}?socket_timeout=1"], [1]),
+        # The layer reports these itself.
+        (URL, []),
+        (["http://localhost"], []),
+    ],
+)
+def test_a_host_whose_socket_times_out_while_the_layer_waits_gives_a_warning(
+    settings: Settings, hosts: object, faulty: list[int]
+) -> None:
+    settings.CHANNEL_LAYERS = {"chat": {"BACKEND": LISTS, "CONFIG": {"hosts": hosts}}}
+    for index, text in zip(faulty, warnings("gossip.W008"), strict=True):
+        assert f"hosts[{index}]" in text
+        assert "socket_timeout" in text
+        assert "secret" not in text
+
+
+@pytest.mark.parametrize(
+    "backend", ["channels_redis.pubsub.RedisPubSubChannelLayer", "missing.Layer"]
+)
+def test_other_layers_give_no_warning(settings: Settings, backend: str) -> None:
+    settings.CHANNEL_LAYERS = {"default": {"BACKEND": backend, "CONFIG": {"hosts": [URL]}}}
+    assert warnings("gossip.W008") == []
+
+
+@pytest.mark.full
+async def test_just_the_layers_with_a_warning_fail_in_silence(settings: Settings) -> None:
+    async def fails(host: object) -> bool:
+        layer = RedisChannelLayer([host])
+        receiving = asyncio.create_task(layer.receive(await layer.new_channel()))
+        await asyncio.wait([receiving], timeout=12)
+        receiving.cancel()
+        [outcome] = await asyncio.gather(receiving, return_exceptions=True)
+        await layer.close_pools()
+        return isinstance(outcome, redis.TimeoutError)
+
+    def is_warned_of(host: object) -> bool:
+        settings.CHANNEL_LAYERS = {"default": {"BACKEND": LISTS, "CONFIG": {"hosts": [host]}}}
+        return bool(warnings("gossip.W008"))
+
+    manual: dict[str, Any] = {}
+    exec(python_files("docs/channels.md", "settings.py")[-1], manual)
+    [cured] = manual["CHANNEL_LAYERS"]["default"]["CONFIG"]["hosts"]
+    with valkey() as server:
+        url = server.tcp_url
+        hosts = [cured | {"address": url}, {"address": url, "socket_timeout": 2}, url]
+        failed = await asyncio.gather(*map(fails, hosts))
+    assert failed == [is_warned_of(host) for host in hosts] == [False, True, bool(BY_DEFAULT)]

@@ -10,7 +10,7 @@ import inspect
 import os
 from collections.abc import Iterable
 from functools import partial
-from threading import Event, Thread
+from threading import Event, Thread, get_native_id
 from typing import Final
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
@@ -72,13 +72,19 @@ class _Sender:
         self._admitted = Event()
         """Set once requests are served, which may keep what they read."""
         self._beginning = {"changes", "messages"}
+        self._starter = get_native_id()
 
     def wait_begun(self) -> None:
         if not self._admitted.wait(START_WITHIN):
             self._admitted.set()
 
     def run(self) -> None:
-        asyncio.run(self._send())
+        if get_native_id() == self._starter:
+            # An event loop in a green thread would hang the requests of the site.
+            _log.error("signals_unsupported", detail="they need real threads, unlike gevent's")
+            self._admitted.set()
+        else:
+            asyncio.run(self._send())
 
     async def _send(self) -> None:
         jobs = (
@@ -87,7 +93,7 @@ class _Sender:
             partial(signals.send_messages, partial(self._note_begun, "messages")),
         )
         # A thread of their own for receivers: the one that asgiref shares is dead after a fork.
-        async with ThreadSensitiveContext():  # type: ignore[no-untyped-call]
+        async with ThreadSensitiveContext():
             await asyncio.gather(*(background.keep_running(_until_exit(job)) for job in jobs))
 
     def _has_read(self) -> bool:

@@ -156,13 +156,11 @@ def test_a_recycled_worker_does_not_serve_what_the_master_read_long_ago(site: Si
 
 
 @pytest.mark.full
-def test_workers_that_are_recycled_amid_changes_end_quietly(site: Site) -> None:
-    site.serve("--preload --max-requests 2")
-    with ThreadPoolExecutor(1) as pool:
-        asking = pool.submit(lambda: {site.page()["pid"] for _ in range(20)})
-        while not asking.done():
-            site.node.client.set("other", 1)
-    assert len(asking.result()) == 10
+def test_a_change_during_the_exit_of_a_worker_is_no_error(site: Site) -> None:
+    site.serve("", WRITE_AT_EXIT="1")
+    site.page()
+    site.server.stop()
+    assert site.node.client.read("last").status == 200
     assert "job_failed" not in site.server.text
 
 

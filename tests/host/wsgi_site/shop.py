@@ -1,8 +1,10 @@
 """The app of the site: its receivers, and a page that shows what they did in this worker."""
 
 import asyncio
+import atexit
 import os
 import threading
+import time
 
 from asgiref.sync import sync_to_async
 from django.apps import AppConfig
@@ -40,6 +42,12 @@ async def job():
     heard.append("job")
 
 
+def write_last():
+    services.set("last", 1)
+    # Time for an error that must not come.
+    time.sleep(0.5)
+
+
 class Shop(AppConfig):
     name = "tests.host.wsgi_site"
 
@@ -50,6 +58,8 @@ class Shop(AppConfig):
         message_received.connect(note_message)
         messages_missed.connect(note_message)
         run_in_background(job)
+        if os.environ.get("WRITE_AT_EXIT"):
+            atexit.register(write_last)
         if os.environ.get("READ_AT_IMPORT"):
             # Through asgiref's shared thread, which a fork does not inherit.
             asyncio.run(sync_to_async(price)())

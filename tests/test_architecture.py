@@ -38,11 +38,12 @@ MAY_IMPORT: dict[str, set[str]] = {
     "api": {"conf", "core", "formats", "services", "utils"},
     "dashboard": {"api", "core", "services", "utils"},
     "admin": {"columns", "core", "dashboard", "models", "services", "stores", "utils"},
-    "urls": {"api", "dashboard"},
+    "consul": {"api", "conf", "services"},
+    "urls": {"api", "consul", "dashboard"},
     # The composition root, and what starts it.
     "host": {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
-        *("layer", "transport", "utils"),
+        *("layer", "signals", "transport", "utils"),
     },
     "checks": {"cache", "conf", "host"},
     "apps": {"checks", "host", "runtime", "utils"},

@@ -22,6 +22,7 @@ from django.dispatch import Signal
 from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
+from gossip.runtime.listeners import skips
 from gossip.services import Change, ChangeKind, Gap, Message
 
 entry_changed: Final = Signal()
@@ -98,10 +99,11 @@ async def send_messages(begun: Callable[[], None] = lambda: None) -> None:
 async def _send_heard(items: Iterable[Message | Gap | None]) -> None:
     await sync_to_async(close_old_connections)()
     for item in items:
-        if isinstance(item, Message):
-            await message_received.asend_robust(None, message=item)
-        else:
+        if not isinstance(item, Message):
             await messages_missed.asend_robust(None, node_id=item and item.sender)
+        # A query may expire while receivers work on earlier messages of its batch.
+        elif not skips(item):
+            await message_received.asend_robust(None, message=item)
         # Receivers that never wait would otherwise hold the event loop for a whole burst.
         await asyncio.sleep(0)
 

@@ -99,6 +99,23 @@ async def test_receivers_hear_once_of_what_a_new_node_fetched_and_whom_it_met(
     assert told == [("b", "peer_joined"), ("fetched", 1), ("later", 2)]
 
 
+async def test_receivers_hear_of_all_that_is_there_if_the_first_watch_failed(
+    told: list[tuple[Any, ...]],
+) -> None:
+    failed = asyncio.Event()
+    node = FakeNode(FakePort())
+    node.port.know("b")
+    node.port.hold(services.Entry("earlier", 1, b"1"))
+    sending = asyncio.create_task(send_changes(failed.set))
+    await failed.wait()
+    serving.register(node)
+    try:
+        await until(lambda: told == [("b", "peer_joined"), ("earlier", 1)])
+    finally:
+        sending.cancel()
+        serving.unregister(node)
+
+
 @pytest.mark.usefixtures("node")
 async def test_without_receivers_no_watch_is_opened() -> None:
     await asyncio.wait_for(send_changes(), 5)

@@ -104,6 +104,9 @@ class ResettableNode:
     def congested(self) -> bool:
         return False
 
+    def holds_up(self, to: str) -> bool:
+        return False
+
     @property
     def catching_up(self) -> bool:
         return self._core.catching_up

@@ -1,8 +1,8 @@
 """Django's cache interface on the services.
 
-`BaseCache` builds `get_many`, `get_or_set`, `has_key`, `decr` and `decr_version`, and their
-coroutines, from the methods here. Overriding one of them for threads alone would make Django 6 run
-its coroutine in a thread.
+`BaseCache` builds `get_or_set`, `has_key`, `decr` and `decr_version`, and their coroutines, from
+the methods here. Overriding one of them for threads alone would make Django 6 run its coroutine in
+a thread.
 """
 
 # The name `timeout` is Django's.
@@ -55,6 +55,14 @@ class GossipCache(BaseCache):
     async def aget(self, key: Any, default: Any = None, version: int | None = None) -> Any:
         entry = await services.aget(self._key(key, version))
         return default if entry is None else entry.data
+
+    def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
+        names = {key: self._key(key, version) for key in keys}
+        return _values(names, services.get_many(names.values()))
+
+    async def aget_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
+        names = {key: self._key(key, version) for key in keys}
+        return _values(names, await services.aget_many(names.values()))
 
     def set(
         self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
@@ -190,6 +198,10 @@ class GossipCache(BaseCache):
                 " KEY_FUNCTION must begin each key with it and '/' or ':'."
             )
         return found
+
+
+def _values(names: Mapping[Any, str], found: Mapping[str, services.Entry]) -> dict[Any, Any]:
+    return {key: found[name].data for key, name in names.items() if name in found}
 
 
 def _copies(options: Mapping[str, Any]) -> Copies | None:

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 from django.conf import settings as django_settings
+from django.db import connections
 
 from gossip.conf import NodeSettings
 from gossip.host import view_cache
@@ -21,9 +22,10 @@ from gossip.host.tested import is_tested
 from gossip.rpc.local import local_address
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address
-from gossip.runtime import serving
-from gossip.runtime.ports import Unavailable
+from gossip.runtime import absent, serving
+from gossip.runtime.ports import NodePort, Unavailable
 from gossip.runtime.tasks import cancel
+from gossip.stores.lock import EngineLock
 
 T = TypeVar("T")
 
@@ -39,24 +41,30 @@ def patience(settings: NodeSettings) -> float:
     return 10.0 if settings.redis_url is None else 2.0
 
 
-async def connect(settings: NodeSettings) -> RemoteNode:
+async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNode:
     """Return the node of these settings, whichever process runs it, now or later.
 
-    The first look for it is over by then. Call `RemoteNode.close` at the end.
+    The first look for it is over by then. Call `RemoteNode.close` at the end. `foreign`: it is not
+    the project's node, so the project's database has other data.
     """
+    alias = None if foreign else settings.database_alias
 
     async def find() -> Address | None:
         return local_address(settings.data_dir)
 
     if settings.redis_url is None:
-        node = RemoteNode(find, settings.database_alias)
+        node = RemoteNode(find, alias)
     else:
-        node = await _by_redis(settings, settings.redis_url)
-    await node.client.begin()
+        node = await _by_redis(settings, settings.redis_url, alias)
+    try:
+        await node.client.begin()
+    except asyncio.CancelledError:
+        await node.close()
+        raise
     return node
 
 
-async def _by_redis(settings: NodeSettings, url: str) -> RemoteNode:
+async def _by_redis(settings: NodeSettings, url: str, alias: str | None) -> RemoteNode:
     # Imported here, because other nodes need no client of Redis.
     from gossip.host import announcements
     from gossip.stores.lease import worker_place
@@ -79,7 +87,7 @@ async def _by_redis(settings: NodeSettings, url: str) -> RemoteNode:
             raise Unavailable("the worker of this node runs another version") from error
         return last
 
-    node = RemoteNode(find, settings.database_alias)
+    node = RemoteNode(find, alias)
     redis = await node.held.enter_async_context(open_redis(url))
     layer = await node.held.enter_async_context(open_layer(settings))
     for work in (
@@ -98,15 +106,21 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
             services.set("jobs/last", job.id)
 
     Services find the node of the project's settings by themselves; this waits for it, and takes
-    other settings with Redis too. The connections run in a thread. Raises `ConfigurationError`, and
-    `Unavailable` if no node is found `within` seconds.
+    those of another node too. The connections run in a thread. Raises `ConfigurationError`,
+    `Unavailable` if no node is found `within` seconds, and `RuntimeError` if this process runs
+    another node or is attached to one.
     """
-    if settings.redis_url is None:
+    foreign = _identity(settings) != _identity(django_settings.GOSSIP)
+    if settings.redis_url is None and not foreign:
         beside = _beside()
         beside.run(beside.node.client.wait_found(within))
+        if not serving.runs_itself() and serving.running() not in (None, beside.node):
+            raise RuntimeError("this process is attached to another node already")
         yield
         return
-    connection = _Connection(settings)
+    if foreign and serving.runs_itself():
+        raise RuntimeError("this process runs a node already, so it cannot attach to another")
+    connection = _Connection(settings, foreign=foreign)
     node = connection.node
     try:
         connection.run(node.client.wait_found(within))
@@ -117,14 +131,20 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
         connection.close()
 
 
+def _identity(settings: NodeSettings) -> tuple[object, ...]:
+    """Return what decides which node these settings lead to."""
+    redis = settings.redis_url and (settings.redis_url, settings.redis_prefix)
+    return settings.data_dir.resolve(), redis
+
+
 class _Connection:
     """A thread that is connected to the node, even to one that starts later."""
 
-    def __init__(self, settings: NodeSettings) -> None:
+    def __init__(self, settings: NodeSettings, *, foreign: bool = False) -> None:
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._live, name="gossip", daemon=True)
         self._thread.start()
-        self.node = self.run(connect(settings))
+        self.node = self.run(connect(settings, foreign=foreign))
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run this coroutine in the thread, and wait for its result."""
@@ -146,12 +166,30 @@ _finding = threading.Lock()
 
 def node_beside() -> serving.Serving | None:
     """Return the node that another process runs with the project's settings, if any."""
-    settings = django_settings.GOSSIP
-    # Without a socket or Redis there is none, and we need no thread.
-    if is_tested() or not (_found or settings.redis_url or local_address(settings.data_dir)):
+    if is_tested():
         return None
-    node = _beside().node
-    return node if node.client.connected else None
+    if (found := _found) is None:
+        settings = django_settings.GOSSIP
+        # Without a socket or Redis there is none, and we need no thread.
+        if not (settings.redis_url or local_address(settings.data_dir)):
+            return None
+        found = _beside()
+    return found.node if found.node.client.connected else None
+
+
+def _absent_node() -> NodePort | None:
+    """Return the project's node, which does not answer now, if it has left a database."""
+    settings = django_settings.GOSSIP
+    if is_tested():
+        return None
+    # Workers on other machines leave no lock here.
+    elsewhere = settings.redis_url and connections[settings.database_alias].vendor != "sqlite"
+    if elsewhere or os.path.exists(EngineLock(settings.data_dir).path):  # noqa: PTH110  # never raises
+        return _beside().node
+    return None
+
+
+absent.register(_absent_node)
 
 
 def _beside() -> _Connection:

@@ -118,6 +118,6 @@ class _LockElection:
 
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002
-        server, settings = RpcServer(engine.hub, engine.port), self._settings
+        server, settings = RpcServer(engine.hub, engine.port, shared=engine), self._settings
         async with serve_locally(server, settings.data_dir), view_cache.keeping(settings, engine):
             yield

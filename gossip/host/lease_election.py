@@ -9,6 +9,7 @@ import secrets
 import socket
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -143,8 +144,15 @@ class LeaseElection:
             tell=self._tell,
         )
         secret = secrets.token_hex(32)
-        remote = RpcServer(engine.hub, engine.port, secret, check=guard.check_call)
-        local = RpcServer(engine.hub, engine.port, check=guard.check_call)
+        server = partial(
+            RpcServer,
+            engine.hub,
+            engine.port,
+            check=guard.check_call,
+            lease_left=lambda: self._lease.term - self._lease.age,
+            shared=engine,
+        )
+        remote, local = server(secret), server()
         standby = StandbyMonitor(self._lease, stood_by=self._lease.stood_by)
 
         def complete(vitals: Vitals) -> Vitals:

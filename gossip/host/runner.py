@@ -24,7 +24,7 @@ A start takes these steps. A stop first serves on for `GOSSIP_DRAIN_TIME`, unles
 and then undoes them from the last to the first; it may come at any step.
 
     1. Stand for election. If it loses, a worker stands by, and any other process serves as a
-       client; both stand again.
+       client; both stand again, and carry the tags of the node meanwhile.
     2. Take the node over and load its state. Nothing is served from a half-loaded state.
     3. Answer the other processes (`gossip.rpc`).
     4. Open the port of `rungossip`. Daphne listens from its start, and its requests wait.
@@ -50,10 +50,12 @@ from gossip.host import client, descriptors, memory, signals
 from gossip.host.election import Election, Role, election_of
 from gossip.host.parts import Builder
 from gossip.layer import publisher
+from gossip.rpc.carrier import Carrier
 from gossip.rpc.remote import RemoteNode
 from gossip.runtime import following, serving
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import Unavailable
+from gossip.runtime.tags import TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
@@ -160,10 +162,11 @@ class Runner:
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
             following.report(tokens.problems)
-        async with AsyncExitStack() as held:
+        carrier = Carrier(standby=self._role is Role.WORKER)
+        async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             if settings.redis_url is not None and self._role is not Role.WORKER:
                 # With Redis, only workers stand for election.
-                await self._follow(held)
+                await self._follow(held, until_won, carrier)
                 await self._wait(asyncio.Event().wait())
             # First, so that a standby with wrong settings fails now, and not when it is needed.
             builder = await self._wait(in_thread(lambda: Builder(settings)))
@@ -171,18 +174,26 @@ class Runner:
             follower = None
             if not await self._wait(election.stand()):
                 if self._role is Role.WORKER:
+                    node = await self._wait(client.connect(settings))
+                    until_won.push_async_callback(node.close)
+                    await until_won.enter_async_context(carrier.carrying(node.client))
                     _log.info("standing_by")
                 else:
                     _log.info("forwarding", detail="another process runs the node")
-                    follower = await self._follow(held)
+                    follower = await self._follow(held, until_won, carrier)
                 await self._wait(election.wait_won())
-            await self._lead(election, builder, follower)
+            tags = carrier.table
+            await until_won.aclose()
+            await self._lead(election, builder, follower, tags)
 
-    async def _follow(self, held: AsyncExitStack) -> RemoteNode:
+    async def _follow(
+        self, held: AsyncExitStack, until_won: AsyncExitStack, carrier: Carrier
+    ) -> RemoteNode:
         """Serve as a client of the process that runs the node, or without one."""
         node = await self._wait(client.connect(self._settings))
         held.callback(serving.unregister, node)
         held.push_async_callback(node.close)
+        await until_won.enter_async_context(carrier.carrying(node.client))
         try:
             await self._wait(node.client.wait_found(client.patience(self._settings)))
         except Unavailable as error:
@@ -193,7 +204,7 @@ class Runner:
         return node
 
     async def _lead(
-        self, election: Election, builder: Builder, follower: RemoteNode | None
+        self, election: Election, builder: Builder, follower: RemoteNode | None, tags: TagTable
     ) -> None:
         """Run the engine. Requests go to the database through `follower` until it is loaded."""
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
@@ -201,6 +212,7 @@ class Runner:
             held.push_async_callback(engine.finish)
             held.callback(database.give_up)
             await self._wait(engine.prepare())
+            engine.tags.begin(database.epoch, tags)
             await held.enter_async_context(election.lead(engine, database.epoch))
             held.push_async_callback(self._leave, engine, election)
             await self._open_port()

@@ -25,6 +25,7 @@ from typing import (
 import msgspec
 
 from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.runtime.counters import Location
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import NodePort, Unavailable, Unsure
 from gossip.runtime.senders import SendRefused
@@ -32,6 +33,8 @@ from gossip.runtime.watch import Change, Interest, WatchEnded, WatchRefused
 
 CALLS: Final = "/calls"
 STREAM: Final = "/stream"
+TAGS: Final = "/tags"
+"""See `gossip.rpc.carrier`."""
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
 """For a peer that runs on the same machine as the process that forwards it."""
@@ -54,6 +57,9 @@ class Batch(msgspec.Struct, frozen=True, array_like=True):
 
 class RemotePort(NodePort, Protocol):
     """What other processes may call."""
+
+    async def counters(self) -> Location | None:
+        """See `gossip.runtime.counters.Counters.location`."""
 
     def changes(self, interest: Interest, after: str | None) -> AsyncIterator[Batch]:
         """`NodePort.watch` as a stream."""

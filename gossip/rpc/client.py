@@ -50,11 +50,17 @@ _log = get_logger()
 class RpcClient:
     """Follows the node to whichever process runs it, and calls it there. For one event loop.
 
-    `find` returns where that process listens, or None. It may raise `Unavailable`.
+    `find` returns where that process listens, or None. It may raise `Unavailable`. `on_silence` is
+    called when that process does not answer, although its connections are open.
     """
 
-    def __init__(self, find: Callable[[], Awaitable[Address | None]]) -> None:
+    def __init__(
+        self,
+        find: Callable[[], Awaitable[Address | None]],
+        on_silence: Callable[[], None] = lambda: None,
+    ) -> None:
         self._find = find
+        self._on_silence = on_silence
         self._place: Address | None = None
         self._session: _Session | None = None
         self._found = asyncio.Event()
@@ -78,6 +84,11 @@ class RpcClient:
         return self._found.is_set()
 
     @property
+    def session(self) -> object | None:
+        """Identifies the present connection for calls; None while the node does not answer."""
+        return self._session if self._found.is_set() else None
+
+    @property
     def silent_for(self) -> float:
         """Seconds since the node answered; 0 while it does."""
         return 0.0 if self.connected else monotonic() - self._heard
@@ -95,7 +106,7 @@ class RpcClient:
         if self._following is not None:
             self._following = self._tasks.start(self._follow(self._following))
 
-    async def wait_found(self, within: float) -> None:
+    async def wait_found(self, within: float | None) -> None:
         """Return once the node answers. Raises `Unavailable`."""
         try:
             async with asyncio.timeout(within):
@@ -213,8 +224,10 @@ class RpcClient:
                     if monotonic() - self.kept_at(method) >= lasts and not self._waits(method):
                         asked_at = monotonic()
                         self._kept[method] = asked_at, self._result(await session.ask(method, ()))
-        except (TimeoutError, GossipError):
+        except (TimeoutError, GossipError) as error:
             session.give_up("the worker does not answer")
+            if isinstance(error, TimeoutError):
+                self._on_silence()
             return
         self._heard = monotonic()
         if not self.connected and self._session is session:

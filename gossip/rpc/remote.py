@@ -2,9 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack, aclosing, suppress
 from math import inf
-from time import monotonic
+from time import monotonic, monotonic_ns
 
 import msgspec
 
@@ -16,10 +16,12 @@ from gossip.core.stats import MemberView, Overview
 from gossip.rpc.calls import WORKER, Method, P, RemotePort, T
 from gossip.rpc.client import NO_WORKER, SILENT, RpcClient
 from gossip.rpc.forwarding import ForwardingHub
+from gossip.rpc.read_cache import ReadCache
 from gossip.rpc.server import Address
 from gossip.rpc.stored import StoredEntries
 from gossip.rpc.view import View
 from gossip.rpc.watches import RemoteListeners, RemoteWatches
+from gossip.runtime.counters import CounterReader
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import CATCH_UP_WITHIN
 from gossip.runtime.listeners import Listener, Topics
@@ -40,16 +42,18 @@ class RemoteNode:
     it in the cache, whichever is newer.
     """
 
-    def __init__(self, find: Callable[[], Awaitable[Address | None]], alias: str) -> None:
+    def __init__(self, find: Callable[[], Awaitable[Address | None]], alias: str | None) -> None:
         self.held = AsyncExitStack()
         """What `close` releases at the end."""
-        self.client = RpcClient(find)
+        self.client = RpcClient(find, self._end_streams)
         self._stored = StoredEntries(alias)
         self._hub = ForwardingHub(self.client)
         self._conditions: dict[str, None] = {}
         self._loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
         self._listeners = RemoteListeners(self.client)
+        self._cache: tuple[object, ReadCache | None] = None, None
+        """A session, and what its engine has responded, if that can share its counters."""
         self._view: View | None = None
         self._view_at = -inf
         """When the worker took `_view`, by the monotonic clock of this process."""
@@ -69,6 +73,10 @@ class RemoteNode:
         await self.client.close()
         self._stored.close()
         await self.held.aclose()
+
+    def _end_streams(self) -> None:
+        self._watches.end_silent()
+        self._listeners.end_silent()
 
     # `Serving`
 
@@ -120,14 +128,55 @@ class RemoteNode:
         return self.client.partial
 
     async def get(self, key: str) -> Entry | None:
+        return (await self.get_many([key]))[0]
+
+    async def get_many(self, keys: list[str]) -> list[Entry | None]:
         try:
-            return await self._asked(RemotePort.get, key)
+            return await self._get_and_keep(keys)
         except Unsure:
             raise
         except Unavailable:
-            entry = await self._stored.get(key)
+            entries = await self._stored.get_many(keys)
             self._stand_in()
-            return entry
+            return entries
+
+    def peek(self, key: str) -> tuple[bool, Entry | None]:
+        session, cache = self._cache
+        if cache is None or session is not self.client.session:
+            return False, None
+        return cache.peek(key)
+
+    async def _get_and_keep(self, keys: list[str]) -> list[Entry | None]:
+        if (cache := await self._read_cache()) is None:
+            return await self._get(keys)
+        counts, wall = [cache.counters.count(key) for key in keys], instant().wall
+        entries = await self._get(keys)
+        for key, count, entry in zip(keys, counts, entries, strict=False):
+            cache.keep(key, count, wall, entry)
+        return entries
+
+    async def _get(self, keys: list[str]) -> list[Entry | None]:
+        if len(keys) == 1:
+            # A worker of an earlier release knows only this.
+            return [await self._asked(RemotePort.get, keys[0])]
+        return await self._asked(RemotePort.get_many, keys)
+
+    async def _read_cache(self) -> ReadCache | None:
+        """Return the cache of this session. Its first read asks the engine for the counters."""
+        self._must_answer()
+        if (session := self.client.session) is not self._cache[0]:
+            self._cache, asked_at = (session, None), monotonic_ns()
+            # A worker of an earlier release refuses. The caller may give up, but others follow.
+            with suppress(Unavailable):
+                try:
+                    location = await self.client.call(RemotePort.counters)
+                except asyncio.CancelledError:
+                    self._cache = None, None
+                    raise
+                reader = location and CounterReader.open(location, asked_at)
+                if reader and session is self._cache[0]:
+                    self._cache = session, ReadCache(reader)
+        return self._cache[1]
 
     async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`. If the node is lost on the way, the database has the rest."""

@@ -8,7 +8,8 @@ from contextlib import aclosing, suppress
 from functools import partial
 from hmac import compare_digest
 from http import HTTPStatus
-from typing import Any, Final
+from math import inf
+from typing import Any, Final, Protocol
 from weakref import WeakSet
 
 import msgspec
@@ -18,10 +19,12 @@ from websockets.http11 import Request, Response
 
 from gossip.core.errors import ConfigurationError, GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.rpc import calls
+from gossip.rpc import calls, carrier
 from gossip.rpc.outbox import Outbox
+from gossip.runtime.counters import Counters, Location
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable
+from gossip.runtime.tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.watch import Change, Interest
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
@@ -46,6 +49,15 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     """The path of a Unix socket, instead of host, port and secret."""
 
 
+class Shared(Protocol):
+    """What an engine shares with other processes beside its port."""
+
+    @property
+    def counters(self) -> Counters: ...
+    @property
+    def tags(self) -> SharedTags: ...
+
+
 async def _nobody_else_may() -> None:
     """The lock of the data directory keeps other processes out."""
 
@@ -55,7 +67,7 @@ class RpcServer:
 
     A socket in the data directory needs none: the permissions of the directory protect it. `check`
     returns once it is certain that this process still runs the node, and raises `Unavailable` if
-    another does.
+    another does. `lease_left` returns the seconds for which no other can.
     """
 
     def __init__(
@@ -65,7 +77,11 @@ class RpcServer:
         secret: str = "",
         *,
         check: Callable[[], Awaitable[None]] = _nobody_else_may,
+        lease_left: Callable[[], float] = lambda: inf,
+        shared: Shared | None = None,
     ) -> None:
+        self._lease_left = lease_left
+        self._shared = shared
         self._hub = hub
         self._port = port
         self._secret = secret
@@ -82,13 +98,20 @@ class RpcServer:
             calls.PEER + calls.BY_TLS: partial(self._bring_peer, local=False, tls=True),
             calls.LOCAL_PEER + calls.BY_TLS: partial(self._bring_peer, local=True, tls=True),
         }
+        if shared is not None:
+            self._handlers[calls.TAGS] = partial(self._supply_tags, shared.tags)
         self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
             "entries": self._entries,
             "changes": self._changes,
             "messages": self._messages,
         }
-        self.processes = 0
-        """The number of connected processes."""
+        self._connected = 0
+        self._standbys = 0
+
+    @property
+    def processes(self) -> int:
+        """The number of connected processes, without standbys."""
+        return max(0, self._connected - self._standbys)
 
     async def open(self, host: str, port: int = 0) -> int:
         """Listen at this address. Returns the port: a free one, if this one is taken."""
@@ -143,7 +166,7 @@ class RpcServer:
     # Calls
 
     async def _answer_calls(self, connection: ServerConnection) -> None:
-        self.processes += 1
+        self._connected += 1
         answers = Outbox(connection, self._answers)
         try:
             while True:
@@ -154,9 +177,11 @@ class RpcServer:
                     for asked in group:
                         answers.put(calls.refused(asked.number, error, calls.WORKER))
                     continue
+                # Every process calls once a second, so this needs no timer.
+                self._extend()
                 for asked in group:
                     answering = self._answer(answers, asked)
-                    if asked.method == "get" and self._port.ready:
+                    if asked.method in {"get", "get_many"} and self._port.ready:
                         # It waits for nothing, so it needs no task.
                         await answering
                     else:
@@ -164,11 +189,12 @@ class RpcServer:
                 # `recv` returns at once for messages that came together: let other tasks run.
                 await asyncio.sleep(0)
         finally:
-            self.processes -= 1
+            self._connected -= 1
 
     async def _answer(self, answers: Outbox, asked: calls.Call) -> None:
         try:
-            method = getattr(self._port, asked.method)
+            ours = asked.method == "counters"
+            method = self._counters if ours else getattr(self._port, asked.method)
             result = await method(*calls.arguments_of(asked))
             answer = calls.returned(asked.number, result, self._port.stale)
         except GossipError as error:
@@ -178,6 +204,25 @@ class RpcServer:
             failure = WriteUnanswered if asked.method in calls.WRITING else Unavailable
             answer = calls.refused(asked.number, failure("the node failed to answer"), calls.WORKER)
         answers.put(answer)
+
+    async def _counters(self) -> Location | None:
+        return None if self._shared is None else self._shared.counters.location()
+
+    def _extend(self) -> None:
+        if self._shared is not None:
+            self._shared.counters.extend(self._lease_left)
+
+    # Tags
+
+    async def _supply_tags(self, tags: SharedTags, connection: ServerConnection) -> None:
+        offer = msgspec.msgpack.decode(await connection.recv(decode=False), type=carrier.Offer)
+        self._standbys += offer.standby
+        try:
+            with suppress(Unavailable):
+                await self._check()
+                await carrier.supply(connection, tags, offer)
+        finally:
+            self._standbys -= offer.standby
 
     # Streams
 

@@ -19,16 +19,19 @@ T = TypeVar("T")
 
 READ_WITHIN: Final = 2.5
 """Seconds for one answer of the database."""
+KEYS: Final = 32
+"""Keys in one step of `get_many`: few queries, and 2 MiB with the largest values."""
 
 
 class StoredEntries:
     """Reads in one thread and on one connection, because a server allows few.
 
-    All calls raise `Unavailable` at a damaged row, and where the database may lack a key.
+    All calls raise `Unavailable` at a damaged row, and where the database may lack a key. They
+    always do without an `alias`: this process does not have the database of that node.
     """
 
-    def __init__(self, alias: str) -> None:
-        self._alias = alias
+    def __init__(self, alias: str | None) -> None:
+        self._alias = alias or ""
         self._thread = ThreadPoolExecutor(1, "reads")
         self._waiting = 0
         self._closed = False
@@ -39,9 +42,9 @@ class StoredEntries:
         # Cancelling the waiting reads would cancel their requests, which then get no answer.
         self._thread.shutdown(wait=False)
 
-    async def get(self, key: str) -> Entry | None:
-        """See `NodePort.get`."""
-        return await self._answer(lambda: self._get(key))
+    async def get_many(self, keys: list[str]) -> list[Entry | None]:
+        """See `NodePort.get_many`."""
+        return await self._answer(lambda: [self._get(key) for key in keys[:KEYS]])
 
     async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`."""
@@ -85,6 +88,8 @@ class StoredEntries:
     def _check_open(self) -> None:
         if self._closed:
             raise Unavailable("this process is stopping")
+        if not self._alias:
+            raise Unavailable("the node does not answer, and its database is not this project's")
 
     def _read(self, read: Callable[[], T]) -> T:
         try:

@@ -12,8 +12,10 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from gossip.rpc.calls import RemotePort
-from gossip.rpc.client import RpcClient
+from gossip.rpc.client import SILENT, RpcClient
+from gossip.rpc.patience import patience
 from gossip.runtime import listeners
+from gossip.runtime.in_process import CATCH_UP_WITHIN
 from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.watch import (
@@ -52,12 +54,22 @@ class _Subscriptions(Generic[T]):
             watch.end(WatchEnded("stopping", "this process is stopping"))
             self._leave(watch)
 
+    def end_silent(self) -> None:
+        """End those of clients, which can go to another node. Ours wait for the worker."""
+        for watch in self._watchers:
+            if not watch.interest.internal:
+                watch.end(WatchEnded("lost", "the worker does not answer"))
+                self._leave(watch)
+
     async def _begin(self, interest: Filter, batches: AsyncGenerator[B, None]) -> B:
         """Return the first batch, with which the worker says that the subscription has begun."""
         self._watchers.admit(interest, self._beginning)
         self._beginning += 1
         try:
-            return await anext(batches)
+            async with patience(SILENT + CATCH_UP_WITHIN):
+                return await anext(batches)
+        except TimeoutError:
+            raise Unavailable("the worker does not answer") from None
         except WatchRefused as refusal:
             self._watchers.count_refusal(interest, refusal)
             raise

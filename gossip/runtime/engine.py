@@ -21,11 +21,13 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
 from gossip.runtime import serving
+from gossip.runtime.counters import Counters
 from gossip.runtime.driver import Core, Driver, JournalFactory
 from gossip.runtime.following import RulesFiles, follow, problems_of_the_process
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessPort
 from gossip.runtime.ports import Dialer, Fetcher, Guard, Hub, NodePort, TakenOver
+from gossip.runtime.tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
@@ -113,6 +115,16 @@ class Engine:
         if self._port is None:
             raise RuntimeError("the engine is not prepared")
         return self._port
+
+    @property
+    def counters(self) -> Counters:
+        """What tells other processes of changed entries. Available after `prepare`."""
+        return self._prepared.counters
+
+    @property
+    def tags(self) -> SharedTags:
+        """The tags that other processes carry over a takeover. Available after `prepare`."""
+        return self._prepared.tags
 
     @property
     def ready(self) -> bool:
@@ -256,6 +268,7 @@ class Engine:
             # First, so that watchers learn why their watch ends.
             self._driver.feed.close()
             self._driver.listeners.close()
+            self._driver.counters.close()
         await self._others.stop()
         try:
             if self._driver is not None:

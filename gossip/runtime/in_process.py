@@ -16,7 +16,7 @@ from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
-from gossip.core.replica.steps import STEP_BYTES, in_steps
+from gossip.core.replica.steps import BULK_BYTES, STEP_BYTES, in_steps
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
@@ -95,12 +95,17 @@ class InProcessPort:
             return self._node.get(key)
         return entry
 
-    def peek(self, key: str) -> tuple[bool, Entry | None]:
-        """Read a value in any thread, without the event loop.
+    async def get_many(self, keys: list[str]) -> list[Entry | None]:
+        found: list[Entry | None] = []
+        size = 0
+        for key in keys:
+            found.append(entry := await self.get(key))
+            size += 0 if entry is None else len(entry.value or b"")
+            if size >= BULK_BYTES:
+                break
+        return found
 
-        Returns whether the answer is certain, and the entry if it has a value. If it is not
-        certain, ask `get`.
-        """
+    def peek(self, key: str) -> tuple[bool, Entry | None]:
         sequence = self._driver.sequence
         entry = self._node.get(key)
         if entry is not None and entry.lasts(instant().wall):

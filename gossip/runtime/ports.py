@@ -200,6 +200,16 @@ class NodePort(Protocol):
     async def get(self, key: str) -> Entry | None:
         """Return the entry of this key, be it a tombstone; None for a key never written."""
 
+    async def get_many(self, keys: list[str]) -> list[Entry | None]:
+        """Like `get`, for the first of 1 to `STEP` keys, and as many more as fit into one step."""
+
+    def peek(self, key: str) -> tuple[bool, Entry | None]:
+        """Read a value in any thread, without the event loop.
+
+        Returns whether the result is certain, and the entry if it has a value. If it is not
+        certain, ask `get`.
+        """
+
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         """Yield the entries, tombstones included, whose keys have this prefix and follow `after`.
 
@@ -258,7 +268,8 @@ class NodePort(Protocol):
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
         """Set a tag of this node for `lifetime` milliseconds, or remove it (None).
 
-        `overview` shows it when this returns. Raises `WriteRefused` and `WriteUnanswered`.
+        When this returns, `overview` shows it, and it outlasts a takeover. Raises `WriteRefused`
+        and `WriteUnanswered`.
         """
 
     async def forget(self, node_id: str) -> None:

@@ -76,11 +76,13 @@ from gossip.services.data import (
     adelete,
     adrop_aside,
     aget,
+    aget_many,
     aset,
     aside,
     delete,
     drop_aside,
     get,
+    get_many,
     set,  # noqa: A004  (the word that users know)
 )
 from gossip.services.errors import ForgetRefused, NoEngine, UnknownKey, UnknownMember
@@ -98,10 +100,11 @@ __all__ = [
     "Subscription", "Unavailable", "UnknownKey", "UnknownMember", "Vitals", "Watch", "WatchCounts",
     "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "WriteUnconfirmed",
     "Written", "aaside", "aask", "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries",
-    "aforget", "aget", "ahealth", "ahistory", "alisten", "amembers", "amerge", "aoverview",
-    "areply", "asend", "asend_many", "aset", "aside", "ask", "ask_for_links", "aslices", "atag",
-    "atags", "auntag", "avitals", "batch", "checked_key", "delete", "delete_prefix", "drop_aside",
-    "entries", "forget", "get", "health", "history", "listen", "listener_counts", "members",
-    "merge", "overview", "ready", "reply", "send", "send_many", "set", "slices", "stale_for", "tag",
-    "tags", "untag", "vitals", "watch", "watch_counts",
+    "aforget", "aget", "aget_many", "ahealth", "ahistory", "alisten", "amembers", "amerge",
+    "aoverview", "areply", "asend", "asend_many", "aset", "aside", "ask", "ask_for_links",
+    "aslices", "atag", "atags", "auntag", "avitals", "batch", "checked_key", "delete",
+    "delete_prefix", "drop_aside", "entries", "forget", "get", "get_many", "health", "history",
+    "listen", "listener_counts", "members", "merge", "overview", "ready", "reply", "send",
+    "send_many", "set", "slices", "stale_for", "tag", "tags", "untag", "vitals", "watch",
+    "watch_counts",
 ]  # fmt: skip

@@ -10,7 +10,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 from gossip.core.errors import GossipError, WriteUnanswered
-from gossip.runtime import serving
+from gossip.runtime import absent, serving
 from gossip.runtime.ports import NodePort, Unavailable
 from gossip.services.errors import NoEngine
 
@@ -26,6 +26,15 @@ def serving_port() -> NodePort:
     if found is None:
         raise NoEngine(ours=serving.runs_itself())
     return found.port
+
+
+def reading_port() -> NodePort:
+    """Like `serving_port`, for entries: while the node beside us is away, they are stored."""
+    if (found := serving.running()) is not None:
+        return found.port
+    if serving.runs_itself() or (port := absent.port()) is None:
+        raise NoEngine(ours=serving.runs_itself())
+    return port
 
 
 def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
@@ -47,6 +56,7 @@ def wait(
     instead: str,
     work: Callable[[], Coroutine[Any, Any, T]],
     late: Callable[[str], GossipError] = Unavailable,
+    port: NodePort | None = None,
 ) -> T:
     """Run this coroutine in the node's event loop, and block the thread until it returns.
 
@@ -54,7 +64,7 @@ def wait(
     `RuntimeError` in the node's own loop, where blocking would stop the node; `instead` names the
     coroutine function to await there.
     """
-    port = serving_port()
+    port = port or serving_port()
     refuse_own_loop(port, instead)
     answer = asyncio.run_coroutine_threadsafe(work(), port.loop)
     try:

@@ -1,36 +1,63 @@
-"""Reads, writes and deletes one key."""
+"""Reads keys, and writes and deletes one."""
 
-from gossip.core.errors import WriteUnanswered
+import asyncio
+import reprlib
+from collections.abc import Iterable
+from collections.abc import Set as AbstractSet
+from typing import cast
+
+from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.events import Copies
-from gossip.core.replica.conditions import Condition
+from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present
 from gossip.core.replica.entries import Entry
-from gossip.runtime.in_process import InProcessPort
-from gossip.runtime.ports import NodePort, Unsure
+from gossip.runtime.ports import STEP, NodePort, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.writers import Written
-from gossip.services.asking import read, refuse_own_loop, serving_port, wait, write
+from gossip.services.asking import read, reading_port, refuse_own_loop, serving_port, wait, write
 from gossip.services.checks import checked_copies, checked_key, lifetime, value_text
 from gossip.services.errors import UnknownKey
+
+_SEVERAL = AbstractSet | list | tuple
+"""Not a text, in which `in` would find a part of a tag; nor an iterator, which is read once."""
 
 
 async def aget(key: str) -> Entry | None:
     """Return the entry of this key, or None if it has no value.
 
     Raises `Unavailable` rather than return None while the node catches up, or if the stored row of
-    the key is damaged.
+    the key is damaged. While the node of another process restarts, its database responds.
     """
-    port = serving_port()
-    certain, entry = _peek(port, key)
+    port = reading_port()
+    # That spares the way to the node's loop and back, which takes many times as long.
+    certain, entry = port.peek(_text(key))
     return entry if certain else _lasting(await read(port, port.get(key)))
 
 
 def get(key: str) -> Entry | None:
     """`aget` for threads."""
-    port = serving_port()
+    port = reading_port()
     # Also where the answer is at hand: otherwise the mistake would show only now and then.
     refuse_own_loop(port, "aget")
-    certain, entry = _peek(port, key)
-    return entry if certain else wait("aget", lambda: aget(key))
+    certain, entry = port.peek(_text(key))
+    return entry if certain else _lasting(wait("aget", lambda: port.get(key), port=port))
+
+
+async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
+    """Return the entries of those keys that have a value. Raises what `aget` raises.
+
+    It asks the node at most once for 500 keys or 1 MiB of values.
+    """
+    port, wanted = reading_port(), _texts(keys)
+    found = _peek_all(port, wanted)
+    return await read(port, _get_all(port, wanted)) if found is None else found
+
+
+def get_many(keys: Iterable[str]) -> dict[str, Entry]:
+    """`aget_many` for threads."""
+    port, wanted = reading_port(), _texts(keys)
+    refuse_own_loop(port, "aget_many")
+    found = _peek_all(port, wanted)
+    return wait("aget_many", lambda: _get_all(port, wanted), port=port) if found is None else found
 
 
 async def aset(
@@ -65,7 +92,7 @@ def set(  # noqa: A001  (the word that users know)
 ) -> Entry:
     """`aset` for threads."""
     # Checked in this thread: a large value takes milliseconds, too long for the event loop.
-    checked = checked_key(key), value_text(value), only_if, lifetime(ttl), checked_copies(copies)
+    checked = _checked(key, value, ttl, only_if, copies)
     return wait("aset", lambda: aset_checked(*checked), WriteUnanswered).result
 
 
@@ -73,9 +100,7 @@ async def aset_counted(
     key: str, value: object, ttl: float | None, only_if: Condition | None, copies: object
 ) -> Written[Entry]:
     """`aset`, with the number of copies."""
-    return await aset_checked(
-        checked_key(key), value_text(value), only_if, lifetime(ttl), checked_copies(copies)
-    )
+    return await aset_checked(*_checked(key, value, ttl, only_if, copies))
 
 
 async def aset_checked(
@@ -100,8 +125,9 @@ def delete(key: str, *, only_if: Condition | None = None, copies: Copies | None 
 
 async def adelete_counted(key: str, only_if: Condition | None, copies: object) -> Written[Entry]:
     """`adelete`, with the number of copies."""
+    checked = _text(key), checked_condition(only_if), checked_copies(copies)
     port = serving_port()
-    return await write(port, _delete(port, key, only_if, checked_copies(copies)))
+    return await write(port, _delete(port, *checked))
 
 
 async def aaside() -> list[Entry]:
@@ -126,9 +152,71 @@ def drop_aside(key: str) -> Entry:
     return wait("adrop_aside", lambda: adrop_aside(key), WriteUnanswered)
 
 
-def _peek(port: NodePort, key: str) -> tuple[bool, Entry | None]:
-    """Spare a read the way to the node's loop and back, which takes many times as long."""
-    return port.peek(key) if isinstance(port, InProcessPort) else (False, None)
+def checked_condition(only_if: object) -> Condition | None:
+    """Return a condition or None. Raises `EntryFault("condition")` for all else.
+
+    The node trusts its types: with others, it would fail or judge wrongly.
+    """
+    if only_if is None:
+        return None
+    parts = only_if.parts if isinstance(only_if, All) else (only_if,)
+    if not isinstance(parts, _SEVERAL) or not all(map(_is_simple, parts)):
+        raise EntryFault(
+            "condition",
+            "`only_if` is Absent(), Present(), AtVersion(integer) or OneOf(set of tags), or"
+            f" All(tuple of these) for several; not {reprlib.repr(only_if)}",
+        )
+    return cast("Condition", only_if)
+
+
+def _is_simple(condition: object) -> bool:
+    match condition:
+        case AtVersion(version):
+            return isinstance(version, int) and not isinstance(version, bool)
+        case OneOf(tags):
+            return isinstance(tags, _SEVERAL) and all(isinstance(tag, str) for tag in tags)
+    return isinstance(condition, Absent | Present)
+
+
+def _checked(
+    key: str, value: object, ttl: float | None, only_if: object, copies: object
+) -> tuple[str, bytes, Condition | None, int | None, Copies | None]:
+    key, condition = checked_key(_text(key)), checked_condition(only_if)
+    return key, value_text(value), condition, lifetime(ttl), checked_copies(copies)
+
+
+def _text(key: object) -> str:
+    """Refuse a key such as `7` or `b"a"`, which would be reported as absent."""
+    if not isinstance(key, str):
+        raise EntryFault("key", f"a key is text, not {type(key).__name__}")
+    return key
+
+
+def _texts(keys: Iterable[str]) -> list[str]:
+    if isinstance(keys, str):
+        raise EntryFault("key", "expected several keys, not one text")
+    return list(dict.fromkeys(map(_text, keys)))
+
+
+def _peek_all(port: NodePort, keys: list[str]) -> dict[str, Entry] | None:
+    """Return None unless all are certain: a mixture could show only a part of a batch."""
+    found: dict[str, Entry] = {}
+    for key in keys:
+        certain, entry = port.peek(key)
+        if not certain:
+            return None
+        if entry is not None:
+            found[key] = entry
+    return found
+
+
+async def _get_all(port: NodePort, keys: list[str]) -> dict[str, Entry]:
+    entries: list[Entry | None] = []
+    while step := keys[len(entries) : len(entries) + STEP]:
+        if entries:
+            await asyncio.sleep(0)
+        entries += await port.get_many(step)
+    return {entry.key: entry for entry in map(_lasting, entries) if entry is not None}
 
 
 def _lasting(entry: Entry | None) -> Entry | None:

@@ -5,10 +5,11 @@ from collections.abc import AsyncIterator, Iterator
 from itertools import chain
 from typing import NamedTuple
 
+from gossip.core.errors import EntryFault
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import NodePort
 from gossip.runtime.timers import instant
-from gossip.services.asking import read, serving_port, wait
+from gossip.services.asking import read, reading_port, wait
 
 
 class Listing(NamedTuple):
@@ -28,7 +29,7 @@ def aslices(
     Other tasks run between two steps. In the event loop of a node in this process, the first step
     has the keys at the time of this call, so that they match what was read just before.
     """
-    port, wanted = serving_port(), Listing(prefix, after, limit, tombstones)
+    port, wanted = reading_port(), _checked(Listing(prefix, after, limit, tombstones))
     if asyncio.get_running_loop() is port.loop:
         return _steps(port, wanted)
     return _brought(port, wanted)
@@ -55,6 +56,12 @@ def aentries(
 def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> Iterator[Entry]:
     """`aentries` for threads."""
     return chain.from_iterable(_waited("aentries", Listing(prefix, after, limit)))
+
+
+def _checked(wanted: Listing) -> Listing:
+    if wanted.limit is not None and wanted.limit < 0:
+        raise EntryFault("limit", f"a limit is at least 0, not {wanted.limit}")
+    return wanted
 
 
 async def _each(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
@@ -92,8 +99,9 @@ async def _brought(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]
 
 def _waited(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
     """Bring the steps from the node's event loop into this thread."""
-    steps = wait(instead, lambda: _begun(serving_port(), wanted))
-    return iter(lambda: wait(instead, lambda: _next(steps)), [])
+    port, wanted = reading_port(), _checked(wanted)
+    steps = wait(instead, lambda: _begun(port, wanted), port=port)
+    return iter(lambda: wait(instead, lambda: _next(steps), port=reading_port()), [])
 
 
 async def _begun(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:

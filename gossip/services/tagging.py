@@ -7,7 +7,7 @@ from gossip.services.checks import lifetime
 
 
 async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
-    """Set a tag of this node, for `ttl` seconds or until the node stops.
+    """Set a tag of this node, for `ttl` seconds or until the node as a whole stops.
 
     The node publishes changes at most once a second. To set the same value again renews the `ttl`,
     and sends nothing. The tag covers one of `GOSSIP_TAGS` with its name, which returns afterwards.

@@ -257,11 +257,11 @@ async def test_each_answer_brings_the_doubt_of_the_node(world: World) -> None:
 
 async def test_reads_are_refused_and_not_cancelled_when_this_process_stops(alias: str) -> None:
     stored = StoredEntries(alias)
-    reads = [asyncio.create_task(stored.get("k0001")) for _ in range(200)]
+    reads = [asyncio.create_task(stored.get_many(["k0001"])) for _ in range(200)]
     await asyncio.sleep(0)
     stored.close()
-    results = await asyncio.gather(*reads, stored.get("k0001"), return_exceptions=True)
-    assert set(map(type, results)) - {Entry} == {Unavailable}
+    results = await asyncio.gather(*reads, stored.get_many(["k0001"]), return_exceptions=True)
+    assert set(map(type, results)) - {list} == {Unavailable}
 
 
 async def test_a_node_is_found_before_its_first_dials_have_settled(

@@ -85,6 +85,12 @@ class FakePort:
             self._know_everything()
         return self._entries.get(key)
 
+    async def get_many(self, keys: list[str]) -> list[Entry | None]:
+        return [await self.get(key) for key in keys]
+
+    def peek(self, key: str) -> tuple[bool, Entry | None]:
+        return False, None
+
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         return self._steps(
             [

@@ -1,0 +1,145 @@
+"""Carries the tags of a node over a takeover: both ends of the connection (`gossip.runtime.tags`).
+
+    carrier   its table, as an offer                    confirms each
+    engine                             its table, and again after each change
+
+The engine goes on without a carrier that is silent for `CONFIRM_WITHIN`. A carrier that stood still
+for nearly as long cannot know whether that has happened, so it drops its table and asks again.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from time import monotonic
+from typing import Final, Protocol
+
+import msgspec
+from websockets.asyncio.connection import Connection
+from websockets.exceptions import ConnectionClosed
+from websockets.protocol import State
+
+from gossip.rpc import calls
+from gossip.rpc.patience import patience
+from gossip.runtime.ports import Unavailable
+from gossip.runtime.tags import SharedTags, TagTable
+from gossip.runtime.tasks import cancel
+from gossip.utils.log import get_logger
+
+CONFIRM_WITHIN: Final = 5.0
+"""Seconds that a change waits for a frozen process: half of what its caller waits."""
+STALL: Final = 4.0
+"""Seconds without a turn of its event loop after which a carrier drops its table."""
+_TICK: Final = 1.0
+_RETRY: Final = 0.25
+"""Seconds between two tries while the engine refuses: it stops, or is of an earlier release."""
+
+_log = get_logger()
+
+
+class Offer(msgspec.Struct, frozen=True, array_like=True):
+    """The first message of a carrier."""
+
+    table: TagTable
+    standby: bool
+    """Whether its process is connected for this alone, and serves nobody."""
+
+
+class Upstream(Protocol):
+    """What a carrier needs of `RpcClient`."""
+
+    @property
+    def session(self) -> object | None: ...
+    async def wait_found(self, within: float | None) -> None: ...
+    async def connect(self, path: str) -> Connection: ...
+
+
+class Carrier:
+    """The copy of the table in a process that does not run the engine."""
+
+    def __init__(self, *, standby: bool = False) -> None:
+        self._standby = standby
+        self._table = TagTable()
+        self._awake = monotonic()
+        self._connection: Connection | None = None
+        self._session: object | None = None
+
+    @property
+    def table(self) -> TagTable:
+        """The latest table of the engine; an empty one if this process may have missed a change."""
+        self._check_stall()
+        return self._table
+
+    @asynccontextmanager
+    async def carrying(self, upstream: Upstream) -> AsyncIterator[None]:
+        """Follow the table of whichever process runs the engine, during this block."""
+        tasks = (
+            asyncio.create_task(self._follow(upstream)),
+            asyncio.create_task(self._tick(upstream)),
+        )
+        try:
+            yield
+        finally:
+            await cancel(*tasks)
+
+    async def _follow(self, upstream: Upstream) -> None:
+        while True:
+            await upstream.wait_found(None)
+            self._session = upstream.session
+            try:
+                with suppress(Unavailable, ConnectionClosed, msgspec.DecodeError):
+                    await self._copy(await upstream.connect(calls.TAGS))
+            finally:
+                self._disconnect()
+            await asyncio.sleep(_RETRY)
+
+    async def _copy(self, connection: Connection) -> None:
+        offer = Offer(self.table.shifted(-monotonic()), self._standby)
+        self._connection = connection
+        await connection.send(calls.encode(offer))
+        while True:
+            table = msgspec.msgpack.decode(await connection.recv(decode=False), type=TagTable)
+            self._check_stall()
+            if self._connection is None:
+                return
+            if table.revision[0] != self._table.revision[0]:
+                _log.info("carrying_tags", epoch=table.revision[0])
+            self._table = table.shifted(monotonic())
+            await connection.send(b"")
+
+    async def _tick(self, upstream: Upstream) -> None:
+        while True:
+            await asyncio.sleep(_TICK)
+            self._check_stall()
+            if upstream.session not in (None, self._session):
+                # Another engine may run, while a child of the former keeps our connection open.
+                self._disconnect()
+
+    def _check_stall(self) -> None:
+        before, self._awake = self._awake, monotonic()
+        if self._awake - before > STALL:
+            self._table = TagTable()
+            self._disconnect()
+
+    def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None and connection.state is not State.CLOSED:
+            connection.transport.abort()
+
+
+async def supply(connection: Connection, tags: SharedTags, offer: Offer) -> None:
+    """Take the offer of a carrier, and keep its copy current until it is gone or silent."""
+    tags.offer(offer.table.shifted(monotonic()))
+    with tags.copy() as copy, suppress(TimeoutError):
+        closed = asyncio.create_task(connection.wait_closed())
+        closed.add_done_callback(lambda _: copy.outdated.set())
+        try:
+            while True:
+                copy.outdated.clear()
+                table = tags.table
+                async with patience(CONFIRM_WITHIN):
+                    await connection.send(calls.encode(table.shifted(-monotonic())))
+                    await connection.recv()
+                tags.confirm(copy, table.revision)
+                await copy.outdated.wait()
+        finally:
+            closed.cancel()

@@ -1,0 +1,50 @@
+"""The entries that this process has read from the node, for as long as they are current."""
+
+from time import time_ns
+from typing import Final
+
+from gossip.core.replica.entries import Entry
+from gossip.runtime.counters import CounterReader
+
+BYTES: Final = 8 * 1_048_576
+"""Memory at which all entries are dropped: a guess, about 10,000 small ones."""
+_OVERHEAD: Final = 700
+"""Bytes that an entry and its place here take without key and value."""
+_UNKNOWN: Final = False, None
+
+
+class ReadCache:
+    """The responses of one engine. Any thread may call `peek`; the rest is for one event loop."""
+
+    def __init__(self, counters: CounterReader) -> None:
+        self.counters = counters
+        self._entries: dict[str, tuple[int, bool, Entry | None]] = {}
+        """For each key: its count, whether it had a value then, and its entry."""
+        self._size = 0
+
+    def keep(self, key: str, count: int, asked_at: int, entry: Entry | None) -> None:
+        """Keep a response. The key's `count` and the wall time are from before the request."""
+        if (former := self._entries.get(key)) is not None:
+            self._size -= _size(key, former[2])
+        if self._size + _size(key, entry) > BYTES:
+            self._entries, self._size = {}, 0
+        self._size += _size(key, entry)
+        self._entries[key] = count, entry is not None and entry.lasts(asked_at), entry
+
+    def peek(self, key: str) -> tuple[bool, Entry | None]:
+        """See `NodePort.peek`."""
+        if (kept := self._entries.get(key)) is None:
+            return _UNKNOWN
+        count, lasted, entry = kept
+        # If the clock has passed the expiry, either way, the node decides: it may be catching up.
+        if entry is not None and entry.lasts(time_ns() // 1_000_000) != lasted:
+            return _UNKNOWN
+        if count != self.counters.count(key) or not self.counters.valid:
+            return _UNKNOWN
+        return True, entry if lasted else None
+
+
+def _size(key: str, entry: Entry | None) -> int:
+    # The key is here twice, with up to four bytes for a character.
+    each = len(key) if key.isascii() else 4 * len(key)
+    return _OVERHEAD + 2 * each + (0 if entry is None else len(entry.value or b""))

@@ -1,0 +1,140 @@
+"""Change counters in shared memory: they tell other processes that an entry is still current.
+
+Theory of operation. The engine raises the counter of a key before anybody hears of its change. So
+an entry that was read after its counter is current while the counter stays, provided that no other
+engine has begun. Two checks exclude that, and neither depends on a thread of the reader:
+
+    the engine holds a POSIX lock on the memory    it ends with the engine, before the lock of the
+                                                   data directory does, and no fork inherits it
+    the memory says until when the lease lasts     with Redis, a frozen engine is replaced too
+
+Only Linux has this. The memory is no file in the data directory, whose disk may be full or frozen.
+"""
+
+import mmap
+import os
+import secrets
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from time import monotonic_ns
+from typing import Final, Self
+from weakref import finalize
+from zlib import crc32
+
+import msgspec
+
+SLOTS: Final = 8_192
+"""Counters for keys. Keys that share one are read again when either changes."""
+_ALL: Final = SLOTS
+"""The index of a counter that counts for every key."""
+_UNTIL: Final = SLOTS + 1
+"""The index of the monotonic nanoseconds until which no other engine can begin."""
+_BYTES: Final = 8 * (SLOTS + 2)
+_LONGEST: Final = 3_600.0
+"""Seconds that stand for a right without an end. Every call of a reader renews them."""
+
+
+class Location(msgspec.Struct, frozen=True, array_like=True):
+    """Where other processes of this machine find the counters."""
+
+    pid: int
+    descriptor: int
+    name: str
+    now: int
+    """Monotonic nanoseconds, by which a reader checks that it has the same clock."""
+
+
+def _slot(key: str) -> int:
+    return crc32(key.encode(errors="replace")) % SLOTS
+
+
+class Counters:
+    """The engine's side. It costs nothing until another process asks for the `location`."""
+
+    def __init__(self) -> None:
+        self.shared = False
+        """Whether anybody may read the counters. If not, changes need not be reported."""
+        self._name = f"gossip-{secrets.token_hex(16)}"
+        self._descriptor = -1
+        self._numbers = memoryview(b"")
+        self._closed = False
+
+    def location(self) -> Location | None:
+        """Share the counters, and return where they are; None if this system cannot share them."""
+        if not (self.shared or self._closed) and hasattr(os, "memfd_create"):
+            try:
+                self._descriptor = os.memfd_create(self._name)
+                # Written, and not only truncated: a page that is refused later would be a SIGBUS.
+                os.write(self._descriptor, bytes(_BYTES))
+                self._numbers = memoryview(mmap.mmap(self._descriptor, _BYTES)).cast("Q")
+                os.lseek(self._descriptor, 0, os.SEEK_SET)
+                os.lockf(self._descriptor, os.F_TLOCK, 0)
+                self.shared = True
+            except (OSError, ValueError):
+                self.close()
+        if not self.shared:
+            return None
+        return Location(os.getpid(), self._descriptor, self._name, monotonic_ns())
+
+    def touch(self, key: str | None = None) -> None:
+        """Report that the response for this key has changed, or that for any key (None)."""
+        if self.shared:
+            self._numbers[_ALL if key is None else _slot(key)] += 1
+
+    def extend(self, seconds_left: Callable[[], float]) -> None:
+        """Report for how long no other engine can begin, unless this one ends."""
+        if self.shared:
+            # The clock first: this process may be frozen between the two.
+            now = monotonic_ns()
+            self._numbers[_UNTIL] = now + int(max(0.0, min(seconds_left(), _LONGEST)) * 1e9)
+
+    def close(self) -> None:
+        """Make all that readers have kept invalid, for good."""
+        self.shared, self._closed, self._numbers = False, True, memoryview(b"")
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+            self._descriptor = -1
+
+
+class CounterReader:
+    """The side of another process, for any of its threads."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        # No `close`: another thread may be in the middle of a read.
+        finalize(self, os.close, descriptor)
+        self._numbers = memoryview(mmap.mmap(descriptor, _BYTES, prot=mmap.PROT_READ)).cast("Q")
+
+    @classmethod
+    def open(cls, location: Location, asked_at: int) -> Self | None:
+        """Return None if the engine is on another machine, in another container or another user's.
+
+        `asked_at`: the monotonic nanoseconds before the engine was asked for this location.
+        """
+        # A process does not see its own lock, and would release it by closing any descriptor.
+        if location.pid == os.getpid() or not asked_at <= location.now <= monotonic_ns():
+            return None
+        path = Path(f"/proc/{location.pid}/fd/{location.descriptor}")
+        with suppress(OSError, ValueError):
+            if location.name in str(path.readlink()):
+                reader = cls(os.open(path, os.O_RDONLY))
+                # The engine may have closed its descriptor in between, and opened another file.
+                if location.name in str(path.readlink()):
+                    return reader
+        return None
+
+    def count(self, key: str) -> int:
+        """Return a number that grows with each change of the response for this key."""
+        return self._numbers[_slot(key)] + self._numbers[_ALL]
+
+    @property
+    def valid(self) -> bool:
+        """Whether the engine that counts here is still the only one."""
+        try:
+            os.lockf(self._descriptor, os.F_TEST, 0)
+        except (BlockingIOError, PermissionError):
+            return monotonic_ns() < self._numbers[_UNTIL]
+        except OSError:
+            return False
+        return False

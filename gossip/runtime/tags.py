@@ -1,0 +1,132 @@
+"""The tags that were set at run time, as the engine shares them with the node's other processes.
+
+Theory of operation. Nothing is stored. Every process that could outlive the engine keeps a copy of
+the table (`gossip.rpc.carrier`), and a change returns only once all of them have confirmed it. The
+next engine begins with the copy of its own process. For its first seconds it also takes a later one
+that another process offers, except for the names that it has changed itself.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from math import ceil
+from time import monotonic
+from typing import Final, Self
+
+import msgspec
+
+from gossip.core.events import TagRequested
+
+OFFERS_WITHIN: Final = 30.0
+"""Seconds after its start in which an engine takes offers. Processes find it within three."""
+_MOST_CHANGED: Final = 1_000
+"""Names that an engine remembers as changed. After more, it takes no offer."""
+
+
+class TagTable(msgspec.Struct, frozen=True, array_like=True):
+    """All tags that were set at run time."""
+
+    revision: tuple[int, int] = (0, 0)
+    """The epoch of the engine, and the number of its changes."""
+    tags: dict[str, tuple[str, float | None]] = {}
+    """For each name: the value, and its end in monotonic seconds, if it has one."""
+
+    def shifted(self, seconds: float) -> Self:
+        """Move all ends. A table travels with the time that is left, since clocks differ."""
+        tags = {
+            name: (value, None if ends is None else ends + seconds)
+            for name, (value, ends) in self.tags.items()
+        }
+        return msgspec.structs.replace(self, tags=tags)
+
+    def lasting(self) -> Self:
+        """Return the table without the tags whose time is over."""
+        now = monotonic()
+        tags = {name: tag for name, tag in self.tags.items() if tag[1] is None or tag[1] > now}
+        return msgspec.structs.replace(self, tags=tags)
+
+
+class Copy:
+    """What the engine knows of the table in another process."""
+
+    def __init__(self) -> None:
+        self.revision = (0, 0)
+        """The revision that it has confirmed."""
+        self.outdated = asyncio.Event()
+
+
+class SharedTags:
+    """The engine's table. `apply` gives the node a change, and returns whether it took it."""
+
+    def __init__(self, apply: Callable[[TagRequested], bool]) -> None:
+        self._apply = apply
+        self.table = TagTable()
+        self._inherited = (0, 0)
+        self._changed: set[str] = set()
+        self._offers_end = 0.0
+        self._copies: set[Copy] = set()
+        self._progress = asyncio.Event()
+
+    def begin(self, epoch: int, carried: TagTable) -> None:
+        """Begin with the table that this process has carried. Call it before the node starts."""
+        self.table = TagTable((epoch, 0))
+        self._offers_end = monotonic() + OFFERS_WITHIN
+        self.offer(carried)
+
+    def offer(self, offered: TagTable) -> None:
+        """Take the table of an earlier engine, if it is the latest so far."""
+        earlier = offered.revision[0] < self.table.revision[0]
+        if not earlier or offered.revision <= self._inherited or monotonic() > self._offers_end:
+            return
+        self._inherited = offered.revision
+        # First, to make room.
+        for name in sorted(self.table.tags.keys() - offered.tags.keys() - self._changed):
+            self._inherit(TagRequested(name, None, None))
+        for name, (value, ends) in offered.tags.items():
+            left = None if ends is None else ceil((ends - monotonic()) * 1000)
+            if name not in self._changed:
+                over = left is not None and left <= 0
+                self._inherit(TagRequested(name, None if over else value, left))
+
+    async def changed(self, change: TagRequested) -> None:
+        """Note a change that the node has made for a client; wait until all copies have it."""
+        if len(self._changed) >= _MOST_CHANGED:
+            self._offers_end = 0.0
+        else:
+            self._changed.add(change.name)
+        self._record(change)
+        revision = self.table.revision
+        while any(copy.revision < revision for copy in self._copies):
+            self._progress.clear()
+            await self._progress.wait()
+
+    @contextmanager
+    def copy(self) -> Iterator[Copy]:
+        """Make changes wait for one more copy during this block."""
+        self._copies.add(copy := Copy())
+        try:
+            yield copy
+        finally:
+            self._copies.remove(copy)
+            self._progress.set()
+
+    def confirm(self, copy: Copy, revision: tuple[int, int]) -> None:
+        """Note that this copy has that revision."""
+        copy.revision = revision
+        self._progress.set()
+
+    def _inherit(self, change: TagRequested) -> None:
+        if self._apply(change):
+            self._record(change)
+
+    def _record(self, change: TagRequested) -> None:
+        tags = dict(self.table.lasting().tags)
+        if change.value is None:
+            tags.pop(change.name, None)
+        else:
+            ends = None if change.lifetime is None else monotonic() + change.lifetime / 1000
+            tags[change.name] = change.value, ends
+        epoch, number = self.table.revision
+        self.table = TagTable((epoch, number + 1), tags)
+        for copy in self._copies:
+            copy.outdated.set()

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from tests.benchmarks import (
-    bulk,
     caches,
     copies,
     cost,
@@ -26,6 +25,7 @@ from tests.benchmarks import (
     mixed,
     report,
     spreading,
+    three_nodes,
     throughput,
     twenty,
 )
@@ -35,6 +35,7 @@ from tests.support.revision import ROOT
 
 KEPT = ROOT / ".benchmarks.jsonl"
 CASES = {
+    "three_nodes": three_nodes.CASE,
     "spreading": spreading.CASE,
     "copies": copies.CASE,
     "failures": failures.CASE,
@@ -44,7 +45,6 @@ CASES = {
     "throughput": throughput.CASE,
     "flooding": flooding.CASE,
     "encryption": encryption.CASE,
-    "bulk": bulk.CASE,
     "cost": cost.CASE,
     "large": large.CASE,
     "caches": caches.CASE,

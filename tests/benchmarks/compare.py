@@ -1,87 +1,86 @@
-"""Compare this checkout with others: `python -m tests.benchmarks.compare ../release [--rounds 5]`.
+"""Compare this checkout with another: `python -m tests.benchmarks.compare ../release`.
 
-All nodes run at the same time and get their loads in turn, so that a busy machine slows them alike.
-The figures are medians. This interpreter must have the requirements of every checkout.
+Three nodes of each run at the same time and get the loads of `three_nodes` in turn, so that a busy
+machine slows both alike. Each line gives this checkout's cost as a share of the other's, from the
+medians of the rounds. This interpreter must have the requirements of both checkouts.
 """
 
 import argparse
-import asyncio
-import time
-from collections import defaultdict
-from contextlib import ExitStack
+import signal
+from collections.abc import Callable, Sequence
+from itertools import pairwise
 from pathlib import Path
 from statistics import median
-from tempfile import TemporaryDirectory
 
-from tests.benchmarks.flooding import longest_answer
-from tests.benchmarks.http import get
-from tests.benchmarks.load import flood, masked, requests, updates
-from tests.benchmarks.nodes import cpu, settle
-from tests.benchmarks.throughput import CONNECTIONS, write
-from tests.support.ports import free_port
-from tests.support.process import ROOT, Launch, NodeProcess
+from tests.benchmarks import three_nodes
+from tests.benchmarks.case import Unit
+from tests.benchmarks.nodes import cluster
+from tests.benchmarks.three_nodes import Cost
+from tests.support.cluster import Cluster
+from tests.support.process import ROOT
 
-FRAMES = 16_000
-LOAD_SECONDS = 0.5
-REST_SECONDS = 15.0
+Pair = tuple[Cluster, Cluster]
+"""The nodes of the other checkout, and ours."""
 
 
-def under_load(node: NodeProcess) -> dict[str, float]:
-    """One round of loads."""
-    figures = {}
-    read = get("/gossip/data/key")
-    for name, make, status in ("read µs", lambda _: read, 200), ("write µs", write, 201):
-        used = cpu(node)
-        load = requests(
-            [node.port], make, status=status, connections=CONNECTIONS, seconds=LOAD_SECONDS
-        )
-        answered = asyncio.run(load).answered
-        figures[name] = 1e6 * (cpu(node) - used) / answered
-    version = time.time_ns() // 1_000_000
-    used = cpu(node)
-    flood(node.port, [masked(updates("one", FRAMES, version))])
-    settle(node, 0.2)
-    figures["frame µs"] = 1e6 * (cpu(node) - used) / FRAMES
-    streams = [masked(updates(f"of-eight-{n}", FRAMES // 8, version)) for n in range(8)]
-    figures["longest answer in a flood ms"] = 1e3 * asyncio.run(longest_answer(node, streams))
-    settle(node, 0.2)
-    return figures
+def compare(other: Path, keys: int, rounds: int) -> None:
+    """Measure both checkouts, and print each line as soon as it is known."""
+    with cluster(3, checkout=other) as theirs, cluster(3, checkout=ROOT) as ours:
+        pair, checkouts = (theirs, ours), {theirs: other, ours: ROOT}
+        print(f"| what | elapsed, {other.name} → here | processor time |\n|---|---|---|")
+        bounds = [keys * part // rounds for part in range(rounds + 1)]
+        parts = {nodes: iter(pairwise(bounds)) for nodes in pair}
+
+        def batches(nodes: Cluster) -> Cost:
+            return three_nodes.batches(nodes, range(*next(parts[nodes])))
+
+        def command(nodes: Cluster) -> Cost:
+            return three_nodes.command(nodes, checkouts[nodes])
+
+        _row("a key in batches", Unit.MICROSECONDS, pair, batches, rounds)
+        memory = _share(Unit.MEGABYTES, [three_nodes.memory(nodes) for nodes in pair])
+        print(f"| memory with {keys:,} keys | {memory} | |", flush=True)
+        # These two take most of the time of a run.
+        few = (rounds + 1) // 2
+        _row("a restart with them", Unit.SECONDS, pair, three_nodes.restart, few)
+        _row("an empty node joins", Unit.SECONDS, pair, three_nodes.join, few)
+        _row("a read", Unit.MICROSECONDS, pair, three_nodes.reads, rounds)
+        _row("a durable write", Unit.MICROSECONDS, pair, three_nodes.writes, rounds)
+        watchers = f"a change at {three_nodes.WATCHERS:,} watchers"
+        _row(watchers, Unit.MILLISECONDS, pair, three_nodes.watchers, few)
+        _row("`gossipnode get`", Unit.MILLISECONDS, pair, command, rounds)
 
 
-def compare(nodes: dict[str, NodeProcess], rounds: int) -> None:
-    """Measure the nodes, and print one line for each."""
-    figures: dict[str, dict[str, list[float]]] = {name: defaultdict(list) for name in nodes}
-    for node in nodes.values():
-        node.client.set("key", {"status": "active", "timestamp": 1234567890})
-        settle(node)
-    used = {name: cpu(node) for name, node in nodes.items()}
-    time.sleep(REST_SECONDS)
-    for name, node in nodes.items():
-        figures[name]["MB"].append(node.resident() / 1e6)
-        figures[name]["at rest ms/min"].append(60e3 * (cpu(node) - used[name]) / REST_SECONDS)
-    for _ in range(rounds):
-        for name, node in nodes.items():
-            for figure, value in under_load(node).items():
-                figures[name][figure].append(value)
-    for name, measured in figures.items():
-        print(f"{name}:", ", ".join(f"{median(v):.0f} {unit}" for unit, v in measured.items()))
+def _row(what: str, unit: Unit, pair: Pair, load: Callable[[Cluster], Cost], rounds: int) -> None:
+    costs: dict[Cluster, list[Cost]] = {nodes: [] for nodes in pair}
+    for number in range(rounds):
+        # Neither is always first, in case the machine gets slower or faster.
+        for nodes in reversed(pair) if number % 2 else pair:
+            costs[nodes].append(load(nodes))
+    elapsed = [median(cost.elapsed for cost in each) for each in costs.values()]
+    processor = [median(cost.processor for cost in each) for each in costs.values()]
+    print(f"| {what} | {_share(unit, elapsed)} | {_share(unit, processor)} |", flush=True)
+
+
+def _share(unit: Unit, values: Sequence[float]) -> str:
+    theirs, ours = values
+    return f"{ours / theirs:.2f} ({unit.write(theirs)} → {unit.write(ours)})"
 
 
 def main() -> None:
-    """Compare the checkouts of the command line under both servers."""
+    """Compare with the checkout of the command line."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.compare")
-    parser.add_argument("checkouts", nargs="+", type=Path)
+    parser.add_argument("checkout", type=Path)
+    parser.add_argument("--keys", type=int, default=three_nodes.KEYS)
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
-    with TemporaryDirectory() as directory, ExitStack() as running:
-        nodes = {}
-        for checkout in (*options.checkouts, ROOT):
-            for launch in Launch.RUNGOSSIP, Launch.DAPHNE:
-                port = free_port()
-                node = NodeProcess(port, Path(directory, str(port)), launch=launch)
-                node.prefix = ("env", "-C", str(checkout))
-                nodes[f"{checkout.name} {launch.value}"] = running.enter_context(node)
-        compare(nodes, options.rounds)
+    if not (options.checkout / "manage.py").is_file():
+        parser.error(f"{options.checkout} is no checkout: it has no manage.py")
+    if not 1 <= options.rounds <= options.keys:
+        parser.error("there must be at least one round, and a key for each")
+    # Unwind as at Ctrl-C, so that no node is left behind.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    compare(options.checkout.resolve(), options.keys, options.rounds)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,7 @@
 """Nodes with default settings for one run of a benchmark."""
 
+import ctypes
+import os
 import tempfile
 import time
 from collections.abc import Iterator
@@ -15,15 +17,20 @@ TICK = 0.002
 PATIENCE = 300
 """Seconds after which a case gives up waiting."""
 
+_LIBC = ctypes.CDLL(None)
+
 
 @contextmanager
-def cluster(size: int, launch: Launch = Launch.RUNGOSSIP) -> Iterator[Cluster]:
-    """Run so many linked nodes."""
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        Cluster(Path(directory), size, launch=launch) as nodes,
-    ):
-        yield nodes
+def cluster(
+    size: int, launch: Launch = Launch.RUNGOSSIP, checkout: Path | None = None
+) -> Iterator[Cluster]:
+    """Run so many linked nodes, of this checkout or of another."""
+    with tempfile.TemporaryDirectory() as directory:
+        nodes = Cluster(Path(directory), size, launch=launch)
+        for node in nodes:
+            node.prefix = () if checkout is None else ("env", "-C", str(checkout))
+        with nodes:
+            yield nodes
 
 
 @contextmanager
@@ -33,11 +40,11 @@ def single(launch: Launch = Launch.RUNGOSSIP) -> Iterator[NodeProcess]:
         yield nodes.nodes[0]
 
 
-def start(node: NodeProcess) -> float:
+def start(node: NodeProcess, pause: float = TICK) -> float:
     """Start a node; return the seconds until it is ready."""
     began = time.perf_counter()
     node.start()
-    eventually(node.client.is_ready, within=PATIENCE, pause=TICK)
+    eventually(node.client.is_ready, within=PATIENCE, pause=pause)
     return time.perf_counter() - began
 
 
@@ -61,6 +68,8 @@ def key_count(node: NodeProcess) -> int:
 
 
 def cpu(node: NodeProcess) -> float:
-    """Processor time of the node's threads, more exact than `cpu_seconds`."""
-    threads = Path(f"/proc/{node.pid}/task").glob("*/schedstat")
-    return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
+    """Processor time of the node, with threads that have ended; more exact than `cpu_seconds`."""
+    clock = ctypes.c_int()
+    if error := _LIBC.clock_getcpuclockid(node.pid, ctypes.byref(clock)):
+        raise OSError(error, os.strerror(error))
+    return time.clock_gettime(clock.value)

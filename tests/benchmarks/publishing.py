@@ -15,7 +15,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.benchmarks.compare import FRAMES, LOAD_SECONDS
+from tests.benchmarks.compare_servers import FRAMES, LOAD_SECONDS
 from tests.benchmarks.load import flood, masked, requests, updates
 from tests.benchmarks.nodes import cpu, settle
 from tests.benchmarks.throughput import CONNECTIONS, write

@@ -1,0 +1,246 @@
+"""Three nodes as a key-value store: reads, writes, watchers, batches, a restart and a join.
+
+Each load is a function of its own, so that `compare` can give it to several clusters in turn.
+"""
+
+import asyncio
+import resource
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack, closing, contextmanager
+from pathlib import Path
+from statistics import median
+from typing import NamedTuple
+
+from gossipnode.client import Client, Write, in_batches
+from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.http import Connection, get, post
+from tests.benchmarks.load import requests
+from tests.benchmarks.nodes import PATIENCE, cluster, cpu, key_count, settle, start
+from tests.benchmarks.streams import following
+from tests.benchmarks.throughput import CONNECTIONS, SECONDS, write
+from tests.support.cluster import Cluster
+from tests.support.process import ROOT, NodeProcess, clean_environment
+from tests.support.waiting import eventually
+
+KEYS = 200_000
+VALUE = "x" * 98
+"""100 bytes as JSON."""
+SINGLE_KEYS = 300
+WATCHERS = 1_000
+CHANGES = 10
+ROUNDS = 3
+
+_FIRST_KEY = "batch/0"
+_POLL = 0.05
+"""Seconds between two questions to a busy node, each of which takes its time."""
+_PAUSE = 0.05
+"""Seconds between two changes, so that each reaches the watchers alone."""
+
+
+class Cost(NamedTuple):
+    """Seconds for one operation."""
+
+    elapsed: float
+    processor: float
+    """Of all processes under test together, without the client that loads them."""
+
+
+def three_nodes(keys: int = KEYS) -> Values:
+    """Fill one cluster, and use it for all figures."""
+    with cluster(3) as nodes:
+        values = {
+            "batches": 1 / batches(nodes, range(keys)).elapsed,
+            "memory": memory(nodes),
+            "restart": restart(nodes).elapsed,
+            "join": join(nodes).elapsed,
+        }
+
+        def seconds(load: Callable[[Cluster], Cost]) -> float:
+            return median(load(nodes).elapsed for _ in range(ROUNDS))
+
+        values |= {load.__name__: 1 / seconds(load) for load in (reads, writes, single_writes)}
+        return values | {load.__name__: seconds(load) for load in (watchers, command)}
+
+
+def batches(nodes: Cluster, numbers: range) -> Cost:
+    """Write the keys with these numbers, and wait until all nodes have them. The cost of a key."""
+    wanted = key_count(nodes.nodes[0]) + len(numbers)
+    with _client(nodes) as client, _processor_time(nodes) as used:
+        began = time.perf_counter()
+        for batch in in_batches(Write(f"batch/{number}", VALUE) for number in numbers):
+            client.batch(batch)
+        for node in nodes:
+            _wait_for_keys(node, wanted)
+        elapsed = time.perf_counter() - began
+    return Cost(elapsed / len(numbers), sum(used) / len(numbers))
+
+
+def memory(nodes: Cluster) -> float:
+    """Resident bytes of the median node."""
+    return median(node.resident() for node in nodes)
+
+
+def restart(nodes: Cluster) -> Cost:
+    """Restart the last node."""
+    node = nodes.nodes[-1]
+    node.stop(PATIENCE)
+    cost = Cost(start(node, _POLL), cpu(node))
+    nodes.wait_whole()
+    settle(node, 0.2)
+    return cost
+
+
+def join(nodes: Cluster) -> Cost:
+    """Replace the last node by an empty one."""
+    *others, node = nodes
+    wanted = key_count(node)
+    node.stop(PATIENCE)
+    node.forget()
+    with _processor_time(Cluster.of(others)) as used:
+        began = time.perf_counter()
+        node.start()
+        node.wait_ready(PATIENCE)
+        _wait_for_keys(node, wanted)
+        elapsed = time.perf_counter() - began
+        settle(node, 0.2)
+    return Cost(elapsed, sum(used) + cpu(node))
+
+
+def reads(nodes: Cluster) -> Cost:
+    """Read one key on many connections."""
+    request = get(f"/gossip/data/{_FIRST_KEY.replace('/', '%2F')}")
+    return _requests(nodes, lambda _: request, 200)
+
+
+def writes(nodes: Cluster) -> Cost:
+    """Write different keys on many connections."""
+    return _requests(nodes, write, 201)
+
+
+def single_writes(nodes: Cluster) -> Cost:
+    """Write keys one after another, with the Python client."""
+    with _client(nodes) as client, _processor_time(nodes) as used:
+        began = time.perf_counter()
+        for number in range(SINGLE_KEYS):
+            client.set(f"single/{number}", VALUE)
+        elapsed = time.perf_counter() - began
+    return Cost(elapsed / SINGLE_KEYS, sum(used) / SINGLE_KEYS)
+
+
+def watchers(nodes: Cluster) -> Cost:
+    """Change a key that many streams watch. The cost of a change."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    cost = asyncio.run(_changes(nodes))
+    # The node must have closed these streams before it takes the next thousand.
+    settle(nodes.nodes[0], 0.2)
+    return cost
+
+
+def command(nodes: Cluster, checkout: Path = ROOT) -> Cost:
+    """Run `gossipnode get` of this checkout."""
+    line = [sys.executable, "-m", "gossipnode", "get", _FIRST_KEY, "--url", _url(nodes)]
+    used, began = _children_seconds(), time.perf_counter()
+    printed = subprocess.check_output(line, cwd=checkout, env=clean_environment(), text=True)
+    assert VALUE in printed, printed
+    return Cost(time.perf_counter() - began, _children_seconds() - used)
+
+
+async def _changes(nodes: Cluster) -> Cost:
+    port, times = nodes.nodes[0].port, []
+    async with AsyncExitStack() as stack:
+        path = "/gossip/events?types=data_set&prefix=watched"
+        streams = [await stack.enter_async_context(following(port, path)) for _ in range(WATCHERS)]
+        connection = stack.enter_context(closing(await Connection.open(port)))
+        with _processor_time(nodes) as used:
+            for number in range(CHANGES):
+                await asyncio.sleep(_PAUSE)
+                began = time.perf_counter()
+                response = await connection.ask(post(b'{"key":"watched","value":%d}' % number))
+                assert response.status == 201, response
+                for stream in streams:
+                    await stream.events()
+                times.append(time.perf_counter() - began)
+    return Cost(median(times), sum(used) / CHANGES)
+
+
+def _requests(nodes: Cluster, make: Callable[[int], bytes], status: int) -> Cost:
+    ports = [nodes.nodes[0].port]
+    with _processor_time(nodes) as used:
+        load = asyncio.run(
+            requests(ports, make, status=status, connections=CONNECTIONS, seconds=SECONDS)
+        )
+    return Cost(1 / load.per_second, sum(used) / load.answered)
+
+
+@contextmanager
+def _processor_time(nodes: Cluster) -> Iterator[list[float]]:
+    """Yield a list that gets the seconds of each node, with the work that it does afterwards."""
+    before, used = [cpu(node) for node in nodes], list[float]()
+    yield used
+    for node in nodes:
+        settle(node, 0.15)
+    used += (cpu(node) - earlier for node, earlier in zip(nodes, before, strict=True))
+
+
+def _children_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def _wait_for_keys(node: NodeProcess, wanted: int) -> None:
+    eventually(lambda: key_count(node) == wanted, within=PATIENCE, pause=_POLL)
+
+
+def _url(nodes: Cluster) -> str:
+    return f"http://127.0.0.1:{nodes.nodes[0].port}"
+
+
+def _client(nodes: Cluster) -> Client:
+    return Client(_url(nodes))
+
+
+_MANY = f"{CONNECTIONS} connections for {SECONDS} s; median of {ROUNDS}"
+CASE = Case(
+    "Three nodes",
+    f"The clients use one of three nodes. The batches come first, and write {KEYS:,} keys with"
+    " values of 100 bytes.",
+    three_nodes,
+    {
+        "reads": Figure("reads", Unit.PER_SECOND, f"`GET /gossip/data/:key` on {_MANY}"),
+        "writes": Figure("durable writes", Unit.PER_SECOND, f"`POST /gossip/data` on {_MANY}"),
+        "single_writes": Figure(
+            "durable writes of one client",
+            Unit.PER_SECOND,
+            f"{SINGLE_KEYS} keys by `Client.set`, one after another; median of {ROUNDS}",
+        ),
+        "watchers": Figure(
+            f"a change is at {WATCHERS:,} watchers",
+            Unit.MILLISECONDS,
+            f"from sending the `POST` until the last event stream has it; median of {ROUNDS}"
+            f" times {CHANGES}",
+        ),
+        "batches": Figure(
+            "keys written in batches",
+            Unit.PER_SECOND,
+            "by `Client.batch`, 1,000 in a request, until all three have all; once",
+        ),
+        "memory": Figure(
+            f"memory with {KEYS:,} keys", Unit.MEGABYTES, "resident, after the batches; median node"
+        ),
+        "restart": Figure(
+            "a restart with them", Unit.SECONDS, "from the launch until `/readyz` says 200; once"
+        ),
+        "join": Figure(
+            "an empty node joins",
+            Unit.SECONDS,
+            "from its launch until it is ready and has all keys; once",
+        ),
+        "command": Figure(
+            "`gossipnode get`", Unit.MILLISECONDS, f"from launch to exit; median of {ROUNDS}"
+        ),
+    },
+)

@@ -8,7 +8,7 @@ listener that comes later.
 import asyncio
 from collections.abc import Iterable
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
@@ -121,7 +121,10 @@ class _ExpiredQueries:
 skips: Final = _ExpiredQueries().skips
 
 
-class Listener(Subscription[Message | Gap]):
+Listener: TypeAlias = Subscription[Message | Gap]
+
+
+class MessageSubscription(Listener):
     """The messages for one reader, without the queries that expire before it takes them."""
 
     async def batch(self, deadline: float | None = None) -> list[Message | Gap]:
@@ -174,7 +177,7 @@ class Listeners:
         if self._closed:
             raise WatchRefused("the node is stopping")
         self._listeners.admit(topics)
-        listener = Listener(topics, self._leave, reader=reader, bound=QUEUED)
+        listener = MessageSubscription(topics, self._leave, reader=reader, bound=QUEUED)
         self._listeners.add(listener)
         return listener
 
@@ -191,7 +194,7 @@ class Listeners:
             listener.end(WatchEnded("stopping", "the node is stopping"))
             self._leave(listener)
 
-    def _leave(self, listener: Subscription[Message | Gap]) -> None:
+    def _leave(self, listener: Listener) -> None:
         self._listeners.remove(listener)
 
 

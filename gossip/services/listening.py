@@ -13,7 +13,8 @@ from msgspec.structs import replace
 
 from gossip.core import posts
 from gossip.core.errors import EntryFault, WriteUnanswered
-from gossip.runtime.listeners import REPLIES, Gap, Listener, Message, Topics, skips
+from gossip.runtime import listeners
+from gossip.runtime.listeners import REPLIES, Gap, Listener, Message, Topics
 from gossip.runtime.watch import Subscription, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services import asking
@@ -80,6 +81,11 @@ def ask(
 def is_reply(message: Outgoing) -> bool:
     """Whether this has the form of a reply. Its topic is random, and known only from the query."""
     return message.to is not None and message.topic.startswith(REPLIES)
+
+
+def skips(item: Message | Gap) -> bool:
+    """Whether this is an expired query, which is logged. For readers that take whole batches."""
+    return listeners.skips(item)
 
 
 def listener_counts() -> WatchCounts:

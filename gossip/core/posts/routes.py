@@ -102,7 +102,7 @@ class Routes:
 
     def spread(self, post: Post, came_on: Link | None = None) -> int:
         """Send a signed frame on its way. Returns the number of links that it takes."""
-        links, sender = self.links(), came_on and came_on.peer
+        links, sender = self.links(), came_on.peer if came_on else None
         chosen = (self.direct(post.to) or []) if post.to else []
         if post.to and not chosen and not post.flood:
             chosen = self._way_back(post.to, links, sender)

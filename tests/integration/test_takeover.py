@@ -1,51 +1,146 @@
-"""Another process takes a node over: the old process exits, and the node stays a member."""
+"""What the other processes of a node do when the one with the engine ends or is frozen."""
 
-import sqlite3
+import http.client
+import time
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
 from tests.integration.conftest import SETTINGS
-from tests.support.cluster import Cluster
+from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
+from tests.support.scaled import ScaledNode, Worker
+from tests.support.shell import Shell, shell
 from tests.support.waiting import eventually
 
 
+class Processes:
+    """Workers of one node without Redis, and a program beside them."""
+
+    def __init__(self, directory: Path, held: ExitStack) -> None:
+        self._directory, self._held, self._port = directory, held, free_port()
+        self.settings = {**SETTINGS, "GOSSIP_DATA_DIR": str(directory / "data")}
+        self.first = self.worker("first")
+        self.shell: Shell = held.enter_context(shell(self.first))
+        eventually(lambda: self.shell("connect()"))
+
+    def worker(self, name: str) -> Worker:
+        made = Worker(self._port, self._directory / name, settings=self.settings)
+        self._held.callback(made.kill)
+        made.start()
+        return made
+
+    def standby(self, name: str) -> Worker:
+        made = self.worker(name)
+        eventually(made.has_its_part)
+        eventually(lambda: "event=carrying_tags" in made.output.read_text())
+        return made
+
+    def tags_at(self, worker: Worker) -> dict[str, str]:
+        """Return the first tags that this worker shows, once it has taken over."""
+        eventually(lambda: "event=node " in worker.output.read_text())
+        fresh = "port.client.connected and [services.tags(), port.stale]"
+        return eventually(lambda: (it := self.shell(fresh)) and it[1] is None and it)[0]
+
+
 @pytest.fixture
-def pair(tmp_path: Path) -> Iterator[Cluster]:
-    """A node to take over, and a peer that watches it.
-
-    They run under Daphne; test_postgres.py takes nodes over that run under `rungossip`.
-    """
-    with Cluster(tmp_path, 2, launch=Launch.DAPHNE, settings=SETTINGS) as cluster:
-        cluster.nodes[0].client.set("before", 1)
-        cluster.wait_equal()
-        yield cluster
+def processes(tmp_path: Path) -> Iterator[Processes]:
+    with ExitStack() as held:
+        yield Processes(tmp_path, held)
 
 
-def take_over(node: NodeProcess) -> None:
-    """Begin a new epoch, as a process with another data directory does on a shared database."""
-    with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as other, other:
-        other.execute("UPDATE gossip_node SET epoch = epoch + 1")
+@pytest.mark.parametrize("end", ["kill", "stop"])
+def test_tags_outlast_takeovers_and_end_with_the_last_process(
+    processes: Processes, end: str
+) -> None:
+    run = processes.shell
+    run("services.tag('early', '1'), services.tag('removed', '1')")
+    second = processes.standby("second")
+    run("services.tag('late', '2', ttl=600), services.untag('removed')")
+    getattr(processes.first, end)()
+    assert processes.tags_at(second) == {"early": "1", "late": "2"}
+    third = processes.standby("third")
+    run("services.untag('early')")
+    getattr(second, end)()
+    assert processes.tags_at(third) == {"late": "2"}
+    getattr(third, end)()
+    # The program beside it is no part of the node.
+    assert processes.tags_at(processes.worker("fourth")) == {}
 
 
-def test_a_process_whose_node_is_taken_over_exits_without_a_leave(pair: Cluster) -> None:
-    node, other = pair.nodes
-    node_id = node.client.node_id()
-    take_over(node)
-    answer = node.client.post("after", 2)
-    assert answer.status == 503
-    line = "another process has taken over this node: the epoch is 2, ours was 1"
-    assert line in answer.json["message"]
-    assert node.wait_ended() == 1
-    told = node.output.read_text().splitlines()
-    assert [each for each in told if each.startswith("gossipnode: ")] == [f"gossipnode: {line}"]
-    assert [each for each in told if "taken_over" in each and line in each]
-    assert "Traceback" not in node.output.read_text()
-    # Not `inactive`: the node did not leave, it goes on in another process.
-    eventually(lambda: other.client.statuses().get(node_id) == "suspected")
-    node.bring_up()
-    assert node.client.data().keys() == {"before"}
-    eventually(lambda: other.client.statuses()[node_id] == "active")
+@pytest.mark.full
+def test_a_ttl_keeps_its_end(processes: Processes) -> None:
+    second = processes.standby("second")
+    began = time.monotonic()
+    processes.shell("services.tag('brief', '1', ttl=3), services.tag('long', '1', ttl=12)")
+    eventually(lambda: processes.shell("services.tags()") == {"long": "1"})
+    processes.first.kill()
+    assert processes.tags_at(second) == {"long": "1"}
+    eventually(lambda: processes.shell("services.tags()") == {})
+    assert 12 <= time.monotonic() - began < 14.5
+
+
+@pytest.mark.full
+def test_a_process_that_was_frozen_brings_no_removed_tag_back(processes: Processes) -> None:
+    second = processes.standby("second")
+    processes.shell("services.tag('removed', '1'), services.tag('other', '1')")
+    second.pause()
+    # The first change is in its socket, and the second never gets there.
+    assert processes.shell("services.untag('other'), services.untag('removed')") == [None, None]
+    processes.first.kill()
+    second.resume()
+    assert processes.tags_at(second) == {}
+
+
+@pytest.mark.full
+def test_a_web_process_carries_the_tags_over_the_restart_of_the_only_worker() -> None:
+    with (
+        TemporaryDirectory() as directory,
+        ScaledNode(Path(directory, "node"), web=1, workers=1, settings=SETTINGS) as scaled,
+        shell(scaled.web[0]) as run,
+    ):
+        eventually(lambda: "event=carrying_tags" in scaled.web[0].output.read_text())
+        eventually(lambda: run("connect() and services.tag('role', 'shop')") is None)
+        (worker,) = scaled.workers
+        worker.kill()
+        worker.start()
+        eventually(lambda: worker.epoch)
+        eventually(lambda: run("services.tags(), port.stale") == [{"role": "shop"}, None])
+
+
+@pytest.mark.full
+def test_a_standby_carries_the_tags_of_a_frozen_worker() -> None:
+    with (
+        TemporaryDirectory() as directory,
+        ScaledNode(Path(directory, "node"), web=1, workers=2, settings=SETTINGS) as scaled,
+        shell(scaled.web[0]) as run,
+    ):
+        scaled.web[0].kill()
+        active = scaled.active
+        (standby,) = set(scaled.workers) - {active}
+        eventually(lambda: "event=carrying_tags" in standby.output.read_text())
+        eventually(lambda: run("connect() and services.tag('role', 'shop')") is None)
+        eventually(lambda: run("services.vitals().web_processes") == 1)
+        active.pause()
+        scaled.wait_for_active(active)
+        eventually(lambda: run("services.tags(), port.stale") == [{"role": "shop"}, None])
+
+
+def test_streams_end_within_seconds_when_the_worker_is_frozen(
+    processes: Processes, tmp_path: Path
+) -> None:
+    port = free_port()
+    web = NodeProcess(port, tmp_path / "web", launch=Launch.DAPHNE, settings=processes.settings)
+    with web, ExitStack() as held:
+        streams = []
+        for path in "events", "messages":
+            client = held.enter_context(closing(http.client.HTTPConnection("127.0.0.1", port, 15)))
+            client.request("GET", f"/gossip/{path}")
+            streams.append(client.getresponse())
+            assert streams[-1].status == 200
+        processes.first.pause()
+        for stream in streams:
+            assert b'"reason":"lost"' in stream.read()

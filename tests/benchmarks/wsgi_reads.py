@@ -1,0 +1,82 @@
+"""`GossipCache` beside Django's Redis cache, in a worker of gunicorn beside `rungossip`."""
+
+import statistics
+import sys
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.cache.site.process import Site
+from tests.support.ports import free_ports
+from tests.support.process import NodeProcess
+from tests.support.valkey import valkey
+from tests.support.waiting import eventually
+
+ROUNDS = 9
+CALLS = 2_000
+
+
+class _Gunicorn(Site):
+    """One synchronous worker. The node's own routes are of no use here."""
+
+    def command(self) -> list[str]:
+        options = ["-b", f"127.0.0.1:{self.port}", "--no-control-socket", "--timeout", "120"]
+        return [sys.executable, "-m", "gunicorn", *options, _APPLICATION]
+
+    def wait_ready(self, within: float = 60.0) -> None:
+        def serves() -> bool:
+            with suppress(OSError):
+                return self.client.get("/timed/gossip/1").status == 200
+            return False
+
+        eventually(serves, within=within)
+
+    def kill(self) -> None:
+        """Stop in order, since a killed master would leave its worker."""
+        self.stop(30)
+
+
+class _Node(Site):
+    def command(self) -> list[str]:
+        return [sys.executable, "-m", "django", "rungossip"]
+
+
+def wsgi_reads() -> Values:
+    """The time of a hit and of a miss; the two caches take turns."""
+    with valkey() as redis, tempfile.TemporaryDirectory() as directory:
+        ours, theirs = free_ports(2)
+        data_dir = Path(directory, "node")
+        settings = {"SITE_REDIS": redis.tcp_url, "GOSSIP_DATA_DIR": str(data_dir)}
+        with (
+            _Node(ours, data_dir),
+            _Gunicorn(theirs, Path(directory, "site"), settings=settings) as site,
+        ):
+            rounds = [_round(site) for _ in range(ROUNDS)]
+    return {name: statistics.median(each[name] for each in rounds) for name in CASE.figures}
+
+
+def _round(site: NodeProcess) -> Values:
+    return {
+        f"{alias}_{call}": seconds
+        for alias in ("gossip", "redis")
+        for call, seconds in site.client.get(f"/timed/{alias}/{CALLS}").json.items()
+    }
+
+
+_APPLICATION = "django.core.wsgi:get_wsgi_application()"
+_HITS = f"mean of {CALLS:,} hits, the first after a write"
+_MISSES = f"mean of {CALLS:,} misses"
+CASE = Case(
+    "Django's cache, in a worker of gunicorn",
+    "A synchronous worker beside `rungossip` reads one small value. Django's Redis cache has its"
+    f" defaults, and a Valkey on 127.0.0.1 by TCP. Medians of {ROUNDS} requests, to the two caches"
+    " in turn.",
+    wsgi_reads,
+    {
+        "gossip_get": Figure("`get` of `GossipCache`", Unit.MICROSECONDS, _HITS),
+        "redis_get": Figure("`get` of the Redis cache", Unit.MICROSECONDS, _HITS),
+        "gossip_miss": Figure("a miss of `GossipCache`", Unit.MICROSECONDS, _MISSES),
+        "redis_miss": Figure("a miss of the Redis cache", Unit.MICROSECONDS, _MISSES),
+    },
+)

@@ -1,0 +1,49 @@
+"""An argument that the services cannot use is an error that names it, and changes nothing."""
+
+from typing import Any
+
+import pytest
+
+from gossip import services
+from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present
+
+ANY: Any = None
+CONDITIONS: list[Any] = [
+    *(True, False, 3, Absent, (Absent(), AtVersion(3)), [Present()], {"type": "Absent"}),
+    *(AtVersion(ANY or "3"), AtVersion(ANY), OneOf(ANY or "1-abc"), All(ANY or Present())),
+    *(All((Present(), ANY)), All(ANY or iter([Absent()]))),
+]
+
+
+@pytest.mark.parametrize("only_if", CONDITIONS)
+def test_what_is_no_condition_is_refused(node: None, only_if: Any) -> None:
+    written = services.set("k", 1)
+    with pytest.raises(EntryFault, match="only_if"):
+        services.set("k", 2, only_if=only_if)
+    with pytest.raises(EntryFault, match="only_if"):
+        services.delete("k", only_if=only_if)
+    assert services.get("k") == written
+
+
+def test_two_conditions_both_count(node: None) -> None:
+    version = services.set("k", 1).version
+    with pytest.raises(services.WriteRefused):
+        services.set("k", 2, only_if=All((AtVersion(version), Absent())))
+    assert services.set("k", 2, only_if=All((AtVersion(version), Present()))).data == 2
+
+
+@pytest.mark.parametrize("key", [7, b"7", None])
+def test_a_key_that_is_no_text_is_not_reported_as_absent(node: None, key: Any) -> None:
+    for call in services.get, services.delete, lambda it: services.get_many([it]):
+        with pytest.raises(EntryFault, match="a key is text"):
+            call(key)
+
+
+def test_one_key_is_not_taken_for_its_letters(node: None) -> None:
+    with pytest.raises(EntryFault, match="several keys"):
+        services.get_many("flag")
+
+
+def test_a_negative_limit_does_not_drop_entries(node: None) -> None:
+    with pytest.raises(EntryFault, match="limit"):
+        services.entries(limit=-1)

@@ -1,0 +1,304 @@
+"""A process beside the node keeps what it has read, and no read is old."""
+
+import os
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from gossip.rpc.read_cache import BYTES
+from tests.integration.conftest import SETTINGS
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.scaled import ScaledNode
+from tests.support.shell import Shell, shell
+from tests.support.waiting import eventually
+
+
+@pytest.fixture
+def reader(node: NodeProcess) -> Iterator[Shell]:
+    node.bring_up()
+    node.client.set("k", 1)
+    with shell(node) as made:
+        keep(made, "k", 1)
+        yield made
+
+
+def keep(reader: Shell, key: str, value: object) -> None:
+    wanted = [True, value, True]
+    eventually(lambda: reader(f"connect(), value({key!r}), kept({key!r})") == wanted)
+
+
+def test_every_acknowledged_write_is_read(node: NodeProcess, reader: Shell) -> None:
+    keep(reader, "absent", None)
+    for number in range(100):
+        node.client.set("k", number)
+        assert reader("value('k'), value('k')") == [number, number]
+    node.client.set("absent", 1)
+    assert reader("value('absent')") == 1
+    assert reader("services.delete('k').deleted, value('k'), kept('k')") == [True, None, True]
+    batch = "services.batch([services.Write('k', 7), services.Write('absent', 7)])"
+    assert reader(f"{batch}\nvalue('k'), value('absent')") == [7, 7]
+
+
+def test_a_kept_entry_needs_neither_the_node_nor_the_thread(
+    node: NodeProcess, reader: Shell
+) -> None:
+    keep(reader, "absent", None)
+    reader("block()")
+    node.pause()
+    assert reader("value('k'), list(services.get_many(['k', 'absent']))") == [1, ["k"]]
+
+
+WATCH = """
+import asyncio
+old, heard, began = [], [], threading.Event()
+async def follow():
+    async with services.watch(key="k") as changes:
+        began.set()
+        async for change in changes:
+            if (await services.aget("k")).version < change.entry.version:
+                old.append(change.entry.data)
+            heard.append(change.entry.data)
+threading.Thread(target=asyncio.run, args=(follow(),), daemon=True).start()
+began.wait(30)
+"""
+
+
+def test_a_change_from_a_peer_is_read_once_it_is_announced(
+    node: NodeProcess, reader: Shell, tmp_path: Path
+) -> None:
+    settings = {**SETTINGS, "GOSSIP_BOOTSTRAP_PEERS": node.url}
+    with NodeProcess(free_port(), tmp_path / "peer", settings=settings) as peer:
+        assert reader(WATCH) is True
+        for number in range(100):
+            peer.client.set("k", number)
+        eventually(lambda: reader("heard[-1:]") == [99])
+        assert reader("old") == []
+
+
+def test_a_kept_entry_expires_on_time(node: NodeProcess, reader: Shell) -> None:
+    ends = reader("services.set('brief', 1, ttl=2).expires_at")
+    reader("value('brief')")
+    # The node cannot announce the expiry.
+    node.pause()
+    assert reader(f"time.sleep(max(0, {ends} / 1000 - time.time()))\nkept('brief')") is False
+    node.resume()
+    keep(reader, "brief", None)
+
+
+@pytest.mark.parametrize("end", ["kill", "stop"])
+def test_nothing_is_kept_over_a_restart_that_the_reader_has_not_noticed(
+    node: NodeProcess, reader: Shell, end: str
+) -> None:
+    reader("block()")
+    getattr(node, end)()
+    assert reader("port.client.connected, kept('k')") == [True, False]
+    node.bring_up()
+    node.client.set("k", 2)
+    assert reader("kept('k'), unblocked.set(), value('k')") == [False, None, 2]
+    keep(reader, "k", 2)
+
+
+@pytest.mark.full
+def test_nothing_is_kept_once_a_standby_may_replace_a_frozen_worker() -> None:
+    with (
+        TemporaryDirectory() as directory,
+        ScaledNode(Path(directory, "node"), web=1, workers=2, settings=SETTINGS) as scaled,
+        shell(scaled.web[0]) as reader,
+    ):
+        (client,) = scaled.clients
+        client.set("k", 1)
+        keep(reader, "k", 1)
+        reader("block()")
+        scaled.active.pause()
+        eventually(lambda: client.post("k", 2).status == 201, within=60)
+        assert reader("kept('k'), unblocked.set(), value('k')") == [False, None, 2]
+        keep(reader, "k", 2)
+
+
+FORK = """
+if (child := os.fork()) == 0:
+    seen = value("k"), services.set("k", 2).data, value("k"), connect(), kept("k")
+    os._exit(seen != (1, 2, 2, True, True))
+os.waitpid(child, 0)[1], value("k")
+"""
+
+
+def test_a_fork_has_a_cache_of_its_own(reader: Shell) -> None:
+    assert reader(FORK) == [0, 2]
+
+
+ENGINE = """
+from gossip.runtime.counters import Counters
+counters = Counters()
+location = counters.location()
+counters.extend(lambda: float("inf"))
+if (child := os.fork()) == 0:
+    time.sleep(60)
+    os._exit(0)
+child, location.pid, location.descriptor, location.name, location.now
+"""
+
+
+def test_a_child_of_the_engine_does_not_keep_its_counters_valid(node: NodeProcess) -> None:
+    with shell(node) as engine, shell(node) as reader:
+        child, *location = engine(ENGINE)
+        try:
+            reader("from gossip.runtime.counters import CounterReader, Location\nNone")
+            opened = f"(it := CounterReader.open(Location(*{location}), 0))"
+            assert reader(f"{opened}.valid") is True
+            engine.process.kill()
+            engine.process.wait()
+            assert reader("it.valid") is False
+            assert reader(opened) is None
+        finally:
+            with suppress(ProcessLookupError):
+                os.kill(child, signal.SIGKILL)
+
+
+def test_reads_ask_the_node_where_memory_cannot_be_shared(node: NodeProcess) -> None:
+    node.bring_up()
+    with shell(node) as reader:
+        # As in another container, where the engine's process id means nothing.
+        reader(
+            "from gossip.runtime import counters\n"
+            "counters.Path = lambda _, path=counters.Path: path('/proc/0/fd/0')\nNone"
+        )
+        for number in range(2):
+            node.client.set("k", number)
+            assert reader("connect(), value('k'), kept('k')") == [True, number, False]
+
+
+MEMORY = """
+import tracemalloc
+services.batch([services.Write(f"large{number}", "x" * 60_000) for number in range(10)])
+tracemalloc.start()
+for round in range(30):
+    services.get_many(f"{round} {number:0400}" for number in range(1_000))
+len(services.get_many(f"large{number}" for number in range(10))), tracemalloc.get_traced_memory()[1]
+"""
+
+
+@pytest.mark.full
+def test_the_memory_of_a_reader_is_bounded(reader: Shell) -> None:
+    found, peak = reader(MEMORY)
+    assert found == 10
+    assert peak < 1.25 * BYTES
+
+
+MANY = """
+from gossip.cache import GossipCache
+import asyncio
+cache, asked, call = GossipCache("", {}), [], port.client.call
+cache.set_many({f"flag{number}": number for number in range(0, 40, 2)})
+cache.set_many({f"large{number}": "x" * 60_000 for number in range(40)})
+port.client.call = lambda method, *arguments: asked.append(method) or call(method, *arguments)
+def counted(read, name, end, begin=0):
+    asked.clear()
+    return len(read([f"{name}{number}" for number in range(begin, end)])), len(asked)
+awaited = lambda keys: asyncio.run(cache.aget_many(keys))
+None
+"""
+
+
+def test_get_many_is_one_call_within_its_bounds(reader: Shell) -> None:
+    assert reader(MANY) is None
+    assert reader("counted(cache.get_many, 'flag', 20)") == [10, 1]
+    assert reader("counted(cache.get_many, 'flag', 20)") == [10, 0]
+    assert reader("counted(awaited, 'flag', 40, 20)") == [10, 1]
+    assert reader("counted(cache.get_many, 'flag', 501)") == [20, 2]
+    assert reader("counted(cache.get_many, 'large', 40)") == [40, 3]
+
+
+@pytest.mark.parametrize("end", ["kill", "stop", "pause"])
+def test_the_database_responds_while_the_node_is_away(
+    node: NodeProcess, reader: Shell, end: str
+) -> None:
+    node.client.set("k", 2)
+    getattr(node, end)()
+    many = "list(services.get_many([*map(str, range(100)), 'k']))"
+    reads = f"value('k'), value('absent'), {many}, [each.key for each in services.entries()]"
+    assert reader(reads) == [2, None, ["k"], ["k"]]
+    eventually(lambda: reader("services.set('k', 3)").startswith("NoEngine"))
+    with shell(node) as recycled:
+        assert recycled(reads) == [2, None, ["k"], ["k"]]
+
+
+def test_nothing_is_read_or_created_where_no_node_has_run(node: NodeProcess) -> None:
+    with shell(node) as reader:
+        assert reader("value('k')").startswith("NoEngine")
+    assert not list(node.data_dir.glob("*.sqlite3"))
+
+
+def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
+    node: NodeProcess, tmp_path: Path
+) -> None:
+    with NodeProcess(free_port(), tmp_path / "peer", settings=SETTINGS) as peer:
+        peer.client.set("k", 1)
+        peer.pause()
+        node.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
+        with shell(node) as reader:
+            reader("None")
+            node.start()
+            keep(reader, "k", None)
+            keep(reader, "absent", None)
+            assert reader("port.stale") == "provisional"
+            reader("block()")
+            peer.resume()
+            eventually(lambda: "Gossip-Stale" not in node.client.read("k").headers)
+            eventually(lambda: reader("kept('k'), kept('absent')") == [False, False])
+            assert reader("unblocked.set(), value('k'), port.stale") == [None, 1, None]
+
+
+WITHHOLD = """
+from gossip.core.replica.standing import Standing
+from gossip.stores.standing import write_standing
+from django.db import connection
+write_standing("default", Standing(contact=time.time_ns() // 1_000_000, withheld=("k",)))
+connection.cursor().execute("UPDATE gossip_entry SET version = version + 1 WHERE key = 'damaged'")
+connection.close()
+"""
+
+
+@pytest.mark.full
+def test_withheld_and_damaged_keys_are_read_as_the_node_has_them(
+    node: NodeProcess, reader: Shell
+) -> None:
+    node.client.set("damaged", 1)
+    keep(reader, "damaged", 1)
+    node.stop()
+    assert reader(WITHHOLD) is None
+    node.bring_up()
+    assert {"withheld", "damaged"} <= {it.split(":")[0] for it in node.client.health()["reasons"]}
+    keep(reader, "k", 1)
+    for read in ("value('damaged')", "services.get_many(['k', 'damaged'])") * 2:
+        assert reader(read).startswith("Unsure")
+    assert reader("services.delete('k').deleted, value('k')") == [True, None]
+    node.client.set("damaged", 2)
+    assert reader("value('damaged')") == 2
+
+
+ATTACH = """
+from dataclasses import replace
+from pathlib import Path
+from gossip.scaled import attached
+block = attached(replace(settings.GOSSIP, data_dir=Path({!r})), within=30)
+block.__enter__()
+"""
+
+
+def test_attached_uses_the_node_that_it_was_given(
+    node: NodeProcess, reader: Shell, tmp_path: Path
+) -> None:
+    with NodeProcess(free_port(), tmp_path / "other", settings=SETTINGS) as other:
+        assert reader(ATTACH.format(str(other.data_dir))) is None
+        assert reader("value('k'), services.set('k', 2).data") == [None, 2]
+        assert (node.client.data(), other.client.data()) == ({"k": 1}, {"k": 2})
+        assert "attached to another node" in reader("attached(settings.GOSSIP).__enter__()")
+    # The project's database is not that node's.
+    assert reader("value('k')").startswith("Unavailable")
+    assert reader("block.__exit__(None, None, None), value('k')") == [False, 1]

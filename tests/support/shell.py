@@ -1,0 +1,81 @@
+"""A program beside a node, as a WSGI worker is one, that evaluates what a test sends it."""
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from tests.support.process import ROOT, NodeProcess
+
+_PROGRAM = """
+import json, os, sys, threading, time
+import django
+django.setup()
+from django.conf import settings
+from gossip import services
+from gossip.runtime import serving
+
+def value(key):
+    entry = services.get(key)
+    return entry and entry.data
+
+def kept(key):
+    "Whether a read of this key would not ask the node."
+    return port.peek(key)[0]
+
+def connect():
+    global port
+    port = serving.running() and serving.running().port
+    return port is not None
+
+def block():
+    "Keep the thread of the connection from noticing anything, until `unblocked` is set."
+    began = threading.Event()
+    port.loop.call_soon_threadsafe(lambda: (began.set(), unblocked.wait()))
+    began.wait()
+
+unblocked = threading.Event()
+for line in sys.stdin:
+    *statements, last = json.loads(line).strip().splitlines()
+    try:
+        exec("\\n".join(statements))
+        result = eval(last)
+    except Exception as error:
+        result = f"{type(error).__name__}: {error}"
+    print("result", json.dumps(result), flush=True)
+"""
+
+
+class Shell:
+    """Call it with Python code: it returns the value of the last line, or the text of an error."""
+
+    def __init__(self, process: "subprocess.Popen[str]") -> None:
+        self.process = process
+
+    def __call__(self, code: str) -> Any:
+        assert self.process.stdin
+        assert self.process.stdout
+        print(json.dumps(code), file=self.process.stdin, flush=True)
+        for line in self.process.stdout:
+            if line.startswith("result "):
+                return json.loads(line.removeprefix("result "))
+        raise RuntimeError("the program has ended")
+
+
+@contextmanager
+def shell(node: NodeProcess) -> Iterator[Shell]:
+    """Run a program with the settings of this node during the block."""
+    with subprocess.Popen(
+        [sys.executable, "-c", _PROGRAM],
+        cwd=ROOT,
+        env=node.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as process:
+        try:
+            yield Shell(process)
+        finally:
+            process.kill()

@@ -14,7 +14,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import conditions, forms, parsers, scopes
+from gossip.api import conditions, forms, parsers, scopes, warnings
 from gossip.api.permissions import Need, demand, rights_of
 from gossip.api.responses import acknowledged, begin, empty, failure, iso, stream, success
 from gossip.api.serializers import PageQuerySerializer
@@ -38,7 +38,6 @@ class DataView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All keys with a value, in their order."""
-        parsers.refuse_options(request, *self.query.fields)
         found = scopes.slices(rights_of(request), **self.query.read(request))
         return stream(b'{"success":true,"data":{', await begin(found), _value_member, b"}}")
 
@@ -48,19 +47,21 @@ class DataView(NodeView):
         demand(request, "write", wanted.key)
         only_if = conditions.condition(request, wanted.if_version)
         copies = parsers.given(wanted.copies)
-        return _written(
-            await aset_counted(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
-        )
+        written = await aset_counted(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
+        return _written(written, wanted.value)
 
 
 class KeyView(NodeView):
     """`/gossip/data/:key`."""
 
     needs: ClassVar = {"GET": Need.READ, "PUT": Need.WRITE, "DELETE": Need.WRITE}
+    parameters: ClassVar = {
+        "PUT": ("ttl", "ifVersion", "copies"),
+        "DELETE": ("ifVersion", "copies"),
+    }
 
     async def get(self, request: Request, key: str) -> HttpResponseBase:
         """Read a key."""
-        parsers.refuse_options(request)
         name = services.checked_key(parsers.key_in_path(request, key))
         demand(request, "read", name)
         entry = await services.aget(name)
@@ -76,17 +77,17 @@ class KeyView(NodeView):
 
     async def put(self, request: Request, key: str) -> HttpResponseBase:
         """Write a key: the body is the value."""
-        terms = parsers.terms(request, "ttl", "ifVersion", "copies")
+        terms = parsers.terms(request)
         only_if = conditions.condition(request, terms.if_version)
         name = parsers.key_in_path(request, key)
         demand(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
         copies = parsers.given(parsers.copies(request.GET))
-        return _written(await aset_counted(name, value, terms.lifetime, only_if, copies))
+        return _written(await aset_counted(name, value, terms.lifetime, only_if, copies), value)
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
-        terms = parsers.terms(request, "ifVersion", "copies")
+        terms = parsers.terms(request)
         only_if = conditions.condition(request, terms.if_version)
         name = services.checked_key(parsers.key_in_path(request, key))
         demand(request, "write", name)
@@ -100,9 +101,8 @@ class AsideView(NodeView):
 
     needs: ClassVar = {"GET": Need.READ}
 
-    async def get(self, request: Request) -> HttpResponseBase:
+    async def get(self, _request: Request) -> HttpResponseBase:
         """Always empty: a node defers no update."""
-        parsers.refuse_options(request)
         return Response({"success": True, "aside": []}, headers=_DEPRECATED)
 
 
@@ -113,7 +113,6 @@ class AsideKeyView(NodeView):
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Always 404: a node defers no update."""
-        parsers.refuse_options(request)
         name = services.checked_key(parsers.key_in_path(request, key))
         demand(request, "write", name)
         return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
@@ -128,7 +127,6 @@ class StateView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries with their versions; a deleted key has no value."""
-        parsers.refuse_options(request, *self.query.fields)
         found = await begin(
             scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
         )
@@ -146,7 +144,7 @@ class StateView(NodeView):
         return stream(opened, found, member, b"}}}")
 
 
-def _written(written: Written[Entry]) -> HttpResponseBase:
+def _written(written: Written[Entry], given: msgspec.Raw) -> HttpResponseBase:
     entry = written.result
     told: dict[str, Any] = {
         "message": f"Data set for key '{entry.key}'",
@@ -154,6 +152,7 @@ def _written(written: Written[Entry]) -> HttpResponseBase:
     }
     if entry.expires_at is not None:
         told["expiresAt"] = entry.expires_at
+    told |= warnings.about([(entry.key, given, entry.value)])
     return acknowledged(written, status=201, **told)
 
 

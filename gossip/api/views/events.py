@@ -43,6 +43,8 @@ class EventsView(NodeView):
             after,
             query["heartbeat"],
             key=query["key"],
+            current=query["current"],
+            beats=query["beats"],
             rights=rights_of(request),
         )
         return await event_stream(request, stream)

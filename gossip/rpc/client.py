@@ -23,6 +23,7 @@ from gossip.rpc.server import Address, authorization
 from gossip.runtime.driver import SETTLE_WITHIN
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import Tasks, cancel
+from gossip.runtime.timers import instant
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
 from gossip.utils.log import get_logger
 
@@ -77,6 +78,8 @@ class RpcClient:
         """`NodePort.stale`, as the answer has it that a caller got last."""
         self.partial = False
         """Likewise `NodePort.partial`."""
+        self.skew = 0
+        """Milliseconds by which the node's clock is ahead of ours, at least."""
 
     @property
     def connected(self) -> bool:
@@ -224,6 +227,8 @@ class RpcClient:
                     if monotonic() - self.kept_at(method) >= lasts and not self._waits(method):
                         asked_at = monotonic()
                         self._kept[method] = asked_at, self._result(await session.ask(method, ()))
+                        if method is RemotePort.overview:
+                            self.skew = self.last(RemotePort.overview).me.last_seen - instant().wall
         except (TimeoutError, GossipError) as error:
             session.give_up("the worker does not answer")
             if isinstance(error, TimeoutError):

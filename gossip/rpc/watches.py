@@ -150,8 +150,14 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
         """See `NodePort.listen`."""
         batches = self._client.stream(None, RemotePort.messages, topics)
         await self._begin(topics, batches)
-        listener: Listener = Subscription(
+        listener = listeners.MessageSubscription(
             topics, self._leave, reader=reader, bound=listeners.QUEUED
         )
         self._add(listener, batches, lambda batch: batch)
         return listener
+
+    def _shared(self, item: Message | Gap) -> Message | Gap:
+        if isinstance(item, Message) and item.deadline is not None:
+            # The worker may run on a machine with another clock.
+            item = msgspec.structs.replace(item, deadline=item.deadline - self._client.skew)
+        return super()._shared(item)

@@ -1,10 +1,14 @@
 """The watches of a process that does not run the node."""
 
+import asyncio
+
+import msgspec
 import pytest
 
 from gossip.core import posts
 from gossip.core.replica.entries import Entry
 from gossip.runtime.listeners import Gap, Message, Topics
+from gossip.runtime.timers import instant
 from gossip.runtime.watch import Interest, WatchEnded
 from tests.rpc.test_remote import World, alias, world
 from tests.support.runtime import until
@@ -35,3 +39,24 @@ async def test_listeners_share_a_message_and_learn_that_the_worker_is_lost(world
     with pytest.raises(WatchEnded) as ended:
         await anext(first)
     assert ended.value.reason == "lost"
+
+
+@pytest.mark.parametrize("skew", [0, 3_600_000])
+async def test_a_query_expires_by_the_clock_of_the_worker(world: World, skew: int) -> None:
+    def tell_time() -> int:
+        now = instant().wall + skew
+        world.node.tell(me=msgspec.structs.replace(me, last_seen=now))
+        return now
+
+    me = (await world.node.overview()).me
+    await until(lambda: tell_time() and abs(world.remote.client.skew - skew) < 100)
+    listener = await world.remote.listen(Topics(), world.remote.loop)
+    now = tell_time()
+    world.node.listeners.deliver(
+        posts.Message("b", topic, b"1", "", "r", deadline=now + left)
+        for topic, left in (("first", 60_000), ("abandoned", 300), ("wanted", 60_000))
+    )
+    assert (await anext(listener)).key == "first"
+    await asyncio.sleep(0.6)  # Slowness is the input.
+    assert (await anext(listener)).key == "wanted"
+    await world.stop()

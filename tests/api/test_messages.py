@@ -19,6 +19,11 @@ PATH = "/gossip/messages"
 NEWS = {"topic": "news", "value": 1}
 
 
+def named(body: bytes) -> list[Any]:
+    """The events of a stream, without its comments."""
+    return [event for event in parse(body) if event.kind != ":"]
+
+
 async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
@@ -62,15 +67,16 @@ async def test_heartbeats_are_events_only_for_a_listener_that_asks(port: FakePor
         browsing(b"heartbeat=1", path=PATH.encode()) as plain,
         browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as asking,
     ):
-        await until(lambda: len(asking.events) > 1)
-        assert (asking.events[1].kind, asking.events[1].data) == ("heartbeat", {"stale": None})
-        assert [event.kind for event in plain.events] == ["hello"]
+        await until(lambda: len(named(asking.body)) > 1)
+        beat = named(asking.body)[1]
+        assert (beat.kind, beat.data) == ("heartbeat", {"stale": None})
+        assert [event.kind for event in named(plain.body)] == ["hello"]
 
 
 async def test_heartbeats_are_events_only_for_an_asker_that_asks(client: httpx.AsyncClient) -> None:
     urls = f"{PATH}?heartbeat=1", f"{PATH}?heartbeat=1&beats=true"
     responses = await asyncio.gather(*(client.post(url, json=NEWS | {"wait": 2}) for url in urls))
-    kinds = [{event.kind for event in parse(response.content)} for response in responses]
+    kinds = [{event.kind for event in named(response.content)} for response in responses]
     assert kinds == [{"end"}, {"heartbeat", "end"}]
 
 
@@ -170,7 +176,7 @@ async def test_a_query_streams_its_replies_until_its_time_is_over(
     port.listeners.deliver([Message("0xa", query.reply, b'"yes"', "0xme", "")])
     answer = await asking
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")
-    reply, end = parse(answer.content)
+    reply, end = named(answer.content)
     assert (reply.kind, reply.data["from"], reply.data["value"]) == ("reply", "0xa", "yes")
     assert (end.kind, end.data["reason"]) == ("end", "over")
 

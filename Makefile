@@ -8,7 +8,10 @@ CONSTRAINTS := constraints.txt
 # Installing and `make test` write nothing outside the checkout, not even for a moment.
 TEMPORARY := .tmp
 # What the tests with the mark `full` need of the system.
-PROGRAMS := chromium postgresql nginx faketime prometheus curl openssl git ip cc node
+PROGRAMS := chromium postgresql nginx faketime prometheus curl openssl git ip cc node npm
+# Debian has none of these. They come from conda-forge, into the checkout.
+FETCHED := consul traefik
+FETCHED_TO := .programs
 
 # Several nodes may start from one checkout at once. Without flock(1) they must take turns.
 LOCK := $(if $(shell command -v flock),flock Makefile)
@@ -41,10 +44,10 @@ test: venv-dev ## Run the tests that need Python alone, in a few minutes; ARGS a
 	@mkdir -p $(TEMPORARY)
 	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" $(ARGS)
 
-test-full: venv-dev $(PROGRAMS) ## Run all tests; as root, install the Debian packages that they need
+test-full: venv-dev $(PROGRAMS) $(FETCHED) ## Run all tests; as root, install the Debian packages that they need
 	@$(PYTEST) $(ARGS)
 
-test-rest: venv-dev $(PROGRAMS) ## As test-full, but only the tests that make test leaves out
+test-rest: venv-dev $(PROGRAMS) $(FETCHED) ## As test-full, but only the tests that make test leaves out
 	@$(PYTEST) -m full $(ARGS)
 
 QUICK := tests/core tests/api tests/dashboard tests/admin tests/transport
@@ -116,7 +119,7 @@ prove-hostile: venv-dev ## Send mutated frames to the core
 	@$(CLEAN) $(BIN)/python -m tests.property.prove_hostile $(ARGS)
 
 clean: ## Remove the virtual environment, caches and unfinished measurements, not the nodes' data
-	rm -rf .venv* $(TEMPORARY) .benchmarks.jsonl .proofs .mypy_cache .pytest_cache .ruff_cache .hypothesis build dist *.egg-info
+	rm -rf .venv* $(TEMPORARY) $(FETCHED_TO) .benchmarks.jsonl .proofs .mypy_cache .pytest_cache .ruff_cache .hypothesis build dist *.egg-info
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # A test whose program is missing is skipped, and says so. No test uses a server of the system.
@@ -134,6 +137,16 @@ $(PROGRAMS):
 			apt-get -qq install --no-install-recommends $$packages > /dev/null; \
 	fi; \
 	found > /dev/null 2>&1 || echo "NOT TESTED with $@, which is missing: apt-get install $$packages"
+
+.PHONY: $(FETCHED)
+$(FETCHED):
+	@found() { test -x $(FETCHED_TO)/$@/bin/$@ || command -v $@; }; \
+	found > /dev/null && exit; \
+	if command -v micromamba > /dev/null; then \
+		echo "$@ is missing: installing it into $(FETCHED_TO) with micromamba"; \
+		micromamba create --quiet --yes --prefix "$$PWD/$(FETCHED_TO)/$@" -c conda-forge $@ > /dev/null; \
+	fi; \
+	found > /dev/null || echo "NOT TESTED with $@, which is missing: put it or micromamba on PATH"
 
 # A copy of what was installed last, kept in the environment, tells whether to install again. The
 # environment keeps the Python that made it, whichever comes first in PATH by now.

@@ -1,8 +1,12 @@
 """What a test needs beyond Python: a program of the system, or root."""
 
 import shutil
+from pathlib import Path
 
 import pytest
+
+FETCHED = Path(__file__).parent.parent.parent / ".programs"
+"""Where `make test-full` puts the programs that Debian lacks."""
 
 allowed = True
 """False while a test without the mark `full` runs; see tests/conftest.py."""
@@ -20,6 +24,6 @@ def needs(what: str, present: object) -> None:
 
 def program(name: str, path: str | None = None) -> str:
     """The path of a program that the test needs."""
-    found = shutil.which(name, path=path)
+    found = shutil.which(name, path=FETCHED / name / "bin") or shutil.which(name, path=path)
     needs(name, found)
     return str(found)

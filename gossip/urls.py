@@ -20,6 +20,8 @@ urlpatterns = [
 if not settings.GOSSIP.embedded:
     # The supervisors of legacy nodes ask here. A host project may have this path for itself.
     urlpatterns.append(served("health", AliveView))
+    # Likewise `/v1/`.
+    urlpatterns.append(path("", include("gossip.consul.urls")))
 
 handler400 = "gossip.api.errors.bad_request"
 handler404 = "gossip.api.errors.not_found"

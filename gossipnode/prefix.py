@@ -43,6 +43,9 @@ class Prefixed:
 
 
 def _is_ours(path: str) -> bool:
+    # Consul's interface takes every path below `/v1/`, which may as well be the prefix.
+    if path.startswith("/v1/"):
+        return False
     try:
         resolve(path)
     except Resolver404:

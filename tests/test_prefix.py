@@ -16,7 +16,7 @@ async def echo(request: Any, _receive: Any, send: Any) -> None:
     await send({"type": "http.response.body", "body": raw.encode()})
 
 
-@pytest.mark.parametrize("prefix", ["/node1", "/gossip", "/api", "/sites/node-1"])
+@pytest.mark.parametrize("prefix", ["/node1", "/gossip", "/api", "/v1", "/sites/node-1"])
 @pytest.mark.parametrize(
     "path",
     [

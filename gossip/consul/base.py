@@ -1,0 +1,132 @@
+"""What all views below `/v1/` share: options, refusals, and the response to a query."""
+
+import re
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AbstractAsyncContextManager
+from typing import Any, ClassVar, Final
+
+from django.http.response import HttpResponseBase
+from rest_framework.exceptions import APIException, ParseError
+from rest_framework.request import Request
+
+from gossip import services
+from gossip.api.permissions import Need, rights_of
+from gossip.api.responses import PIECE, chunked, empty, json_text
+from gossip.api.views.base import NodeView
+from gossip.consul import blocking
+
+DATACENTER: Final = "dc1"
+DEFAULT_WAIT, LONGEST_WAIT = 300.0, 600.0
+"""Seconds, as in Consul."""
+
+_OF_QUERIES: Final = frozenset({"index", "wait", "consistent", "stale", "cached"})
+_SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+_SPAN: Final = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,18}})?)({'|'.join(_SECONDS)})"
+
+
+class Unsupported(APIException):
+    """Not 404, which clients take for an absent key or session."""
+
+    status_code = 501
+
+    def __init__(self, what: str) -> None:
+        super().__init__(f"This is gossipnode, not Consul: it does not support {what}")
+
+
+class ConsulView(NodeView):
+    """Refuses every option that it does not know: the client relies on it."""
+
+    checks_query = False
+
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        super().initial(request, *args, **kwargs)
+        method = "GET" if request.method == "HEAD" else request.method or ""
+        known = {"dc", *self.parameters.get(method, ()), *(_OF_QUERIES if method == "GET" else ())}
+        for name, values in request.GET.lists():
+            if name in {"acquire", "release"}:
+                raise Unsupported("sessions and locks")
+            if name not in known:
+                raise Unsupported(f"the option {name[:64]!r} in this request")
+            if len(values) > 1 and name != "tag":
+                raise ParseError(f"`{name}` is given twice")
+        if request.GET.get("dc", "") not in {"", DATACENTER}:
+            raise Unsupported(f"other datacenters than {DATACENTER}")
+        if any(request.headers.get(f"X-Consul-{name}") for name in ("Namespace", "Partition")):
+            raise Unsupported("namespaces and partitions")
+
+
+class UnsupportedView(ConsulView):
+    """All other paths."""
+
+    needs: ClassVar = {"GET": Need.READ, **dict.fromkeys(("PUT", "POST", "DELETE"), Need.WRITE)}
+
+    def initial(self, request: Request, *_args: Any, **_kwargs: Any) -> None:
+        if "/v1/session/" in request.path:
+            raise Unsupported("sessions and locks")
+        raise Unsupported(f"{request.method} {request.path[:200]!r}")
+
+    async def get(self, _request: Request) -> HttpResponseBase:
+        raise AssertionError("`initial` has refused the request")
+
+    put = post = delete = get
+
+
+class QueryView(ConsulView):
+    """A view whose `GET` may be a blocking query."""
+
+    needs: ClassVar[Mapping[str, Need]] = {"GET": Need.READ}
+
+    def body(self) -> AsyncIterator[bytes]:
+        """Yield the body in parts, or no part for a 404. Equal data give equal bytes everywhere."""
+        raise NotImplementedError
+
+    def watch(self) -> AbstractAsyncContextManager[services.Watch]:
+        """Watch all that may change the body."""
+        raise NotImplementedError
+
+    async def get(self, request: Request, **_path: str) -> HttpResponseBase:
+        index, wait = integer(request, "index"), _wait(request.GET.get("wait", ""))
+        options = tuple((n, *v) for n, v in sorted(request.GET.lists()) if n not in _OF_QUERIES)
+        # One token has one object, which lives as long as its requests.
+        query = blocking.Query((request.path, options, id(rights_of(request))), self.body)
+        if index:
+            async with self.watch() as watch:
+                result = await query.wait(request, watch, index, wait)
+        else:
+            result = await query.read()
+        response = _response(result)
+        response["X-Consul-Index"] = str(result.index)
+        response["X-Consul-KnownLeader"] = "true"
+        response["X-Consul-LastContact"] = str(int(services.stale_for() * 1000))
+        return response
+
+
+def integer(request: Request, name: str) -> int | None:
+    """Return an option that is an unsigned integer of 64 bits, if the request has it."""
+    if (text := request.GET.get(name)) is None or (name == "index" and not text):
+        return None
+    if not re.fullmatch("[0-9]{1,20}", text) or int(text) >= 2**64:
+        raise ParseError(f"`{name}` must be an integer from 0 to 2^64 - 1")
+    return int(text)
+
+
+def _wait(text: str) -> float:
+    """Return the seconds of a duration in the notation of Go."""
+    if not re.fullmatch(f"0|(?:{_SPAN}){{0,7}}", text):
+        raise ParseError("`wait` must be a duration such as 500ms, 10s or 1m30s")
+    seconds = sum(float(count) * _SECONDS[unit] for count, unit in re.findall(_SPAN, text))
+    return min(seconds or DEFAULT_WAIT, LONGEST_WAIT)
+
+
+def _response(result: blocking.Result) -> HttpResponseBase:
+    if not result.parts:
+        return empty(404, {"Content-Length": "0"})
+    if result.size <= PIECE:
+        return json_text(b"".join(result.parts))
+
+    async def steps() -> AsyncIterator[list[bytes]]:
+        # Holds the result, which counts in `blocking.HELD` until the client has read it.
+        for part in result.parts:
+            yield [part]
+
+    return chunked(steps(), "application/json")

@@ -1,0 +1,143 @@
+"""Blocking queries: `?index=N` returns when the response is no longer the one that had index N.
+
+Theory of operation. The index is a hash of the body. No counter could serve: a late write may have
+a smaller version, an expiry has none, and the counter of one node means nothing to another. Nodes
+with equal data have equal indexes, so a client keeps waiting across restarts and behind a balancer.
+The index goes back at half of all changes; Consul's clients must then ask again without one.
+
+A waiting request is a watcher, and holds no body. Equal queries share a read, if it began after
+they asked for it. So a change costs one listing, however many clients wait for it.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Hashable
+from hashlib import sha256
+from itertools import count
+from typing import ClassVar, Final
+from weakref import WeakValueDictionary
+
+from django.http import HttpRequest
+
+from gossip.api import scopes
+from gossip.api.handler import RECEIVE
+from gossip.api.permissions import rights_of
+from gossip.services import Unavailable, Watch, WatchEnded
+from gossip.services.cluster import mark
+
+PAUSE: Final = 0.05
+"""Seconds before each read of a blocking query. They gather equal queries and bursts of changes,
+and keep a client from spinning between nodes that disagree."""
+HELD: Final = 64 * 1_048_576
+"""Bytes of all bodies in memory. A body must be complete before its index can be sent."""
+SMALL: Final = 16_384
+"""Bytes of a body that is never refused, so that stalled readers keep no ordinary query out."""
+
+_clock: Final = count(1)
+
+
+class Result:
+    """A body and its index. It counts in `HELD` for as long as it exists."""
+
+    held: ClassVar[int] = 0
+
+    def __init__(self) -> None:
+        self.parts: list[bytes] = []
+        self.size = 0
+        self._hash = sha256()
+
+    def __del__(self) -> None:
+        Result.held -= self.size
+
+    def add(self, part: bytes) -> None:
+        """Append to the body. Raises `Unavailable` if there is no room."""
+        self.parts.append(part)
+        self._hash.update(part)
+        self.size += len(part)
+        Result.held += len(part)
+        if self.size > SMALL and Result.held > HELD:
+            raise Unavailable(f"responses take {HELD >> 20} MiB at most: ask for a longer prefix")
+
+    @property
+    def index(self) -> int:
+        """1 for a 404, else greater. Below 2^53, which JavaScript holds exactly."""
+        return 2 + int(self._hash.hexdigest()[:13], 16) if self.parts else 1
+
+
+class _SharedRead:
+    def __init__(self) -> None:
+        self.lock = asyncio.Lock()
+        self.began = 0
+        self.outcome: Result | str = ""
+        """The result, or why there is none."""
+
+
+_reads: Final = WeakValueDictionary[Hashable, _SharedRead]()
+
+
+class Query:
+    """Reads a body. Queries with an equal `identity` must have equal bodies."""
+
+    def __init__(self, identity: Hashable, body: Callable[[], AsyncIterator[bytes]]) -> None:
+        self._identity = asyncio.get_running_loop(), identity
+        self._body = body
+
+    async def read(self, pause: float = 0.0) -> Result:
+        """Return a result that is not older than this call. Raises `Unavailable`, `NoEngine`."""
+        asked, shared = next(_clock), _reads.setdefault(self._identity, _SharedRead())
+        await asyncio.sleep(pause)
+        async with shared.lock:
+            if shared.began < asked:
+                # The former result makes room first.
+                began, shared.began, shared.outcome = next(_clock), 0, ""
+                shared.outcome, shared.began = await self._outcome(), began
+            if isinstance(shared.outcome, str):
+                raise Unavailable(shared.outcome)
+            return shared.outcome
+
+    async def wait(self, request: HttpRequest, watch: Watch, index: int, timeout: float) -> Result:  # noqa: ASYNC109  (a result, not an error)
+        """Return the first result with another index, or the present one after `timeout`."""
+        loop, rights = asyncio.get_running_loop(), rights_of(request)
+        timer = loop.call_later(timeout, watch.end, WatchEnded("over", "the time is over"))
+        # Django's own handler cancels the view instead.
+        gone = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
+        gone.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
+        try:
+            with scopes.while_valid(rights, watch):
+                while (result := await self.read(PAUSE)).index == index:
+                    del result
+                    await scopes.batch(rights, "read", watch)
+                    while watch.has_changes:
+                        await watch.batch()
+        except WatchEnded as ended:
+            # The watch keeps the error. Its traceback would keep this frame, and so the result.
+            ended.__traceback__ = None
+            if ended.reason not in {"over", "slow", "lost"}:
+                raise Unavailable(str(ended)) from None
+            result = await self.read(PAUSE)
+        finally:
+            timer.cancel()
+            gone.cancel()
+        if rights.revoked.is_set():
+            raise Unavailable(scopes.REVOKED)
+        return result
+
+    async def _outcome(self) -> Result | str:
+        result = Result()
+        try:
+            async for part in self._body():
+                result.add(part)
+            refuse_doubt()
+        except Unavailable as error:
+            # Shared too: otherwise each query in turn would wait for the node to catch up.
+            return str(error)
+        return result
+
+
+def refuse_doubt() -> None:
+    """Raise `Unavailable` if what the node just said may lack keys or members.
+
+    Consul's clients do not know `Gossip-Stale`, and a proxy would drop its routes. A node in the
+    minority goes on: it has the state, and a proxy must learn whom it can still reach.
+    """
+    if (word := mark()) not in {None, "minority"}:
+        raise Unavailable(f"this node may lack keys or members ({word}): ask another one")

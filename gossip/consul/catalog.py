@@ -1,0 +1,204 @@
+"""The members as Consul's nodes, and their tags as its services.
+
+A tag whose value is a URL or `host:port` is an instance of the service with the tag's name. The tag
+`NAME.tags` holds the Consul tags of that instance, separated by commas.
+"""
+
+import re
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AbstractAsyncContextManager
+from typing import ClassVar, Final, NamedTuple
+from urllib.parse import urlsplit
+
+import msgspec
+from rest_framework.exceptions import ParseError
+
+from gossip import services
+from gossip.consul.base import DATACENTER, QueryView
+from gossip.services import ChangeKind, MemberView
+
+_KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
+_HEALTH: Final = {"active": "passing", "suspected": "critical"}
+_PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
+_TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
+
+_is_address = re.compile(r"[A-Za-z][\w+.-]*://\S+|(?:[\w.-]+|\[[\w:.]+\]):\d+", re.ASCII).fullmatch
+
+
+class Instance(NamedTuple):
+    """One service at one member."""
+
+    member: MemberView
+    name: str
+    host: str
+    port: int
+    tags: list[str]
+
+    @property
+    def id(self) -> str:
+        # Clients tell instances apart by it and by the name of the node, which may be shared.
+        return f"{self.name}-{self.member.record.node_id[-12:]}"
+
+    @property
+    def status(self) -> str:
+        return _HEALTH[self.member.status]
+
+    def service(self) -> dict[str, object]:
+        return {
+            "ID": self.id,
+            "Service": self.name,
+            "Tags": self.tags,
+            "Address": self.host,
+            "Port": self.port,
+            "Meta": {},
+            "Weights": {"Passing": 1, "Warning": 1},
+        }
+
+    def check(self) -> dict[str, object]:
+        return {
+            "Node": self.member.record.called,
+            "CheckID": f"service:{self.id}",
+            "Name": "Gossip membership",
+            "Status": self.status,
+            # With the address, because Traefik learns of changed instances by watching the checks.
+            "Output": f"The node of {self.member.tags[self.name]} is {self.member.status}",
+            "ServiceID": self.id,
+            "ServiceName": self.name,
+            "ServiceTags": self.tags,
+        }
+
+
+class CatalogView(QueryView):
+    """A query about the active and the suspected members, this node included."""
+
+    def render(self, members: list[MemberView]) -> object:
+        raise NotImplementedError
+
+    def watch(self) -> AbstractAsyncContextManager[services.Watch]:
+        return services.watch(kinds=_KINDS)
+
+    async def body(self) -> AsyncIterator[bytes]:
+        others = [member for member in await services.amembers() if member.status in _HEALTH]
+        record = (await services.aoverview()).me
+        self.me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)
+        members = sorted([self.me, *others], key=lambda member: member.record.node_id)
+        yield msgspec.json.encode(self.render(members), order="deterministic")
+
+    def selected(self, members: list[MemberView]) -> list[Instance]:
+        """Return the instances of the service in the path that have all tags of the query."""
+        tags = set(self.request.GET.getlist("tag")) - {""}
+        return [each for each in _instances(members, self.kwargs["name"]) if tags <= {*each.tags}]
+
+
+class ServicesView(CatalogView):
+    def render(self, members: list[MemberView]) -> object:
+        found: dict[str, set[str]] = {}
+        for instance in _instances(members):
+            found.setdefault(instance.name, set()).update(instance.tags)
+        return found
+
+
+class ServiceView(CatalogView):
+    parameters: ClassVar = {"GET": {"tag"}}
+
+    def render(self, members: list[MemberView]) -> object:
+        return [
+            _node(each.member)
+            | {
+                "ServiceName" if field == "Service" else f"Service{field}": value
+                for field, value in each.service().items()
+            }
+            for each in self.selected(members)
+        ]
+
+
+class HealthView(CatalogView):
+    parameters: ClassVar = {"GET": {"tag", "passing"}}
+
+    def render(self, members: list[MemberView]) -> object:
+        passing = self.request.GET.get("passing", "false").lower()
+        if passing not in _TRUE | _FALSE:
+            raise ParseError("`passing` must be true or false")
+        return [
+            {"Node": _node(each.member), "Service": each.service(), "Checks": [each.check()]}
+            for each in self.selected(members)
+            if each.status == "passing" or passing in _FALSE
+        ]
+
+
+class ChecksView(CatalogView):
+    def render(self, members: list[MemberView]) -> object:
+        state = self.kwargs["state"]
+        return [each.check() for each in _instances(members) if state in {"any", each.status}]
+
+
+class NodesView(CatalogView):
+    def render(self, members: list[MemberView]) -> object:
+        return [_node(member) for member in members]
+
+
+class MembersView(CatalogView):
+    # `consul members` names the segments, of which Consul's free edition has one.
+    parameters: ClassVar = {"GET": {"segment"}}
+
+    def render(self, members: list[MemberView]) -> object:
+        return [_agent(member) for member in members]
+
+
+class SelfView(CatalogView):
+    def render(self, _members: list[MemberView]) -> object:
+        record = self.me.record
+        config = {"Datacenter": DATACENTER, "NodeName": record.called, "NodeID": record.node_id}
+        return {"Config": config, "Member": _agent(self.me), "Meta": {}}
+
+
+class LeaderView(CatalogView):
+    """There is none. Tools wait until one is named, so a node that can serve names itself."""
+
+    def render(self, _members: list[MemberView]) -> object:
+        return urlsplit(self.me.record.api_endpoint or "").netloc or self.me.record.called
+
+
+def _instances(members: list[MemberView], only: str | None = None) -> Iterator[Instance]:
+    for member in members:
+        for name, value in sorted(member.tags.items()):
+            if only in {None, name} and not name.endswith(".tags") and (found := _address(value)):
+                tags = map(str.strip, member.tags.get(f"{name}.tags", "").split(","))
+                yield Instance(member, name, *found, [tag for tag in tags if tag])
+
+
+def _address(text: str | None) -> tuple[str, int] | None:
+    """Return host and port of a URL or of `host:port`; the port is 0 if a URL implies none."""
+    if text is None or not _is_address(text):
+        return None
+    try:
+        url = urlsplit(text if "://" in text else f"//{text}")
+        return (url.hostname, url.port or _PORTS.get(url.scheme, 0)) if url.hostname else None
+    except ValueError:
+        return None
+
+
+def _endpoint(member: MemberView) -> tuple[str, int]:
+    record = member.record
+    return _address(record.api_endpoint) or _address(record.gossip_endpoint) or ("", 0)
+
+
+def _node(member: MemberView) -> dict[str, object]:
+    return {
+        "ID": member.record.node_id,
+        "Node": member.record.called,
+        "Address": _endpoint(member)[0],
+        "Datacenter": DATACENTER,
+    }
+
+
+def _agent(member: MemberView) -> dict[str, object]:
+    host, port = _endpoint(member)
+    return {
+        "Name": member.record.called,
+        "Addr": host,
+        "Port": port,
+        "Tags": {**member.tags, "dc": DATACENTER},
+        # Serf's numbers for alive and failed.
+        "Status": 1 if member.status == "active" else 4,
+    }

@@ -1,0 +1,45 @@
+"""The paths below `/v1/`. A standalone node serves them, and a site may include them:
+
+path("", include("gossip.consul.urls"))
+"""
+
+from typing import Final
+
+from django.http import HttpRequest, HttpResponse
+from django.urls import URLPattern, re_path
+
+from gossip.api.permissions import Guard, guarded
+from gossip.api.views.base import outside_transactions
+from gossip.consul import base, catalog, kv
+
+VIEWS: Final[dict[str, type[base.ConsulView]]] = {
+    r"kv/(?P<key>[\s\S]*)": kv.KeyView,
+    "catalog/services": catalog.ServicesView,
+    "catalog/service/(?P<name>[^/]+)": catalog.ServiceView,
+    "catalog/nodes": catalog.NodesView,
+    "health/service/(?P<name>[^/]+)": catalog.HealthView,
+    "health/state/(?P<state>any|passing|warning|critical)": catalog.ChecksView,
+    "agent/members": catalog.MembersView,
+    "agent/self": catalog.SelfView,
+    "status/leader": catalog.LeaderView,
+    r"[\s\S]*": base.UnsupportedView,
+}
+
+
+class ConsulGuard(Guard):
+    """Takes `X-Consul-Token` for a bearer token. As in Consul, it overrides `Authorization`."""
+
+    def refusal(self, request: HttpRequest) -> HttpResponse | None:
+        if token := request.headers.get("X-Consul-Token"):
+            request.META["HTTP_AUTHORIZATION"] = f"Bearer {token}"
+            # A cached property of `META`.
+            del request.headers
+        return super().refusal(request)
+
+
+def _served(route: str, view: type[base.ConsulView]) -> URLPattern:
+    checked = guarded(view.as_view(), view.needs, guard_class=ConsulGuard)
+    return re_path(rf"^v1/{route}\Z", outside_transactions(checked))
+
+
+urlpatterns = [_served(route, view) for route, view in VIEWS.items()]

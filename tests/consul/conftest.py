@@ -1,0 +1,19 @@
+"""The fixtures of the HTTP interface, and a real node for all tests of a file."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.api.conftest import client, configure, node, port
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+
+__all__ = ["client", "configure", "node", "port"]
+
+
+@pytest.fixture(scope="module")
+def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+    """A lone node that offers the service `shop`."""
+    settings = {"GOSSIP_NODE_NAME": "one", "GOSSIP_TAGS": "shop=http://10.0.0.1:8080,shop.tags=v1"}
+    with NodeProcess(free_port(), tmp_path_factory.mktemp("real") / "n", settings=settings) as one:
+        yield one

@@ -1,0 +1,36 @@
+"""Consul's command and other programs, kept away from the settings of whoever runs the tests."""
+
+import os
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.support.system import program
+
+
+def environment(directory: Path) -> dict[str, str]:
+    """Without tokens and proxies, and without Consul's check for updates."""
+    return {"PATH": os.environ["PATH"], "HOME": str(directory), "CHECKPOINT_DISABLE": "1"}
+
+
+@contextmanager
+def running(directory: Path, command: Sequence[str], **variables: str) -> Iterator[Path]:
+    """Run a program during the block; yield the file with its output."""
+    log = directory / f"{command[0]}.log"
+    with log.open("wb") as output:
+        process = subprocess.Popen(
+            [program(command[0]), *command[1:]],
+            cwd=directory,
+            env=environment(directory) | variables,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+        )
+    try:
+        yield log
+    finally:
+        process.kill()
+        process.wait()
+        # pytest shows it if the test has failed.
+        print(log.read_text()[-4_000:])

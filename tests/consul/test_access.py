@@ -1,0 +1,150 @@
+"""Every route below `/v1/` with each kind of token, and requests that must change nothing."""
+
+import asyncio
+from typing import Any
+
+import httpx
+import pytest
+from django.core.handlers.asgi import ASGIHandler
+from django.test import override_settings
+from django.urls import include, path, resolve
+
+from gossip.api.parsers import MAX_BODY
+from gossip.consul import urls
+from gossip.core.replica.entries import Entry
+from tests.api.conftest import Configure
+from tests.api.test_routes import ANY_TOKEN, ANYBODY, UNKNOWN, UNSCOPED, tokens
+from tests.support.asgi import ask, scope
+from tests.support.fake_port import NOW, FakePort
+
+__all__ = ["tokens"]
+
+READS = (
+    *("kv/?recurse", "kv/?keys", "catalog/services", "catalog/service/a", "catalog/nodes"),
+    *("health/service/a", "health/state/any", "agent/members", "agent/self", "status/leader"),
+)
+WRITES = [("PUT", "kv/shop/k"), ("DELETE", "kv/shop/k"), ("DELETE", "kv/shop/?recurse")]
+REQUESTS = [
+    *(("GET", where, ANY_TOKEN) for where in (*READS, "session/list")),
+    ("GET", "kv/shop/k", UNSCOPED | {"read", "write"}),
+    ("HEAD", "kv/shop/k?raw", UNSCOPED | {"read", "write"}),
+    *((method, where, {"api", "write"}) for method, where in WRITES),
+    ("DELETE", "kv/shop?recurse", {"api"}),
+]
+"""Method, path, and the tokens that may."""
+KEY = Entry("shop/k", 5, b"1")
+
+urlpatterns = [path("cluster/", include("gossip.consul.urls"))]
+
+
+def test_the_list_has_every_route() -> None:
+    listed = {resolve(f"/v1/{where.partition('?')[0]}").func for _, where, _ in REQUESTS}
+    assert listed == {pattern.callback for pattern in urls.urlpatterns}
+
+
+@pytest.mark.parametrize("header", ["X-Consul-Token: ", "Authorization: Bearer "])
+@pytest.mark.parametrize("token", sorted(ANYBODY))
+async def test_each_token_gets_what_its_rights_allow(
+    configure: Configure, port: FakePort, tokens: dict[str, Any], header: str, token: str
+) -> None:
+    client = configure(**tokens)
+    name, _, value = (header + token).partition(": ")
+    for method, where, allowed in REQUESTS:
+        port.hold(KEY)
+        status = (await client.request(method, f"/v1/{where}", headers={name: value})).status_code
+        if token in allowed:
+            assert status in {200, 404, 501}, (method, where)
+        else:
+            assert status == (401 if token in UNKNOWN else 403), (method, where)
+            assert await port.held() == [KEY]
+
+
+async def test_a_listing_has_only_the_keys_of_its_token_even_beside_another(
+    configure: Configure, port: FakePort, tokens: dict[str, Any]
+) -> None:
+    client = configure(**tokens)
+    port.hold(KEY, Entry("secret", 5, b"1"))
+    where = "/v1/kv/?keys&index=7"
+    asked = (client.get(where, headers={"X-Consul-Token": t}) for t in ("api", "read", "empty"))
+    found = [response.json() for response in await asyncio.gather(*asked)]
+    assert found == [["secret", "shop/k"], ["shop/k"], []]
+
+
+@pytest.mark.parametrize(("method", "where"), WRITES)
+async def test_no_page_of_another_site_and_no_other_machine_can_write(
+    configure: Configure, port: FakePort, method: str, where: str
+) -> None:
+    port.hold(KEY)
+    client, url = configure(), f"/v1/{where}"
+    foreign = {"Origin": "https://other.example"}
+    assert (await client.request(method, url, headers=foreign)).status_code == 403
+    assert (await client.request(method, url, headers={"Origin": "null"})).status_code == 403
+    assert (await client.request(method, url, headers={"Host": "other.example"})).status_code == 400
+    # A form, and a script without a preflight, can only POST.
+    assert (await client.post(url, headers={"X-HTTP-Method-Override": method})).status_code == 405
+    preflight = await client.options(
+        url, headers=foreign | {"Access-Control-Request-Method": method}
+    )
+    assert "Access-Control-Allow-Origin" not in preflight.headers
+    assert (await configure(address="192.0.2.7").request(method, url)).status_code == 403
+    with_token = configure(api_tokens=frozenset({"api"}))
+    headers = foreign | {"X-Consul-Token": "api"}
+    assert (await with_token.request(method, url, headers=headers)).status_code == 403
+    assert await port.held() == [KEY]
+
+
+async def test_a_browser_does_not_run_a_raw_value(client: httpx.AsyncClient) -> None:
+    await client.put("/v1/kv/page", content="<b>bold</b>")
+    headers = (await client.get("/v1/kv/page?raw")).headers
+    assert headers["Content-Type"].startswith("text/plain")
+    assert headers["X-Content-Type-Options"] == "nosniff"
+
+
+@pytest.mark.parametrize(
+    ("line", "more", "status"),
+    [
+        *((f"PUT kv/shop/k?{q}", {}, 501) for q in ("acquire=a", "release=a", "ttl=5", "flags=2")),
+        *((f"PUT kv/shop/k?{q}", {}, 501) for q in ("dc=far", "ns=a", "ifVersion=1", "recurse")),
+        *((f"PUT kv/shop/k?cas={n}", {}, 400) for n in ("", "-1", "1.0", "٥", 2**64, "5&cas=5")),
+        *((f"GET kv/shop/k?wait={w}", {}, 400) for w in ("5", "-1s", "1d", "9" * 400 + "s")),
+        ("PUT kv/shop/k", {"content": b"\xff"}, 501),
+        ("PUT kv/shop/k", {"content": b"x" * (MAX_BODY + 1)}, 413),
+        ("PUT kv/shop/k", {"content": b"\n" * 70_000}, 413),
+        ("PUT kv/shop/k", {"headers": {"Content-Encoding": "gzip"}}, 415),
+        ("PUT kv/shop/k", {"headers": {"If-Match": "*"}}, 400),
+        ("PUT kv/shop/k", {"headers": {"X-Consul-Namespace": "team"}}, 501),
+        ("PUT kv/%FF", {}, 400),
+        ("PUT kv/", {}, 400),
+        ("DELETE kv/?recurse", {}, 400),
+        ("DELETE kv/shop/?recurse&cas=5", {}, 400),
+        ("GET health/service/a?filter=x", {}, 501),
+        ("GET health/service/a?passing=maybe", {}, 400),
+        ("GET agent/members?wan=1", {}, 501),
+        ("PUT txn", {}, 501),
+        ("GET a%0Ab", {}, 501),
+    ],
+    ids=lambda each: str(each)[:40],
+)
+async def test_what_we_cannot_do_is_refused_in_one_line(
+    client: httpx.AsyncClient, port: FakePort, line: str, more: dict[str, Any], status: int
+) -> None:
+    port.hold(KEY)
+    method, where = line.split()
+    response = await client.request(method, f"/v1/{where}", **more)
+    assert response.status_code == status
+    assert "\n" not in response.json()["message"]
+    assert await port.held() == [KEY]
+
+
+async def test_cas_fails_for_the_version_of_a_key_that_has_expired(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.hold(Entry("k", 5, b"1", expires_at=NOW - 1))
+    assert (await client.put("/v1/kv/k?cas=5")).json() is False
+
+
+async def test_a_site_can_include_the_routes(port: FakePort) -> None:
+    port.hold(KEY)
+    with override_settings(ROOT_URLCONF=__name__):
+        request = scope("GET", b"/cluster/v1/kv/shop%2Fk", query=b"raw&index=7")
+        assert (await ask(ASGIHandler(), request)).body == b"1"

@@ -1,0 +1,204 @@
+"""Blocking queries and the bounds of responses, at a node whose state the test sets."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+from typing import Any
+
+import httpx
+import pytest
+from django.conf import settings
+
+from gossip.api.handler import ApiHandler
+from gossip.conf.tokens import tokens_file
+from gossip.consul import blocking
+from gossip.core.replica.entries import Entry
+from gossip.runtime import watchers
+from tests.api.conftest import Configure
+from tests.api.test_routes import tokens
+from tests.consul.test_access import READS
+from tests.support.asgi import scope
+from tests.support.fake_port import FakePort
+
+__all__ = ["tokens"]
+
+INDEX = "X-Consul-Index"
+
+
+async def until(condition: Any) -> None:
+    async with asyncio.timeout(20):
+        while not condition():
+            await asyncio.sleep(0.005)
+
+
+async def waiting(
+    client: httpx.AsyncClient, port: FakePort, where: str, count: int = 1
+) -> "list[asyncio.Task[httpx.Response]]":
+    """Start blocking queries, and return when they have found nothing new."""
+    index = (await client.get(where)).headers[INDEX]
+    tasks = [asyncio.create_task(client.get(f"{where}&index={index}")) for _ in range(count)]
+    await until(lambda: port.watch_counts.watching == count)
+    done, _ = await asyncio.wait(tasks, timeout=3 * blocking.PAUSE)
+    assert not done
+    return tasks
+
+
+async def test_a_change_that_leaves_the_body_alone_ends_no_wait(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.hold(Entry("a/1", 5, b"1"))
+    [task] = await waiting(client, port, "/v1/kv/a/?keys")
+    port.hold(Entry("a/1", 6, b"2"), Entry("b", 6, b"2"), Entry("a/gone", 6, None))
+    assert not (await asyncio.wait([task], timeout=3 * blocking.PAUSE))[0]
+    port.hold(Entry("a/2", 1, b"1"))
+    assert (await task).json() == ["a/1", "a/2"]
+
+
+async def test_another_value_with_the_same_version_ends_a_wait(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.hold(Entry("k", 5, b"1"))
+    [task] = await waiting(client, port, "/v1/kv/k?stale")
+    port.hold(Entry("k", 5, b"2"))
+    assert (await task).json()[0]["Value"] == "Mg=="
+
+
+async def test_an_empty_value_is_not_taken_for_a_missing_one(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    [task] = await waiting(client, port, "/v1/kv/k?raw")
+    port.hold(Entry("k", 5, b'""'))
+    assert (await task).status_code == 200
+
+
+async def test_an_unknown_index_returns_soon_but_lets_no_client_spin(
+    client: httpx.AsyncClient,
+) -> None:
+    began = time.monotonic()
+    response = await client.get(f"/v1/kv/k?index={2**64 - 1}")
+    assert 0.04 < time.monotonic() - began < 10
+    assert (response.status_code, response.headers[INDEX]) == (404, "1")
+
+
+async def test_a_wait_that_times_out_gives_the_same_index_and_keeps_nothing(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.hold(Entry("k", 5, b"1"))
+    before = await client.get("/v1/kv/k")
+    began = time.monotonic()
+    after = await client.get(f"/v1/kv/k?index={before.headers[INDEX]}&wait=0.1s100ms")
+    assert time.monotonic() - began > 0.2
+    assert (after.headers[INDEX], after.content) == (before.headers[INDEX], before.content)
+    assert (blocking.Result.held, port.watch_counts.watching) == (0, 0)
+
+
+async def test_a_change_costs_one_listing_for_all_who_wait_and_they_hold_no_body(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    port.hold(Entry("a/1", 5, b"1"))
+    tasks = await waiting(client, port, "/v1/kv/a/?recurse", 50)
+    await until(lambda: blocking.Result.held == 0)
+    listings, entries = [], port.entries
+    monkeypatch.setattr(port, "entries", lambda *given: listings.append(given) or entries(*given))
+    port.hold(Entry("a/2", 5, b"1"))
+    assert {len(response.json()) for response in await asyncio.gather(*tasks)} == {2}
+    assert len(listings) == 1
+
+
+async def test_a_read_that_began_before_a_write_is_not_shared_after_it(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    entries, began, go_on = port.entries, asyncio.Event(), asyncio.Event()
+
+    async def slowly(*given: str) -> AsyncIterator[list[Entry]]:
+        steps = entries(*given)
+        began.set()
+        await go_on.wait()
+        async for step in steps:
+            yield step
+
+    monkeypatch.setattr(port, "entries", slowly)
+    early = asyncio.create_task(client.get("/v1/kv/?keys"))
+    await began.wait()
+    port.hold(Entry("k", 5, b"1"))
+    late = asyncio.create_task(client.get("/v1/kv/?keys"))
+    await asyncio.wait([late], timeout=0.1)
+    go_on.set()
+    assert [(await task).json() for task in (early, late)] == [[], ["k"]]
+
+
+async def test_waits_count_as_watchers(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watchers, "WATCHERS", 2)
+    tasks = await waiting(client, port, "/v1/catalog/services?stale", 2)
+    assert (await client.get("/v1/kv/k?index=1")).status_code == 503
+    assert (await client.get("/v1/kv/k")).status_code == 404
+    port.feed.close()
+    assert [(await task).status_code for task in tasks] == [503, 503]
+
+
+async def test_a_batch_that_overruns_the_watcher_ends_its_wait_well(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    [task] = await waiting(client, port, "/v1/kv/?keys")
+    port.hold(*(Entry(str(n), 5, b'"%b"' % (b"x" * 100_000)) for n in range(50)))
+    assert len((await task).json()) == 50
+
+
+async def test_a_wait_ends_when_its_token_is_revoked(
+    configure: Configure, port: FakePort, tokens: dict[str, Any]
+) -> None:
+    client = configure(**tokens)
+    client.headers["X-Consul-Token"] = "read"
+    [task] = await waiting(client, port, "/v1/kv/shop/?recurse")
+    tokens_file(settings.GOSSIP).find(b"read").revoke()
+    port.hold(Entry("shop/k", 5, b"1"))
+    assert (await task).status_code == 503
+
+
+@pytest.mark.parametrize("word", ["provisional", "behind", "worker", "minority"])
+async def test_a_node_that_may_lack_data_gives_an_error(
+    client: httpx.AsyncClient, port: FakePort, word: str
+) -> None:
+    port.stale = word
+    lines = [("GET", f"/v1/{where}") for where in (*READS, "kv/k", "kv/k?index=7")]
+    for method, where in (*lines, ("DELETE", "/v1/kv/k"), ("DELETE", "/v1/kv/k?recurse")):
+        response = await client.request(method, where)
+        assert (response.status_code == 503) == (word != "minority"), where
+
+
+async def test_a_node_that_catches_up_or_has_damaged_keys_lists_nothing(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.fall_behind()
+    for where in ("kv/k", "kv/?recurse", "kv/?keys&index=7"):
+        assert (await client.get(f"/v1/{where}")).status_code == 503
+    port.catch_up()
+    port.tell(damaged=1)
+    assert (await client.get("/v1/kv/?recurse")).status_code == 503
+
+
+async def test_stalled_readers_hold_a_bounded_sum_until_they_leave(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(blocking, "HELD", 1_000_000)
+    port.hold(*(Entry(f"a/{n}", 5, b'"%b"' % (b"x" * 100_000)) for n in range(5)))
+    incoming: asyncio.Queue[Any] = asyncio.Queue()
+    incoming.put_nowait({"type": "http.request"})
+    stalls = asyncio.Event()
+
+    async def send(message: Any) -> None:
+        if message.get("more_body"):
+            stalls.set()
+            await asyncio.Event().wait()
+
+    request = scope("GET", b"/v1/kv/a", query=b"recurse")
+    stalled = asyncio.create_task(ApiHandler()(request, incoming.get, send))
+    await stalls.wait()
+    assert (await client.get("/v1/kv/a/?recurse")).status_code == 503
+    assert (await client.get("/v1/kv/a/?keys")).status_code == 200
+    incoming.put_nowait({"type": "http.disconnect"})
+    await stalled
+    await until(lambda: blocking.Result.held == 0)
+    assert len((await client.get("/v1/kv/a/?recurse")).json()) == 5

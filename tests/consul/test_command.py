@@ -1,0 +1,91 @@
+"""The real command `consul` against a node."""
+
+import json
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests.consul.programs import environment, running
+from tests.support.process import NodeProcess
+from tests.support.system import program
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+Consul = Callable[..., str]
+
+
+@pytest.fixture
+def consul(real: NodeProcess, tmp_path: Path) -> Consul:
+    def run(*arguments: str, given: str = "", fails: bool = False) -> str:
+        done = subprocess.run(
+            [program("consul"), *arguments],
+            check=False,
+            cwd=tmp_path,
+            env=environment(tmp_path) | {"CONSUL_HTTP_ADDR": f"127.0.0.1:{real.port}"},
+            input=given,
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
+        assert (done.returncode != 0) == fails, done
+        return done.stderr if fails else done.stdout
+
+    return run
+
+
+def test_get_put_and_delete(consul: Consul, real: NodeProcess) -> None:
+    consul("kv", "put", "app/name", "Zürich")
+    version = real.client.set("app/limit", {"rate": 10})
+    assert real.client.read("app/name").json["data"] == "Zürich"
+    assert consul("kv", "get", "-recurse", "app/") == 'app/limit:{"rate":10}\napp/name:Zürich\n'
+    assert consul("kv", "get", "-keys", "app") == "app/\n"
+    consul("kv", "put", "-cas", f"-modify-index={version - 1}", "app/limit", "1", fails=True)
+    consul("kv", "put", "-cas", f"-modify-index={version}", "app/limit", "2")
+    assert consul("kv", "get", "app/limit") == "2\n"
+    consul("kv", "delete", "app/name")
+    assert "No key exists" in consul("kv", "get", "app/name", fails=True)
+    consul("kv", "delete", "-recurse", "app/")
+    assert real.client.data("app/") == {}
+
+
+def test_an_export_can_be_imported(consul: Consul, real: NodeProcess) -> None:
+    data = {"saved/": "", "saved/a b": "ü\n", **{f"saved/{n}": "x" * 900 for n in range(40)}}
+    for key, value in data.items():
+        real.client.set(key, value)
+    exported = consul("kv", "export", "saved/")
+    consul("kv", "delete", "-recurse", "saved/")
+    assert real.client.data("saved/") == {}
+    consul("kv", "import", "-", given=exported)
+    assert real.client.data("saved/") == data
+
+
+def test_the_catalog_and_the_members(consul: Consul) -> None:
+    assert consul("catalog", "services", "-tags").split() == ["shop", "v1"]
+    assert "one" in consul("catalog", "nodes", "-service=shop").split()
+    assert {"one", "alive"} <= set(consul("members").split())
+
+
+@pytest.mark.parametrize("what", [("key", "-key=seen/k"), ("keyprefix", "-prefix=seen/")])
+def test_a_watch_sees_each_change_although_the_index_goes_back(
+    real: NodeProcess, tmp_path: Path, what: tuple[str, str]
+) -> None:
+    command = ["consul", "watch", f"-http-addr=127.0.0.1:{real.port}", f"-type={what[0]}", what[1]]
+    with running(tmp_path, [*command, "cat"]) as log:
+        for number in range(12):
+            shown = f'"ModifyIndex":{real.client.set("seen/k", number)}'
+            eventually(lambda shown=shown: shown in log.read_text())
+        real.client.delete("seen/k")
+        eventually(lambda: not json.loads(log.read_text().splitlines()[-1]))
+
+
+@pytest.mark.parametrize("holders", ["1", "2"])
+def test_a_lock_fails_and_runs_nothing(
+    consul: Consul, real: NodeProcess, tmp_path: Path, holders: str
+) -> None:
+    said = consul("lock", "-n", holders, "locks/job", "touch ran", fails=True)
+    assert "does not support sessions and locks" in said
+    assert not (tmp_path / "ran").exists()
+    assert real.client.data("locks/") == {}

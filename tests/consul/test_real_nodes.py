@@ -1,0 +1,158 @@
+"""Blocking queries at real nodes."""
+
+import json
+import re
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from tests.support.client import Client
+from tests.support.cluster import Cluster
+from tests.support.ports import free_port, free_ports
+from tests.support.process import NodeProcess
+from tests.support.scaled import ScaledNode
+from tests.support.serving import get, opened, read_answer
+from tests.support.waiting import eventually
+from tests.support.watchers import read_until, watchers
+
+INDEX = "X-Consul-Index"
+
+
+def watching(client: Client) -> int:
+    [count] = re.findall(r"^gossip_watchers (\d+)", client.get("/metrics").body.decode(), re.M)
+    return int(count)
+
+
+@contextmanager
+def waiting(client: Client, where: str, count: int = 1) -> Iterator[list[socket.socket]]:
+    """Send blocking queries, and wait until the node counts them."""
+    request = get(f"{where}&index={client.get(where).headers[INDEX]}".encode())
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(opened(client.port, request)) for _ in range(count)]
+        eventually(lambda: watching(client) == count)
+        yield sockets
+
+
+def response(sock: socket.socket) -> tuple[int, object]:
+    with sock.makefile("rb") as reading:
+        answer = read_answer(reading)
+    return answer.status, answer.body and json.loads(answer.body)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with Cluster(tmp_path_factory.mktemp("cluster"), 2) as two:
+        yield two
+
+
+def test_a_late_write_a_delete_and_an_expiry_end_a_wait(cluster: Cluster) -> None:
+    here, there = cluster.clients
+    where = "/v1/kv/a/?keys"
+    here.set("a/new", 1)
+    with waiting(here, where) as [sock]:
+        late = b'{"entries":[{"key":"a/late","version":5,"value":1}]}'
+        assert there.request("POST", "/gossip/batch", late).status == 200
+        assert response(sock) == (200, ["a/late", "a/new"])
+    with waiting(here, where) as [sock]:
+        there.delete("a/late")
+        assert response(sock) == (200, ["a/new"])
+    assert here.request("PUT", "/gossip/data/a/new?ttl=2", b"1").status == 201
+    with waiting(here, where) as [sock]:
+        assert response(sock) == (404, b"")
+
+
+def test_an_index_holds_at_another_node_and_after_a_restart(cluster: Cluster) -> None:
+    first, second = cluster
+    first.client.set("b/k", {"z": 1.0, "a": "ü"})
+    second.client.request("PUT", "/gossip/tags/shop", b'"shop:80"')
+    paths = ("kv/b/?recurse", "catalog/services?", "catalog/nodes?", "health/service/shop?")
+
+    def indexes(node: NodeProcess) -> list[str]:
+        return [node.client.get(f"/v1/{where}").headers[INDEX] for where in paths]
+
+    eventually(lambda: indexes(first) == indexes(second))
+    with waiting(first.client, "/v1/kv/b/?recurse") as [sock]:
+        assert first.stop() == 0
+        assert response(sock)[0] == 503
+    cluster.revive()
+    assert indexes(first) == indexes(second)
+
+
+def test_a_client_that_leaves_frees_its_watcher(real: NodeProcess) -> None:
+    with waiting(real.client, "/v1/kv/k?stale", 3):
+        pass
+    eventually(lambda: watching(real.client) == 0)
+
+
+def test_a_provisional_node_gives_errors_until_it_has_the_state(tmp_path: Path) -> None:
+    ours, theirs = free_ports(2)
+    old = NodeProcess(theirs, tmp_path / "old")
+    with old:
+        old.client.set("route", "kept")
+    settings = {"GOSSIP_BOOTSTRAP_PEERS": old.url, "GOSSIP_FOUND_AFTER": "never"}
+    new = NodeProcess(ours, tmp_path / "new", settings=settings)
+
+    def is_provisional() -> bool:
+        with suppress(OSError):
+            return new.client.read("route").status == 404
+        return False
+
+    def has_the_route() -> bool:
+        answer = new.client.get("/v1/kv/?keys")
+        assert answer.status == 503 or answer.json == ["route"] or pytest.fail(str(answer))
+        return answer.status == 200
+
+    with ExitStack() as stack:
+        stack.callback(new.kill)
+        new.start()
+        eventually(is_provisional)
+        for where in ("kv/route", "kv/?recurse", "kv/?keys&index=1", "catalog/services"):
+            assert new.client.get(f"/v1/{where}").status == 503
+        stack.enter_context(old)
+        eventually(has_the_route, pause=0.001)
+
+
+@pytest.mark.full
+def test_a_web_process_waits_for_its_worker_and_frees_its_watchers(tmp_path: Path) -> None:
+    with ScaledNode(tmp_path / "node", web=1, workers=1) as node:
+        [client] = node.clients
+        with waiting(client, "/v1/kv/?keys") as [sock]:
+            assert client.request("PUT", "/v1/kv/k?cas=0", b"v").json is True
+            assert response(sock) == (200, ["k"])
+        assert client.request("PUT", f"/v1/kv/k?cas={2**64 - 1}", b"v").json is False
+        with waiting(client, "/v1/catalog/services?stale"):
+            pass
+        eventually(lambda: watching(client) == 0)
+        with waiting(client, "/v1/catalog/services?stale") as [sock]:
+            node.active.kill()
+            assert response(sock)[0] == 503
+
+
+@pytest.mark.full
+def test_a_thousand_waits_cost_what_a_thousand_watchers_do(tmp_path: Path) -> None:
+    def cost(name: str) -> tuple[float, int]:
+        """Seconds and bytes for clients that connect, sit out 200 other writes and get one."""
+        with NodeProcess(free_port(), tmp_path / name) as node, ExitStack() as stack:
+            for number in range(50):
+                node.client.set(f"a/{number}", number)
+            seconds, memory = node.cpu_seconds(), node.resident()
+            sockets = stack.enter_context(
+                watchers(node.port, ["prefix=a/"] * 1_000)
+                if name == "watchers"
+                else waiting(node.client, "/v1/kv/a/?recurse", 1_000)
+            )
+            for number in range(200):
+                node.client.set("b", number)
+            memory = node.resident() - memory
+            node.client.set("a/last", 1)
+            for sock in sockets:
+                read_until(sock, b"a/last")
+            return node.cpu_seconds() - seconds, memory
+
+    (their_seconds, their_memory), (seconds, memory) = costs = cost("watchers"), cost("waits")
+    print(costs)
+    assert seconds < 2 * their_seconds
+    assert memory < 1.5 * their_memory

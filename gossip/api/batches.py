@@ -33,20 +33,21 @@ class _Write(parsers.Terms, forbid_unknown_fields=True, kw_only=True):
 
 class _Keyed(msgspec.Struct):
     key: str
+    value: msgspec.Raw = msgspec.Raw()
 
 
 _MALFORMED: Final = (msgspec.DecodeError, UnicodeDecodeError)
 _decode_batch = msgspec.json.Decoder(Batch).decode
 _decode_write = msgspec.json.Decoder(_Write).decode
+_decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 
 async def read(request: HttpRequest) -> Batch:
     """Return the body, once it has its turn. Raises DRF's exceptions, and `WriteRefused`."""
-    parsers.refuse_options(request)
     conditions.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
     text = parsers.body(request, MAX_BATCH)
     await turns.take(len(text), services.WriteRefused)
-    batch = parsers.decoded(text, _decode_batch)
+    batch = parsers.decoded(text, _decode_batch, Batch)
     if (batch.writes is None) == (batch.entries is None):
         raise ParseError("Invalid request body: expected either `writes` or `entries`")
     return batch
@@ -59,7 +60,8 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
             wanted = _decode_write(text)
             only_if = conditions.at_version(wanted.if_version)
         except (*_MALFORMED, ParseError) as error:
-            raise EntryFault("batch", f"invalid `writes[{index}]`: {error}", _key(text)) from None
+            problem = f"invalid `writes[{index}]`: {parsers.explained(error, _Write)}"
+            raise EntryFault("batch", problem, _key(text)) from None
         yield services.Write(
             wanted.key,
             wanted.value or msgspec.UNSET,
@@ -69,8 +71,13 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
         )
 
 
+def merged_values(lines: Iterable[msgspec.Raw]) -> Iterator[tuple[str, msgspec.Raw, None]]:
+    """Yield the keys and values of lines that the services have accepted, for `warnings.about`."""
+    return ((line.key, line.value, None) for line in map(_decode_keyed, lines) if line.value)
+
+
 def _key(text: msgspec.Raw) -> str | None:
     try:
-        return msgspec.json.decode(text, type=_Keyed).key
+        return _decode_keyed(text).key
     except _MALFORMED:
         return None

@@ -3,11 +3,12 @@
 from collections.abc import AsyncIterator, Iterable
 from typing import ClassVar
 
+import msgspec
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import batches, parsers, scopes
+from gossip.api import batches, parsers, scopes, warnings
 from gossip.api.permissions import Need, demand, demand_all, rights_of
 from gossip.api.responses import acknowledged, begin, chunked
 from gossip.api.serializers import ExportQuerySerializer
@@ -29,14 +30,20 @@ class BatchView(NodeView):
         copies = parsers.given(batch.copies)
         if batch.writes is None:
             demand_all(request)
-            merged = await amerge_counted(batch.entries or (), copies)
-            return acknowledged(merged, newer=merged.result)
+            merged = await _merge(batch.entries or (), copies)
+            changed = warnings.about(batches.merged_values(batch.entries or ()))
+            return acknowledged(merged, newer=merged.result, **changed)
         # One more than the limit is enough for the refusal.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
         for write in writes:
             demand(request, "write", write.key)
         written = await abatch_counted(writes, copies)
-        return acknowledged(written, results=list(map(_result, writes, written.result)))
+        changed = warnings.about(
+            (write.key, write.value, entry.value)
+            for write, entry in zip(writes, written.result, strict=True)
+            if entry is not None and isinstance(write.value, msgspec.Raw)
+        )
+        return acknowledged(written, results=list(map(_result, writes, written.result)), **changed)
 
 
 class ExportView(NodeView):
@@ -48,13 +55,23 @@ class ExportView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries and tombstones, as the file that `gossipnode export` writes."""
-        parsers.refuse_options(request, *self.query.fields)
         found = await begin(
             scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
         )
         if damaged := (await services.aoverview()).damaged:
             raise services.Unavailable(f"the export would lack keys that are damaged: {damaged}")
         return chunked(_lines(found), "application/x-ndjson")
+
+
+async def _merge(lines: Iterable[msgspec.Raw], copies: object) -> services.Written[int]:
+    try:
+        return await amerge_counted(lines, copies)
+    except services.WriteRefused as refusal:
+        if refusal.reason != "clock" or refusal.key is None:
+            raise
+        # The version is a thousand years ahead: no clock is to blame, and no retry helps.
+        why = f"{refusal}: a version is a time in milliseconds since 1970"
+        raise services.WriteRefused("version", why, refusal.key) from None
 
 
 def _result(write: services.Write, entry: Entry | None) -> dict[str, object]:

@@ -22,8 +22,8 @@ from django.dispatch import Signal
 from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
-from gossip.runtime.listeners import skips
 from gossip.services import Change, ChangeKind, Gap, Message
+from gossip.services.listening import skips
 
 entry_changed: Final = Signal()
 """A key was set or deleted, on this node or another. Arguments: `key`; `entry`, its entry now,

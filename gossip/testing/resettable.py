@@ -104,7 +104,7 @@ class ResettableNode:
     def congested(self) -> bool:
         return False
 
-    def holds_up(self, to: str) -> bool:
+    def holds_up(self, to: str) -> bool:  # noqa: ARG002  # as `Routes` names it
         return False
 
     @property

@@ -1,29 +1,23 @@
 """The members, and the health of this node."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 import msgspec
 
-from gossip.core.effects import NoticeKind
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime import serving
 from gossip.runtime.following import problems_of_the_process
-from gossip.runtime.history import SAMPLE, Record
+from gossip.runtime.history import Record
 from gossip.runtime.ports import NodePort
 from gossip.runtime.vitals import Vitals
 from gossip.services.asking import read, serving_port, wait, write
 from gossip.services.errors import ForgetRefused, UnknownMember
 
 _STATUSES: Final = (*Status, "all", "absent")
-_KINDS: Final = (
-    *("started", "stopped", "paused", "met", "trouble", "trouble_over", "writes_refused", SAMPLE),
-    *NoticeKind,
-)
-"""The kinds of records that `gossip.runtime.recording` writes."""
 
 
 class PeerCounts(msgspec.Struct, frozen=True):
@@ -64,7 +58,9 @@ async def amembers(
     too, so that every node gives the same answer. Raises `EntryFault` for an unknown status or an
     impossible tag.
     """
-    _check_choice("status", status, _STATUSES)
+    if status and status not in _STATUSES:
+        choices = ", ".join(_STATUSES)
+        raise EntryFault("status", f"`status` must be one of {choices}, not {status!r:.80}")
     if isinstance(tag, Mapping):
         # Iterating over it would drop the values.
         raise EntryFault("tag", '`tag` is "name=value" or a list of such texts, not a mapping')
@@ -133,10 +129,9 @@ async def ahistory(
     """Return what happened to this node in the last days, the newest first.
 
     `kind`: the only kind to return; without it, all but `SAMPLE`. `before`: only records older than
-    the one with this number. `limit`: the maximum number of records. Raises `EntryFault` for an
-    unknown kind or a negative limit.
+    the one with this number. `limit`: the maximum number of records. Raises `EntryFault` for a
+    negative limit. No kind is refused, since other releases record other kinds.
     """
-    _check_choice("kind", kind, _KINDS)
     if limit is not None and limit < 0:
         raise EntryFault("limit", f"`limit` must not be negative, and is {limit}")
     port = serving_port()
@@ -191,12 +186,6 @@ def mark(*, listing: bool = False) -> str | None:
     if (found := serving.running()) is None:
         return None
     return found.port.stale or ("partial" if listing and found.port.partial else None)
-
-
-def _check_choice(name: str, given: str | None, choices: Sequence[str]) -> None:
-    """Refuse a misspelt filter, which would look as if nothing matched."""
-    if given and given not in choices:
-        raise EntryFault(name, f"`{name}` must be one of {', '.join(choices)}, not {given!r:.80}")
 
 
 async def _members(port: NodePort, status: str | None) -> list[MemberView]:

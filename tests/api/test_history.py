@@ -37,7 +37,7 @@ async def test_the_history_lists_the_newest_event_first(client: httpx.AsyncClien
 
 @pytest.mark.parametrize(
     ("query", "numbers"),
-    [("?limit=1", [3]), ("?before=3", [1]), ("?kind=stopped", [3]), ("?kind=paused", [])],
+    [("?limit=1", [3]), ("?before=3", [1]), ("?kind=stopped", [3]), ("?kind=nothing", [])],
 )
 async def test_limit_before_and_kind_select_a_part_of_the_history(
     client: httpx.AsyncClient, query: str, numbers: list[int]

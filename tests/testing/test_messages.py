@@ -1,8 +1,6 @@
 """Messages, queries and tags as a program uses them, with the node of a test."""
 
 import asyncio
-import inspect
-import re
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +9,7 @@ from itertools import islice, repeat, takewhile
 import pytest
 
 from gossip import services
-from gossip.runtime import listeners, recording, watchers
+from gossip.runtime import listeners, watchers
 from gossip.services import EntryFault, Gap, Message, Outgoing, SendRefused, WatchEnded
 from gossip.testing import MemoryNode, memory_node
 from tests.support.waiting import eventually
@@ -52,7 +50,6 @@ def test_a_thread_hears_its_topics_and_gaps_and_replies(node: MemoryNode) -> Non
         (lambda: services.members("role=signer"), "`status`"),
         (lambda: services.members("Active", tag="role"), "`status`"),
         (lambda: services.members(tag={"role": "signer"}), "mapping"),
-        (lambda: services.history("peer_join"), "peer_joined"),
         (lambda: services.history(limit=-1), "`limit`"),
         (lambda: services.listen("_reply/"), "for replies"),
         (lambda: services.ask("_reply/1", None), "for replies"),
@@ -61,13 +58,6 @@ def test_a_thread_hears_its_topics_and_gaps_and_replies(node: MemoryNode) -> Non
 def test_an_argument_that_cannot_work_is_refused(call: Callable[[], object], cause: str) -> None:
     with pytest.raises(EntryFault, match=cause):
         call()
-
-
-def test_every_kind_that_the_node_records_can_be_asked_for() -> None:
-    kinds = re.findall(r'history\.add\([^,]+, "(\w+)"', inspect.getsource(recording))
-    assert kinds
-    for kind in kinds:
-        services.history(kind)
 
 
 def test_an_empty_filter_is_none(node: MemoryNode) -> None:

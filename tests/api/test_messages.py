@@ -1,6 +1,7 @@
 """`/gossip/messages`: sending, listening and queries, and who may do them."""
 
 import asyncio
+import json
 import time
 from typing import Any
 
@@ -90,6 +91,26 @@ async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
 async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient) -> None:
     response = await client.post(PATH, json=NEWS | {"value": 2**53 + 1})
     assert (response.status_code, len(response.json()["warnings"])) == (202, 1)
+
+
+@pytest.mark.parametrize(
+    ("value", "reasons"),
+    [
+        ("1", []),
+        ("9007199254740993", ["rounded"]),
+        ('{"\\n\x7f€":1,"\\n\x7f€":9007199254740993}', ["rounded", "repeated_name"]),
+    ],
+)
+async def test_an_asker_is_warned_of_a_changed_value_before_any_reply(
+    client: httpx.AsyncClient, value: str, reasons: list[str]
+) -> None:
+    body = f'{{"topic":"t","wait":0.01,"value":{value}}}'
+    response = await client.post(PATH, content=body, headers={"Content-Type": "application/json"})
+    header = response.headers.get("Gossip-Warnings", "[]")
+    assert header.isascii()
+    assert header.isprintable()
+    assert [each["reason"] for each in json.loads(header)] == reasons
+    assert [event.kind for event in named(response.content)] == ["end"]
 
 
 async def test_messages_never_show_among_the_events(

@@ -1,6 +1,7 @@
 """Messages and queries to the members, and the messages that this node gets."""
 
-from typing import ClassVar, cast
+import json
+from typing import Any, ClassVar, cast
 
 import msgspec
 from django.http.response import HttpResponseBase
@@ -41,10 +42,17 @@ class MessagesView(NodeView):
                 demand(request, "send", message.topic)
         if sending.wait is None:
             await services.asend_many(sending.messages)
-            values = ((None, cast("msgspec.Raw", each.value), None) for each in sending.messages)
-            return success(status=202, sent=len(sending.messages), **warnings.about(values))
+            return success(status=202, sent=len(sending.messages), **_warnings(sending))
         query = self.query.read(request)
         replies = messages.replies(
             sending.messages[0], sending.wait, query["heartbeat"], rights, beats=query["beats"]
         )
-        return await event_stream(request, replies)
+        response = await event_stream(request, replies)
+        if response.streaming and (changed := _warnings(sending)):
+            # Not an event, which a program may take for a reply, or close the stream before.
+            response["Gossip-Warnings"] = json.dumps(changed["warnings"])
+        return response
+
+
+def _warnings(sent: messages.Sending) -> dict[str, Any]:
+    return warnings.about((None, cast("msgspec.Raw", each.value), None) for each in sent.messages)

@@ -46,10 +46,11 @@ def test_a_slow_member_gets_gaps_and_holds_up_nobody_else(tmp_path: Path) -> Non
         thin_line = network.disturb_node(Trouble.DELAY, 0, 0.1)
         for last in count():
             a.send("news", [last, os.urandom(50_000).hex()])
-            if last > 200 and any("slow" in each for each in a.health().reasons):
+            # How many it takes depends on the speed of the machine, and on its socket buffers.
+            if nodes[1].client.stats()["refused"].get("post-blocked"):
                 break
-            assert last < 1_000, "health names nobody"
-        assert "slow: messages pile up for 'c'" in a.health().reasons
+            assert last < 1_000, "the thin line takes all"
+        eventually(lambda: "slow: messages pile up for 'c'" in a.health().reasons)
         thin_line.end()
         eventually(lambda: a.send("news", [-1]) or slow.done(), within=60)
         assert fast.result(20) == list(range(last + 1))

@@ -1,6 +1,7 @@
 """`/gossip/messages`: sending, listening and queries, and who may do them."""
 
 import asyncio
+import json
 import time
 from typing import Any
 
@@ -17,6 +18,11 @@ from tests.support.runtime import until
 
 PATH = "/gossip/messages"
 NEWS = {"topic": "news", "value": 1}
+
+
+def named(body: bytes) -> list[Any]:
+    """The events of a stream, without its comments."""
+    return [event for event in parse(body) if event.kind != ":"]
 
 
 async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
@@ -62,15 +68,16 @@ async def test_heartbeats_are_events_only_for_a_listener_that_asks(port: FakePor
         browsing(b"heartbeat=1", path=PATH.encode()) as plain,
         browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as asking,
     ):
-        await until(lambda: len(asking.events) > 1)
-        assert (asking.events[1].kind, asking.events[1].data) == ("heartbeat", {"stale": None})
-        assert [event.kind for event in plain.events] == ["hello"]
+        await until(lambda: len(named(asking.body)) > 1)
+        beat = named(asking.body)[1]
+        assert (beat.kind, beat.data) == ("heartbeat", {"stale": None})
+        assert [event.kind for event in named(plain.body)] == ["hello"]
 
 
 async def test_heartbeats_are_events_only_for_an_asker_that_asks(client: httpx.AsyncClient) -> None:
     urls = f"{PATH}?heartbeat=1", f"{PATH}?heartbeat=1&beats=true"
     responses = await asyncio.gather(*(client.post(url, json=NEWS | {"wait": 2}) for url in urls))
-    kinds = [{event.kind for event in parse(response.content)} for response in responses]
+    kinds = [{event.kind for event in named(response.content)} for response in responses]
     assert kinds == [{"end"}, {"heartbeat", "end"}]
 
 
@@ -84,6 +91,26 @@ async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
 async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient) -> None:
     response = await client.post(PATH, json=NEWS | {"value": 2**53 + 1})
     assert (response.status_code, len(response.json()["warnings"])) == (202, 1)
+
+
+@pytest.mark.parametrize(
+    ("value", "reasons"),
+    [
+        ("1", []),
+        ("9007199254740993", ["rounded"]),
+        ('{"\\n\x7f€":1,"\\n\x7f€":9007199254740993}', ["rounded", "repeated_name"]),
+    ],
+)
+async def test_an_asker_is_warned_of_a_changed_value_before_any_reply(
+    client: httpx.AsyncClient, value: str, reasons: list[str]
+) -> None:
+    body = f'{{"topic":"t","wait":0.01,"value":{value}}}'
+    response = await client.post(PATH, content=body, headers={"Content-Type": "application/json"})
+    header = response.headers.get("Gossip-Warnings", "[]")
+    assert header.isascii()
+    assert header.isprintable()
+    assert [each["reason"] for each in json.loads(header)] == reasons
+    assert [event.kind for event in named(response.content)] == ["end"]
 
 
 async def test_messages_never_show_among_the_events(
@@ -170,7 +197,7 @@ async def test_a_query_streams_its_replies_until_its_time_is_over(
     port.listeners.deliver([Message("0xa", query.reply, b'"yes"', "0xme", "")])
     answer = await asking
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")
-    reply, end = parse(answer.content)
+    reply, end = named(answer.content)
     assert (reply.kind, reply.data["from"], reply.data["value"]) == ("reply", "0xa", "yes")
     assert (end.kind, end.data["reason"]) == ("end", "over")
 

@@ -16,6 +16,7 @@ from tests.support.client import Client
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 from tests.support.scaled import ScaledNode
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
@@ -95,3 +96,27 @@ def test_the_events_have_the_types_of_the_document(node: Client) -> None:
             validate(reference | {"components": COMPONENTS}, data)
             described = COMPONENTS["schemas"][reference["$ref"].rpartition("/")[2]]
             assert data.keys() <= described["properties"].keys()
+
+
+def test_a_provisional_node_offers_no_empty_state(tmp_path: Path) -> None:
+    silent = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{free_port()}/ws"}
+    node = NodeProcess(free_port(), tmp_path / "node", settings=silent)
+    node.start()
+    try:
+        eventually(lambda: "event=listening" in node.output.read_text())
+        eventually(lambda: node.client.get("/gossip/data").status == 200)
+        refusal = node.client.get("/gossip/events?current=true")
+        assert (refusal.status, refusal.headers["Gossip-Stale"]) == (503, "provisional")
+    finally:
+        node.kill()
+
+
+def test_a_listing_that_loses_its_worker_ends_without_synced(tmp_path: Path) -> None:
+    with ScaledNode(tmp_path / "node", web=1, workers=1) as scaled:
+        [node] = scaled.clients
+        for first in range(0, KEYS, 500):
+            write(node, range(first, first + 500), "-")
+        stream = events(node, "/gossip/events?current=true")
+        assert [next(stream).kind for _ in range(2)] == ["hello", "data_set"]
+        scaled.active.kill()
+        assert {event.kind for event in stream} == {"data_set", "end"}

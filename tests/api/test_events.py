@@ -15,7 +15,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
-from gossipnode.client.events import Event, EventReader
+from gossipnode.client.events import COMMENT, Event, EventReader
 from tests.support.asgi import ask, scope
 from tests.support.fake_port import ME, NOW, FakePort
 from tests.support.runtime import until
@@ -25,7 +25,7 @@ ALL = frozenset(ChangeKind)
 
 def parse(text: bytes) -> list[Event]:
     """The events of a stream, as our own client reads them."""
-    return list(EventReader().read(text))
+    return [event for event in EventReader().read(text) if event.kind != COMMENT]
 
 
 class Browser:

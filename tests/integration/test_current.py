@@ -11,7 +11,7 @@ import pytest
 from jsonschema_rs import validate
 
 from gossip.api.schema import document
-from gossipnode.client.events import Event, EventReader
+from gossipnode.client.events import COMMENT, Event, EventReader
 from tests.support.client import Client
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
@@ -43,7 +43,7 @@ def events(node: Client, path: str) -> Iterator[Event]:
         connection.request("GET", path)
         response = connection.getresponse()
         while received := response.read1(16_384):
-            yield from reader.read(received)
+            yield from (event for event in reader.read(received) if event.kind != COMMENT)
     finally:
         connection.close()
 

@@ -72,6 +72,8 @@ schema = schemathesis.openapi.from_dict(strict(), config=expecting_conditions())
 )
 # Listeners have no end, and a query has one after minutes.
 schema = schema.exclude(path=["/gossip/messages", "/gossip/messages/"])
+# Without its `format`, this is the request for the members, and no mistake.
+schema = schema.exclude(path="/gossip/peers/")
 
 
 @schema.parametrize()
@@ -85,8 +87,8 @@ def test_every_answer_matches_the_openapi_document(
     case: "schemathesis.Case[Any]", node: NodeProcess
 ) -> None:
     # No schema can say that the keys of a batch must differ, or which versions a node takes,
-    # or how many tags still fit.
-    inexact = {"/gossip/batch", "/gossip/tags/{name}"}
+    # or how many tags still fit. The kinds of records grow with each release.
+    inexact = {"/gossip/batch", "/gossip/history", "/gossip/tags/{name}"}
     excluded = [positive_data_acceptance] if case.path in inexact else []
     answer = case.call(base_url=f"http://localhost:{node.port}")
     if answer.status_code == 503 and "refused (copies)" in answer.text:
@@ -136,6 +138,11 @@ def test_the_answers_to_a_message_match_the_document(
     assert answer.status_code == status
     if status != 200:
         schema["/gossip/messages"]["POST"].validate_response(answer)
+
+
+def test_the_targets_for_prometheus_match_the_document(node: NodeProcess) -> None:
+    url = f"http://localhost:{node.port}/gossip/peers/?format=prometheus"
+    schema["/gossip/peers/"]["GET"].validate_response(httpx.get(url, trust_env=False))
 
 
 def test_the_event_stream_begins_as_documented(node: NodeProcess) -> None:

@@ -115,7 +115,8 @@ class Attempts:
         if self._may_move and self._is_read and self.nodes.take_pin():
             self._may_move = False
         if self._may_move:
-            yield from self.nodes.probes(self.nodes.choose())
+            probes = self.nodes.probes if self._is_read else self.nodes.all_probes
+            yield from probes(self.nodes.choose())
             self.nodes.reconsider()
 
     def begin(self) -> int:

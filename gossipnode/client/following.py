@@ -47,6 +47,8 @@ SHORT_SILENCE: Final = HEARTBEAT + 1.0
 READ_AGAIN: Final = 15.0
 """Seconds between two readings in silence, however frequent the heartbeats are. Twice as many
 for a state of several pages."""
+READ_DISPUTED: Final = 5.0
+"""The same for one page while the node shows an older state than was reported."""
 DRAINED: Final = 0.25
 """Seconds of waiting for a stream that show that no backlog is left, so that a move skips none."""
 LATE: Final = 0.5
@@ -106,7 +108,9 @@ class Following(Generic[T]):
         self._failed = 0
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
         self._begun = self._greeted = self._complete = False
-        self._next_reading = -math.inf
+        self._wants_heartbeats = self._has_heartbeats = self._has_others
+        """Frequent ones: a watch of one node needs them only as the clock of a dispute."""
+        self._next_reading = self._next_witnesses = -math.inf
         self._reading_node = self.node
         self._witnesses: list[int] = []
         """Those that are still to be read."""
@@ -125,7 +129,8 @@ class Following(Generic[T]):
         self._subject.to_read, self._reading_node = None, self.node
         longest = SHORT_SILENCE if self._has_others else SILENCE
         self._silence = max(min(longest, self._left()), LATE)
-        heartbeat = {"heartbeat": str(HEARTBEAT)} if self._has_others else {}
+        self._has_heartbeats = self._wants_heartbeats
+        heartbeat = {"heartbeat": str(HEARTBEAT)} if self._has_heartbeats else {}
         return {
             "method": "GET",
             "url": "gossip/events",
@@ -170,9 +175,16 @@ class Following(Generic[T]):
         if self.to_read is not None:
             return
         if self._reading_node == self.node:
-            self._next_reading = self._clock() + READ_AGAIN * (1 if self._subject.is_small else 2)
-            # A node lags most when the watch has just come from another, which has failed.
-            self._witnesses = self._subject.witnesses() if self._complete else []
+            is_small, is_disputed = self._subject.is_small, self._subject.is_disputed
+            interval = READ_DISPUTED if is_disputed else READ_AGAIN
+            self._next_reading = self._clock() + (interval if is_small else 2 * READ_AGAIN)
+            self._wants_heartbeats = self._has_others or is_disputed
+            # Not at once: the watch may just have come from a witness that is frozen.
+            if not self._complete:
+                self._witnesses, self._next_witnesses = [], self._clock() + READ_AGAIN
+            elif self._clock() >= self._next_witnesses:
+                self._witnesses = self._subject.witnesses()
+                self._next_witnesses = self._clock() + READ_AGAIN
         self._complete, self._failed, self._reading_node = True, 0, self.node
         on_synced, self._on_synced = self._on_synced, None
         if on_synced is not None:
@@ -180,7 +192,7 @@ class Following(Generic[T]):
 
     def probes(self) -> Iterator[Probe]:
         """Yield the probes to send now; then decide whether to move."""
-        yield from self.nodes.stream_probes(self.node)
+        yield from self.nodes.all_probes(self.node)
         other = self.nodes.better(self.node)
         if other != self.node and (not self._greeted or self._idle.total >= DRAINED):
             self._move_to = other
@@ -189,8 +201,10 @@ class Following(Generic[T]):
         self._idle.begin()
 
     def is_due(self) -> bool:
-        """Whether to connect again: to move, or lest a silent connection outlast the time limit."""
-        return self._move_to is not None or (self._greeted and self._silence > self._left() + LATE)
+        """Whether to connect again: to move, for heartbeats, or to keep the time limit."""
+        if self._move_to is not None or (self._wants_heartbeats and not self._has_heartbeats):
+            return True
+        return self._greeted and self._silence > self._left() + LATE
 
     def pause_after(self, error: Exception | None) -> float:
         """Return the seconds to wait before the next connection. Raises `ClientError`."""
@@ -249,8 +263,8 @@ class Following(Generic[T]):
 
     def _plan_reading(self, *, is_silent: bool) -> None:
         is_time = self._clock() >= self._next_reading
-        # The heartbeats of a single node come seldom enough.
-        may_poll = is_silent and self._subject.is_small and (is_time or not self._has_others)
+        # The node's own interval of heartbeats is long enough.
+        may_poll = is_silent and self._subject.is_small and (is_time or not self._has_heartbeats)
         if self._witnesses:
             self._begin_reading(self._witnesses.pop())
         elif may_poll or (is_time and self._subject.is_disputed):

@@ -175,7 +175,7 @@ class Listening(Hearing[Message | Gap]):
 
     def probes(self) -> Iterator[Probe]:
         if self._next_node is None:
-            yield from self.nodes.stream_probes(self._node)
+            yield from self.nodes.all_probes(self._node)
 
     def moves(self) -> Iterator[Move]:
         node = self.nodes.better(self._node)

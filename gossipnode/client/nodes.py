@@ -4,7 +4,7 @@ Theory of operation. A node is sound while it responds without the mark `Gossip-
 leaves a node in doubt for a sound one, and returns to the first URL, which has its tags and
 conditions, once that has been sound for a while. It learns this from ordinary responses and
 heartbeats, and from probes. It has no thread of its own, so it sends the probes that are due before
-a request, and between two parts of a stream. A client at a sound first node sends none.
+a request, and between two parts of a stream.
 """
 
 import math
@@ -146,8 +146,11 @@ class Nodes:
             if self.better(node, listing=listing) != node:
                 return
 
-    def stream_probes(self, node: int) -> Iterator["Probe"]:
-        """The same for a stream. A busy one has no heartbeats, so its own node is probed too."""
+    def all_probes(self, node: int) -> Iterator["Probe"]:
+        """The same, and first one for this node if nothing has come from it lately.
+
+        A busy stream has no heartbeats, and the mark on the response to a write comes too late.
+        """
         if self.count > 1 and self.clock() > self._conditions[node].next_probe + PROBE_INTERVAL:
             yield Probe(self, node)
         yield from self.probes(node)

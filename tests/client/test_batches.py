@@ -18,6 +18,7 @@ from gossipnode.client import (
     in_batches,
 )
 from tests.client.answers import refused
+from tests.client.answers import answer
 from tests.client.conftest import Connect
 from tests.support.asked_node import url
 from tests.support.process import NodeProcess
@@ -114,3 +115,25 @@ def test_a_part_of_an_export_or_another_page_is_no_export() -> None:
         export.finish()
     with pytest.raises(UnexpectedAnswer):
         batches.Export("").lines(b"<html>\n")
+
+
+def test_a_write_without_a_value_is_refused_and_null_is_a_value() -> None:
+    with pytest.raises(BadRequest, match="'k': a write needs a value"):
+        Write("k", ttl=5)
+    assert Write("k", None).value is Write("k", delete=True).value is None
+
+
+def test_two_conditions_that_contradict_each_other_write_nothing(
+    connect: Connect, node: NodeProcess
+) -> None:
+    client = connect(url(node))
+    with pytest.raises(BadRequest, match="if_absent and if_version"):
+        client.set("two/conditions", 1, if_absent=True, if_version=3)
+    assert client.get("two/conditions") is None
+
+
+def test_the_warnings_of_a_node_are_logged(caplog: pytest.LogCaptureFixture) -> None:
+    warnings = [{"key": "k", "reason": "rounded", "message": "Rounded"}, {"message": "Cut"}]
+    body = {"success": True, "results": [{"version": 1}], "warnings": warnings}
+    batches.batch([Write("k", 2**60)]).answered(answer(200, body, "POST"))
+    assert caplog.messages == ["'k': Rounded", "Cut"]

@@ -1,0 +1,223 @@
+"""A service beside real nodes: under faults, after a restore, and with the last release."""
+
+import asyncio
+import shutil
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from gossipnode.client import AsyncClient, Change, Client, Gap, Message
+from tests.support import released
+from tests.support.asked_node import url
+from tests.support.cluster import Cluster
+from tests.support.command import Script
+from tests.support.ports import free_port, free_ports
+from tests.support.process import NodeProcess, clean_environment
+from tests.support.proxy import Network
+from tests.support.revision import ROOT
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+LAST = "s/last"
+"""The key and the topic that end a service."""
+
+
+class Service:
+    """Follows `s/` and listens to it, with one of the two clients."""
+
+    def __init__(self, urls: list[str], *, is_async: bool) -> None:
+        self.state: dict[str, object] = {}
+        self.heard: list[object] = []
+        self.via = ""
+        self._urls = urls
+        jobs: list[Callable[[], None]] = [self._watch, self._listen]
+        if is_async:
+            jobs = [lambda: asyncio.run(self._both())]
+        self.threads = [threading.Thread(target=job, daemon=True) for job in jobs]
+        for thread in self.threads:
+            thread.start()
+
+    def _watch(self) -> None:
+        with Client(self._urls) as client:
+            any(map(self._apply, client.watch("s/", current=True)))
+
+    def _listen(self) -> None:
+        with Client(self._urls) as client, client.listen("s/") as messages:
+            any(map(self._hear, messages))
+
+    async def _both(self) -> None:
+        async def watch() -> None:
+            async for change in client.watch("s/", current=True):
+                if self._apply(change):
+                    return
+
+        async with AsyncClient(self._urls) as client, asyncio.TaskGroup() as tasks:
+            tasks.create_task(watch())
+            async with await client.listen("s/") as messages:
+                async for message in messages:
+                    if self._hear(message):
+                        break
+
+    def _apply(self, change: Change) -> bool:
+        changed = self.state | {change.key: change.value}
+        self.state = {key: value for key, value in changed.items() if value is not None}
+        return change.key == LAST
+
+    def _hear(self, message: Message | Gap) -> bool:
+        if isinstance(message, Gap):
+            return False
+        self.heard.append(message.value)
+        self.via = message.via
+        return message.topic == LAST
+
+
+@contextmanager
+def behind_proxies(directory: Path) -> Iterator[tuple[Cluster, Network]]:
+    """Three nodes that reach each other through proxies, and that clients reach directly."""
+    ports = free_ports(6)
+    public, own = ports[:3], ports[3:]
+    urls = [f"ws://localhost:{port}/ws" for port in public]
+    nodes = Cluster.of(NodeProcess(port, directory / f"node-{port}") for port in own)
+    for node, each in zip(nodes, urls, strict=True):
+        node.settings |= {"GOSSIP_PUBLIC_URL": each, "GOSSIP_BOOTSTRAP_PEERS": ",".join(urls)}
+    with Network(zip(public, own, strict=True)) as network, nodes:
+        yield nodes, network
+
+
+def test_a_service_ends_with_the_state_of_its_node_and_at_its_node(tmp_path: Path) -> None:
+    with behind_proxies(tmp_path) as (cluster, network):
+        own, second, third = cluster
+        urls = [url(node) for node in cluster]
+        services = [Service(urls, is_async=is_async) for is_async in (False, True)]
+        numbers = iter(range(1_000_000))
+
+        def served(node: NodeProcess, *at: NodeProcess) -> bool:
+            """Whether the services have the state of this node, and listen at one of those."""
+            with Client(url(node)) as client:
+                client.send("s/count", next(numbers))
+            for service in services:
+                assert service.state == node.client.data("s/")
+                assert service.via.rstrip("/") in map(url, at)
+            return True
+
+        def change_and_wait(key: str, node: NodeProcess, *at: NodeProcess) -> None:
+            node.client.set(key, next(numbers))
+            eventually(partial(served, node, *at), within=120)
+
+        change_and_wait("s/changed", own, own)
+        change_and_wait("s/deleted", own, own)
+        script = Script("", tmp_path, GOSSIP_DATA_DIR=str(own.data_dir))
+        assert script("backup", "backup").code == 0
+        saved = own.client.data("s/")
+
+        apart = network.split([own], [second, third])
+        second.client.delete("s/deleted")
+        change_and_wait("s/changed", second, second, third)
+        with Client(urls) as client:
+            assert client.get("s/deleted") is None
+        apart.end()
+        change_and_wait("s/healed", own, own)
+
+        own.pause()
+        change_and_wait("s/frozen", third, second, third)
+        own.resume()
+        own.kill()
+        change_and_wait("s/never-at-own", third, second, third)
+
+        cluster.kill()
+        for node in cluster:
+            shutil.rmtree(node.data_dir)
+        shutil.copytree(tmp_path / "backup", own.data_dir)
+        cluster.bring_up()
+        assert own.client.data("s/") == saved
+        eventually(partial(served, own, own), within=180)
+
+        own.client.set(LAST, 1)
+        with Client(url(own)) as client:
+            client.send(LAST, next(numbers))
+        for service in services:
+            for thread in service.threads:
+                thread.join(30)
+                assert not thread.is_alive()
+            assert len(set(service.heard)) == len(service.heard)
+
+
+PROGRAM = """
+import sys
+from gossipnode.client import Client, Write
+
+with Client(sys.argv[1]) as node, node.listen("t") as heard:
+    node.set("k/a", 1, if_absent=True)
+    changes = node.watch("k/", current=True)
+    assert next(changes).value == 1
+    node.batch([Write("k/b", 2**60), Write("k/a", delete=True)])
+    assert {next(changes).key for _ in range(2)} == {"k/a", "k/b"}
+    assert node.wait("k/b", within=5) == node.get("k/b") == next(node.entries("k/"))
+    node.tag("role", "x")
+    assert next(node.watch_members(current=True)).tags == {"role": "x"}
+    assert len(node.members(tag="role")) == 1 and len(list(node.export())) > 2
+    with node.ask("t", "ping") as replies:
+        node.reply(next(heard), "pong")
+        assert next(replies).value == "pong"
+print(sys.modules["gossipnode"].__file__)
+"""
+
+
+@pytest.mark.parametrize("old", ["client", "node"])
+def test_the_last_release_works_with_this_one(tmp_path: Path, old: str) -> None:
+    code = released.checkout(tmp_path / "code", released.UNENCRYPTED)
+    node = NodeProcess(free_port(), tmp_path / "node")
+    released.run_from(node, code if old == "node" else None)
+    source = code if old == "client" else ROOT
+    with node:
+        # With two URLs, the client also probes and asks for heartbeats.
+        command = [
+            sys.executable,
+            "-c",
+            PROGRAM,
+            f"{url(node)},{url(node).replace('localhost', '127.0.0.1')}",
+        ]
+        ended = subprocess.run(
+            command,
+            cwd=source,
+            env=clean_environment(),
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+        )
+    assert ended.returncode == 0, ended.stderr
+    assert Path(ended.stdout.strip()).is_relative_to(source)
+
+
+def test_a_service_returns_to_a_restarted_node_of_the_last_release(tmp_path: Path) -> None:
+    code = released.checkout(tmp_path / "code", released.UNENCRYPTED)
+    cluster = Cluster(tmp_path, 2)
+    own, other = cluster
+    released.run_from(own, code)
+    with cluster, Client(url(other)) as sender:
+        service = Service([url(own), url(other)], is_async=False)
+        numbers = iter(range(1_000_000))
+
+        def listens_at(node: NodeProcess) -> bool:
+            sender.send("s/count", next(numbers))
+            return service.via.rstrip("/") == url(node)
+
+        eventually(partial(listens_at, own))
+        own.stop()
+        eventually(partial(listens_at, other))
+        own.bring_up()
+        eventually(partial(listens_at, own))
+        sender.set(LAST, 1)
+        sender.send(LAST, next(numbers))
+        for thread in service.threads:
+            thread.join(30)
+        assert service.state == {LAST: 1}
+        assert len(set(service.heard)) == len(service.heard)

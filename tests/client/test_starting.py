@@ -1,0 +1,47 @@
+"""Streams that begin before their node."""
+
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from gossipnode.client import Client, Unreachable
+from tests.client.conftest import Connect
+from tests.support.asked_node import url
+from tests.support.nowhere import CLOSED
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.waiting import eventually
+
+STREAMS: dict[str, Callable[[Client], object]] = {
+    "watch": lambda client: next(client.watch("k", current=True)),
+    "members": lambda client: next(client.watch_members(current=True)),
+    "wait": lambda client: client.wait("k"),
+    "listen": lambda client: client.listen(),
+}
+
+
+def test_streams_wait_for_a_node_whose_port_is_not_open_yet(
+    connect: Connect, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    node = NodeProcess(free_port(), tmp_path / "node")
+    with ThreadPoolExecutor(len(STREAMS)) as threads:
+        begun = [
+            threads.submit(begin, connect(url(node), startup_timeout=30))
+            for begin in STREAMS.values()
+        ]
+        eventually(lambda: caplog.text.count("for the node to start") == len(STREAMS))
+        with node:
+            node.client.set("k", 1)
+            assert all(each.result(30) for each in begun)
+
+
+@pytest.mark.parametrize("seconds", [0, 0.3])
+@pytest.mark.parametrize("name", STREAMS)
+def test_a_stream_gives_up_after_the_time_for_the_start(
+    connect: Connect, name: str, seconds: float, caplog: pytest.LogCaptureFixture
+) -> None:
+    with pytest.raises(Unreachable):
+        STREAMS[name](connect(f"http://127.0.0.1:{CLOSED}", retries=0, startup_timeout=seconds))
+    assert caplog.text.count("for the node to start") == bool(seconds)

@@ -345,6 +345,8 @@ class Client:
             check(response)
             nodes.note_response(node, response)
             yield b""
+            if os.getpid() != pid:
+                return
             for part in parts:
                 yield part
                 if os.getpid() != pid:

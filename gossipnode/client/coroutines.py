@@ -307,6 +307,8 @@ class AsyncClient:
             check(response)
             nodes.note_response(node, response)
             yield b""
+            if os.getpid() != pid:
+                return
             async for part in parts:
                 yield part
                 if os.getpid() != pid:

@@ -140,9 +140,7 @@ class Nodes:
             other = min(others, key=lambda each: self._conditions[each].next_probe, default=None)
             if other is None or self._conditions[other].next_probe > now:
                 return
-            # Other threads and tasks need not send the same probe.
-            self._conditions[other].next_probe = now + PROBE_INTERVAL
-            yield Probe(self, other)
+            yield self._probe(other)
             if self.better(node, listing=listing) != node:
                 return
 
@@ -152,7 +150,7 @@ class Nodes:
         A busy stream has no heartbeats, and the mark on the response to a write comes too late.
         """
         if self.count > 1 and self.clock() > self._conditions[node].next_probe + PROBE_INTERVAL:
-            yield Probe(self, node)
+            yield self._probe(node)
         yield from self.probes(node)
 
     def better(self, node: int, *, listing: bool = False) -> int:
@@ -173,6 +171,11 @@ class Nodes:
         is_overdue = now - self._conditions[FIRST].sound_since > LONGEST_HOLD_DOWN
         if current.is_in_doubt() or is_overdue or now - self._written_at >= REPLICATION:
             self._preferred = self.better(self._preferred)
+
+    def _probe(self, node: int) -> "Probe":
+        # Other threads and tasks need not send the same probe.
+        self._conditions[node].next_probe = self.clock() + PROBE_INTERVAL
+        return Probe(self, node)
 
     def _alternatives(self, node: int, *, listing: bool) -> list[int]:
         is_in_doubt = self._conditions[node].is_in_doubt(listing=listing)

@@ -17,8 +17,7 @@ from gossipnode.client import (
     calls,
     in_batches,
 )
-from tests.client.answers import refused
-from tests.client.answers import answer
+from tests.client.answers import answer, refused
 from tests.client.conftest import Connect
 from tests.support.asked_node import url
 from tests.support.process import NodeProcess

@@ -103,3 +103,9 @@ def test_a_steady_writer_returns_late_because_the_first_node_may_lack_its_last_w
     caller = Caller()
     caller.call({0: "minority"})
     assert 60 < caller.seconds_to_return(is_read=False, step=0.5) < 65
+
+
+def test_writes_at_the_same_time_share_one_probe() -> None:
+    nodes = Nodes(2, Clock())
+    pending = [list(Attempts(nodes, 0, 10.0, is_read=False).probes()) for _ in range(3)]
+    assert [len(probes) for probes in pending] == [1, 0, 0]

@@ -23,6 +23,7 @@ from gossip.rpc.server import Address, authorization
 from gossip.runtime.driver import SETTLE_WITHIN
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import Tasks, cancel
+from gossip.runtime.timers import instant
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
 from gossip.utils.log import get_logger
 
@@ -50,11 +51,17 @@ _log = get_logger()
 class RpcClient:
     """Follows the node to whichever process runs it, and calls it there. For one event loop.
 
-    `find` returns where that process listens, or None. It may raise `Unavailable`.
+    `find` returns where that process listens, or None. It may raise `Unavailable`. `on_silence` is
+    called when that process does not answer, although its connections are open.
     """
 
-    def __init__(self, find: Callable[[], Awaitable[Address | None]]) -> None:
+    def __init__(
+        self,
+        find: Callable[[], Awaitable[Address | None]],
+        on_silence: Callable[[], None] = lambda: None,
+    ) -> None:
         self._find = find
+        self._on_silence = on_silence
         self._place: Address | None = None
         self._session: _Session | None = None
         self._found = asyncio.Event()
@@ -71,11 +78,18 @@ class RpcClient:
         """`NodePort.stale`, as the answer has it that a caller got last."""
         self.partial = False
         """Likewise `NodePort.partial`."""
+        self.skew = 0
+        """Milliseconds by which the node's clock is ahead of ours, at least."""
 
     @property
     def connected(self) -> bool:
         """Whether a process runs the node, and answers."""
         return self._found.is_set()
+
+    @property
+    def session(self) -> object | None:
+        """Identifies the present connection for calls; None while the node does not answer."""
+        return self._session if self._found.is_set() else None
 
     @property
     def silent_for(self) -> float:
@@ -95,7 +109,7 @@ class RpcClient:
         if self._following is not None:
             self._following = self._tasks.start(self._follow(self._following))
 
-    async def wait_found(self, within: float) -> None:
+    async def wait_found(self, within: float | None) -> None:
         """Return once the node answers. Raises `Unavailable`."""
         try:
             async with asyncio.timeout(within):
@@ -213,8 +227,12 @@ class RpcClient:
                     if monotonic() - self.kept_at(method) >= lasts and not self._waits(method):
                         asked_at = monotonic()
                         self._kept[method] = asked_at, self._result(await session.ask(method, ()))
-        except (TimeoutError, GossipError):
+                        if method is RemotePort.overview:
+                            self.skew = self.last(RemotePort.overview).me.last_seen - instant().wall
+        except (TimeoutError, GossipError) as error:
             session.give_up("the worker does not answer")
+            if isinstance(error, TimeoutError):
+                self._on_silence()
             return
         self._heard = monotonic()
         if not self.connected and self._session is session:

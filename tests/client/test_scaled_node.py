@@ -1,12 +1,16 @@
 """A watch of a node in several processes that are killed one after another."""
 
+import time
 from pathlib import Path
 
 import pytest
 
 from gossipnode.client import Client
 from tests.client.conftest import Connect
+from tests.support.asked_node import url
 from tests.support.nginx import nginx
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
 from tests.support.scaled import ScaledNode
 
 pytestmark = pytest.mark.full
@@ -44,3 +48,20 @@ def test_a_watch_misses_no_write_while_processes_of_the_node_are_killed(
                     node.wait_ready()
             client.set("scaled", number)
             assert next(change.value for change in changes if change.value >= number) == number
+
+
+def test_a_watch_leaves_a_web_process_whose_worker_is_frozen(tmp_path: Path) -> None:
+    with (
+        ScaledNode(tmp_path / "node", web=1, workers=1) as node,
+        NodeProcess(free_port(), tmp_path / "other") as other,
+        Client([url(node.web[0]), url(other)]) as client,
+    ):
+        client.set("at", "first")
+        changes = client.watch("at", current=True)
+        assert next(changes).value == "first"
+        other.client.set("at", "other")
+        node.active.pause()
+        began = time.monotonic()
+        assert next(changes).value == "other"
+        assert time.monotonic() - began < 15
+        assert getattr(client.get("at"), "value", None) == "other"

@@ -17,7 +17,7 @@ import base64
 import binascii
 import hmac
 from collections.abc import Awaitable, Callable, Mapping
-from enum import Enum, auto
+from enum import StrEnum, auto
 from functools import wraps
 from typing import Any, Final, TypeAlias
 
@@ -44,7 +44,7 @@ page, and browsers would send it with requests from other sites."""
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
 
-class Need(Enum):
+class Need(StrEnum):
     """What a method of a route needs."""
 
     PROBE = auto()
@@ -61,6 +61,8 @@ class Need(Enum):
     TAGS = auto()
 
 
+_OPEN: Final = frozenset({Need.PROBE, Need.NOTHING})
+_UNSCOPED: Final = frozenset({Need.READ_ALL, Need.WRITE_ALL})
 _READS: Final = frozenset({Need.READ, Need.READ_ALL})
 _ONE_OF: Final[Mapping[Need, tuple[Right, ...]]] = {
     Need.WRITE: ("write",),
@@ -72,6 +74,8 @@ _ONE_OF: Final[Mapping[Need, tuple[Right, ...]]] = {
 _ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
 _RIGHTS: Final = "gossip.rights"
 """The key in `META`. No header can set it: those begin with `HTTP_`."""
+_ADMITTED: Final = "gossip.admitted"
+"""The key in `META` of the guard that has let the request through, and its settings."""
 
 
 class Guard:
@@ -85,6 +89,11 @@ class Guard:
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
         """Return the answer if the request may not go on. Otherwise `rights_of` has its rights."""
         node, need = settings.GOSSIP, self._needs.get(request.method or "")
+        # The handler asks before the body, and the view after it. Meanwhile only the settings and
+        # the file of tokens can change.
+        guard, judged_by = request.META.get(_ADMITTED, (None, None))
+        if guard is self and judged_by is node and not node.tokens_file:
+            return None
         if node.local_http and need is not Need.PROBE and not is_local(request):
             return self._refuse(request, 403, NOT_LOCAL)
         if need is None:
@@ -100,6 +109,7 @@ class Guard:
         except ConfigurationError:
             # Only in a site, which goes on without its node. The log of the node has the reason.
             return self._refuse(request, 503, "GOSSIP_TOKENS_FILE cannot be used", RETRY_AFTER)
+        request.META[_ADMITTED] = self, node
         return None
 
     def _refuse(
@@ -155,13 +165,13 @@ def demand_all(request: HttpRequest) -> None:
 
 
 def _admit(request: HttpRequest, need: Need, node: NodeSettings) -> Rights:
-    if need in {Need.PROBE, Need.NOTHING}:
+    if need in _OPEN:
         return UNLIMITED
     if need in _READS:
         rights = _reader(request, node)
     else:
         rights = _listener(request, node) if need is Need.LISTEN else _writer(request, node)
-    if need in {Need.READ_ALL, Need.WRITE_ALL}:
+    if need in _UNSCOPED:
         _unscoped(rights)
     if need in _ONE_OF and not any(map(rights.has, _ONE_OF[need])):
         raise OutOfScope(f"Token '{rights.name}' lacks the right `{_ONE_OF[need][0]}`")
@@ -232,7 +242,7 @@ def _admit_without_token(request: HttpRequest, node: NodeSettings) -> None:
         )
     if not is_loopback_address(request.META.get("REMOTE_ADDR", "")):
         raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
-    if not is_ours(request.headers.get("Host")):
+    if not is_ours(request.headers.get("Host"), node):
         # `HostCheck` has refused this already, unless a project has middleware of its own.
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
     if is_forwarded(request.headers):

@@ -27,6 +27,7 @@ class Guard:
     def __init__(self, application: Application) -> None:
         self._application = application
         self._starts = asyncio.Semaphore(STARTS)
+        self._started = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one request or one WebSocket."""
@@ -52,10 +53,17 @@ class Guard:
 
         if scope["method"] == "GET":
             await self._starts.acquire()
-            asyncio.get_running_loop().call_soon(self._starts.release)
+            if not self._started:
+                asyncio.get_running_loop().call_soon(self._end_turn)
+            self._started += 1
         await self._application(scope, receive, respond)
         # After an exception, uvicorn closes the connection.
         connection.answered()
+
+    def _end_turn(self) -> None:
+        for _ in range(self._started):
+            self._starts.release()
+        self._started = 0
 
     async def _serve_link(
         self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send

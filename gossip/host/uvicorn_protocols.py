@@ -2,7 +2,7 @@
 
 httptools is the parser that makes a request cheap, but uvicorn gives it every byte that arrives. So
 a head may have any size, and pipelined requests pile up. `HttpProtocol` stands in front: it passes
-on one line or one body at a time, counts, and holds the next request back until the last one is
+on one head, line or body at a time, counts, and holds the next request back until the last one is
 answered. Only the parser decides what is valid and where a request ends.
 
 The classes override methods of asyncio's protocols and callbacks of httptools, and nothing else.
@@ -36,6 +36,8 @@ UNSENT_LIMIT: Final = 16_384
 PONGS_LIMIT: Final = 16_384
 """Bytes of pongs that may wait for a peer. An honest one sends a ping in 20 seconds."""
 
+_SHORT_HEAD: Final = re.compile(rb"(?:[^\r\n]+\r\n){1,100}\r\n")
+"""A whole head with fewer lines than `HEADERS_LIMIT`."""
 _OTHER_UPGRADE: Final = re.compile(rb"upgrade:(?!\s*websocket\s*$)", re.IGNORECASE)
 """`curl --http2` and Java's client offer `Upgrade: h2c`. httptools then skips the body, although
 uvicorn declines the offer. So the parser never sees this line."""
@@ -136,10 +138,11 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self.sockets.mark_idle(self.socket)
 
     def _feed(self) -> None:
-        unread, self._unread = BytesIO(self._unread), b""
+        data, self._unread = self._unread, b""
+        unread = BytesIO(data)
         while self.in_body or not self._answering:
-            sized = self.in_body and self._body_left > 0
-            piece = unread.read(self._body_left) if sized else unread.readline()
+            size = self._body_left if self.in_body else self._plain_head(data, unread.tell())
+            piece = unread.read(size) if size > 0 else unread.readline()
             if not self.in_body and self._is_too_large(piece):
                 return
             if not piece or not (self.in_body or piece.endswith(b"\n")):
@@ -153,6 +156,11 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         self._unread = unread.read()
         if len(self._unread) > HEAD_LIMIT and self._transport.get_protocol() is self:
             self._transport.pause_reading()
+
+    def _plain_head(self, data: bytes, start: int) -> int:
+        """Return the size of a whole head at `start` whose lines need no checks; otherwise 0."""
+        found = None if self._head_size else _SHORT_HEAD.match(data, start, start + HEAD_LIMIT)
+        return 0 if found is None or b"upgrade" in found[0].lower() else len(found[0])
 
     def _parse(self, piece: bytes) -> None:
         self._head_size += len(piece)

@@ -1,6 +1,7 @@
 """`/gossip/messages`: sending, listening and queries, and who may do them."""
 
 import asyncio
+import time
 from typing import Any
 
 import httpx
@@ -45,11 +46,44 @@ async def test_equal_messages_keep_their_positions(port: FakePort) -> None:
     assert positions == [[7, 1, 0], [7, 2, 0]]
 
 
+async def test_a_query_has_its_deadline_by_the_clock_of_hello(port: FakePort) -> None:
+    async with browsing(path=PATH.encode()) as listener:
+        await until(lambda: listener.events)
+        now = listener.events[0].data["now"]
+        assert abs(now - time.time() * 1000) < 20_000
+        deadlines = now + 60_000, now, now + 70_000
+        port.listeners.deliver(Message("0xa", "t", b"1", "", "r", None, at) for at in deadlines)
+        told = [event.data["deadline"] for event in await heard(listener, 2)]
+    assert told == [now + 60_000, now + 70_000]
+
+
+async def test_heartbeats_are_events_only_for_a_listener_that_asks(port: FakePort) -> None:
+    async with (
+        browsing(b"heartbeat=1", path=PATH.encode()) as plain,
+        browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as asking,
+    ):
+        await until(lambda: len(asking.events) > 1)
+        assert (asking.events[1].kind, asking.events[1].data) == ("heartbeat", {"stale": None})
+        assert [event.kind for event in plain.events] == ["hello"]
+
+
+async def test_heartbeats_are_events_only_for_an_asker_that_asks(client: httpx.AsyncClient) -> None:
+    urls = f"{PATH}?heartbeat=1", f"{PATH}?heartbeat=1&beats=true"
+    responses = await asyncio.gather(*(client.post(url, json=NEWS | {"wait": 2}) for url in urls))
+    kinds = [{event.kind for event in parse(response.content)} for response in responses]
+    assert kinds == [{"end"}, {"heartbeat", "end"}]
+
+
 async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
     async with browsing(path=PATH.encode()) as listener:
         port.listeners.close()
         await until(lambda: listener.ended)
     assert listener.events[-1].data["reason"] == "stopping"
+
+
+async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient) -> None:
+    response = await client.post(PATH, json=NEWS | {"value": 2**53 + 1})
+    assert (response.status_code, len(response.json()["warnings"])) == (202, 1)
 
 
 async def test_messages_never_show_among_the_events(
@@ -82,6 +116,8 @@ async def test_several_messages_are_sent_in_order_and_may_exceed_the_size_of_one
         (NEWS | {"to": ""}, 400, "addressee"),
         (NEWS | {"to": "0xnobody"}, 404, "0xnobody"),
         (NEWS | {"to": "0xnobody", "wait": 1}, 404, "0xnobody"),
+        (NEWS | {"topic": "_reply/1", "wait": 1}, 400, "for replies"),
+        (NEWS | {"wiat": 1}, 400, "`wait`"),
         (NEWS | {"wait": 0}, 400, "wait"),
         (NEWS | {"wait": None}, 400, "wait"),
         (NEWS | {"wait": LONGEST_WAIT + 1}, 400, "wait"),
@@ -130,7 +166,7 @@ async def test_a_query_streams_its_replies_until_its_time_is_over(
     asking = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
     await until(lambda: port.sent)
     [query] = port.sent
-    assert query == Outgoing("news", b"1", "", query.reply)
+    assert query == Outgoing("news", b"1", "", query.reply, timeout=300)
     port.listeners.deliver([Message("0xa", query.reply, b'"yes"', "0xme", "")])
     answer = await asking
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")

@@ -18,6 +18,8 @@ from gossip.api.serializers import StatsSerializer
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
 
+WARNING_REASONS: Final = ("rounded", "repeated_name")
+
 
 @extend_schema_field({"type": "boolean", "const": True})
 class TrueField(serializers.BooleanField):
@@ -66,6 +68,22 @@ def copies() -> serializers.IntegerField:
     return serializers.IntegerField(min_value=1, required=False, help_text=text)
 
 
+class WarningSerializer(serializers.Serializer[Any]):
+    """The node took a value, but not exactly as it was sent."""
+
+    key = serializers.CharField(required=False)
+    reason = serializers.ChoiceField(
+        WARNING_REASONS,
+        help_text="An integer beyond 2^53 was rounded, or an object had a name twice",
+    )
+    message = serializers.CharField()
+
+
+def warnings() -> Any:
+    """Return the field of a response that says how values were changed."""
+    return WarningSerializer(many=True, required=False)
+
+
 def _version(**kwargs: Any) -> serializers.IntegerField:
     return serializers.IntegerField(min_value=1, max_value=MAX_VERSION, **kwargs)
 
@@ -83,6 +101,10 @@ class ErrorSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
     key = serializers.CharField(required=False, help_text="The key for which a batch was refused")
+    reason = serializers.CharField(
+        required=False,
+        help_text="Why a write or read was refused, such as `condition`, `quota` or `damaged`",
+    )
 
 
 class NotReadySerializer(ErrorSerializer):
@@ -135,6 +157,7 @@ class WrittenSerializer(serializers.Serializer[Any]):
     version = _version()
     expiresAt = _version(required=False, help_text="Milliseconds since 1970, if there is a `ttl`")
     copies = copies()
+    warnings = warnings()
 
 
 class BatchSetSerializer(WriteOptionsSerializer):
@@ -226,7 +249,16 @@ class DeferredSerializer(serializers.Serializer[Any]):
     origin = serializers.CharField(allow_null=True)
 
 
-# Not a class: there, a field `data` would hide the property of that name.
+# Not classes: there, a field `data` would hide the property of that name.
+VALUE: Final = inline_serializer(
+    "ValueResponse",
+    {
+        "success": serializers.BooleanField(help_text="False only with GOSSIP_COMPAT_MISSING_200"),
+        "data": serializers.JSONField(required=False, help_text="The value, if `success` is true"),
+        "message": serializers.CharField(required=False, help_text="If `success` is false"),
+        "key": serializers.CharField(required=False),
+    },
+)
 STATE: Final = inline_serializer(
     "State",
     {

@@ -12,6 +12,7 @@ handler, which serves the admin.
 import asyncio
 from collections.abc import Awaitable
 from contextlib import suppress
+from functools import lru_cache, partial
 from io import BytesIO
 from typing import Any, Final
 
@@ -28,6 +29,7 @@ from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.middleware import Cors, HostCheck, LocalCheck, readable
 from gossip.api.parsers import MAX_BODY
 from gossip.api.permissions import guard_of
+from gossip.api.requests import ApiRequest
 from gossip.api.responses import failure
 from gossip.api.uploads import Budget, Upload
 from gossip.utils.asgi import Receive, Scope
@@ -37,6 +39,8 @@ MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 
 BODIES: Final = 32 * 1_048_576
 """Bytes of all bodies under way: more batches than get their turn in time (`gossip.api.turns`)."""
+PATHS: Final = 128
+"""Recent paths whose routes are remembered. A server takes none that is longer than 16 KiB."""
 _UPLOAD: Final = "gossip.upload"
 """The key in `META` by which the end of the chain finds the body."""
 RECEIVE: Final = "gossip.receive"
@@ -47,15 +51,18 @@ cancels no view then, so a long poll must watch it."""
 class ApiHandler(ASGIHandler):
     """An ASGI application for HTTP, whose views are coroutines. Create it once Django is set up."""
 
+    request_class = ApiRequest
+
     def __init__(self, urlconf: str | None = None) -> None:
         """`urlconf` replaces `ROOT_URLCONF`."""
         super().__init__()
         self._urlconf = urlconf
         self._budget = Budget(BODIES)
+        self._resolve = lru_cache(PATHS)(partial(resolve, urlconf=urlconf or settings.ROOT_URLCONF))
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
         """Put `MIDDLEWARE` of this module around the views."""
-        chain: Any = convert_exception_to_response(_call_view)
+        chain: Any = convert_exception_to_response(self._call_view)
         for middleware in reversed(MIDDLEWARE):
             with suppress(MiddlewareNotUsed):
                 chain = convert_exception_to_response(middleware(chain))
@@ -78,15 +85,36 @@ class ApiHandler(ASGIHandler):
             await (_send_while_connected(sending, receive) if response.streaming else sending)
 
     async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
-        set_script_prefix(get_script_prefix(scope))
-        # Django looks there for the views of errors as well.
-        set_urlconf(self._urlconf or settings.ROOT_URLCONF)
         request, _refusal = self.create_request(scope, upload.body)
         if request is None:
             return self._readable(scope, failure(400, "The query string is not valid UTF-8"))
+        # Each request is a task, which begins with Django's defaults for both.
+        if prefix := request.META["SCRIPT_NAME"]:
+            set_script_prefix(prefix)
+        if self._urlconf:
+            # Django looks there for the views of errors as well.
+            set_urlconf(self._urlconf)
         request.META[_UPLOAD] = upload
         request.META[RECEIVE] = receive
         response: HttpResponseBase = await self._chain(request)
+        return response
+
+    async def _call_view(self, request: HttpRequest) -> HttpResponseBase:
+        """Receive the body only for a request that has passed all checks of its head."""
+        upload: Upload = request.META[_UPLOAD]
+        if (refused := upload.too_large()) is not None:
+            return refused
+        found = request.resolver_match = self._resolve(request.path_info)
+        if (guard := guard_of(found.func)) is None:
+            return failure(403, "This route does not say which rights it needs")
+        # Whoever may only read must not use up the room for bodies.
+        has_body = request.method in {"POST", "PUT"}
+        # The view asks its guard again: the token may be revoked while the body arrives.
+        if has_body and (refused := guard.refusal(request)) is not None:
+            return refused
+        if (refused := await upload.read(keep=has_body)) is not None:
+            return refused
+        response: HttpResponseBase = await found.func(request, *found.args, **found.kwargs)
         return response
 
     def _readable(self, scope: Scope, response: HttpResponse) -> HttpResponseBase:
@@ -105,25 +133,6 @@ def _takes_many(scope: Scope) -> bool:
         return False
     path: str = scope["path"].removeprefix(get_script_prefix(scope).rstrip("/"))
     return path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"}
-
-
-async def _call_view(request: HttpRequest) -> HttpResponseBase:
-    """Receive the body only for a request that has passed all checks of its head."""
-    upload: Upload = request.META[_UPLOAD]
-    if (refused := upload.too_large()) is not None:
-        return refused
-    found = request.resolver_match = resolve(request.path_info)
-    if (guard := guard_of(found.func)) is None:
-        return failure(403, "This route does not say which rights it needs")
-    # Whoever may only read must not use up the room for bodies.
-    has_body = request.method in {"POST", "PUT"}
-    # The view asks its guard again: the token may be revoked while the body arrives.
-    if has_body and (refused := guard.refusal(request)) is not None:
-        return refused
-    if (refused := await upload.read(keep=has_body)) is not None:
-        return refused
-    response: HttpResponseBase = await found.func(request, *found.args, **found.kwargs)
-    return response
 
 
 async def _send_while_connected(sending: Awaitable[None], receive: Receive) -> None:

@@ -16,6 +16,7 @@ from django.http.response import HttpResponseBase
 from django.utils.cache import patch_vary_headers
 
 from gossip.api.responses import STALE, empty, failure
+from gossip.conf import NodeSettings
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
@@ -71,7 +72,7 @@ class HostCheck(_Middleware):
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         host = request.headers.get("Host")
-        if is_ours(host) or _reached_by_any_name(request):
+        if is_ours(host, settings.GOSSIP) or _reached_by_any_name(request):
             return await self.get_response(request)
         return failure(400, f"Host '{host}' is not ours: name it in GOSSIP_ALLOWED_HOSTS")
 
@@ -113,13 +114,13 @@ def is_local(request: HttpRequest) -> bool:
     return is_loopback_address(address) and not is_forwarded(request.headers)
 
 
-def is_ours(host: str | None) -> bool:
+def is_ours(host: str | None, node: NodeSettings) -> bool:
     """Whether the node answers to this `Host`."""
     if host is None:
         # Probes that speak HTTP/1.0 may send none; every browser does.
         return True
     named = _NAMED(host)
-    return named is not None and settings.GOSSIP.answers_to(named[1])
+    return named is not None and node.answers_to(named[1])
 
 
 def _reached_by_any_name(request: HttpRequest) -> bool:

@@ -17,7 +17,7 @@ import base64
 import binascii
 import hmac
 from collections.abc import Awaitable, Callable, Mapping
-from enum import Enum, auto
+from enum import StrEnum, auto
 from functools import wraps
 from typing import Any, Final, TypeAlias
 
@@ -44,7 +44,7 @@ page, and browsers would send it with requests from other sites."""
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
 
-class Need(Enum):
+class Need(StrEnum):
     """What a method of a route needs."""
 
     PROBE = auto()
@@ -61,6 +61,8 @@ class Need(Enum):
     TAGS = auto()
 
 
+_OPEN: Final = frozenset({Need.PROBE, Need.NOTHING})
+_UNSCOPED: Final = frozenset({Need.READ_ALL, Need.WRITE_ALL})
 _READS: Final = frozenset({Need.READ, Need.READ_ALL})
 _ONE_OF: Final[Mapping[Need, tuple[Right, ...]]] = {
     Need.WRITE: ("write",),
@@ -155,13 +157,13 @@ def demand_all(request: HttpRequest) -> None:
 
 
 def _admit(request: HttpRequest, need: Need, node: NodeSettings) -> Rights:
-    if need in {Need.PROBE, Need.NOTHING}:
+    if need in _OPEN:
         return UNLIMITED
     if need in _READS:
         rights = _reader(request, node)
     else:
         rights = _listener(request, node) if need is Need.LISTEN else _writer(request, node)
-    if need in {Need.READ_ALL, Need.WRITE_ALL}:
+    if need in _UNSCOPED:
         _unscoped(rights)
     if need in _ONE_OF and not any(map(rights.has, _ONE_OF[need])):
         raise OutOfScope(f"Token '{rights.name}' lacks the right `{_ONE_OF[need][0]}`")
@@ -232,7 +234,7 @@ def _admit_without_token(request: HttpRequest, node: NodeSettings) -> None:
         )
     if not is_loopback_address(request.META.get("REMOTE_ADDR", "")):
         raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
-    if not is_ours(request.headers.get("Host")):
+    if not is_ours(request.headers.get("Host"), node):
         # `HostCheck` has refused this already, unless a project has middleware of its own.
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
     if is_forwarded(request.headers):

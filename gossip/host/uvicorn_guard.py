@@ -27,6 +27,7 @@ class Guard:
     def __init__(self, application: Application) -> None:
         self._application = application
         self._starts = asyncio.Semaphore(STARTS)
+        self._started = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one request or one WebSocket."""
@@ -36,26 +37,54 @@ class Guard:
     async def _serve_request(
         self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send
     ) -> None:
+        head: Message | None = None
+
         async def respond(message: Message) -> None:
+            nonlocal head
             if message["type"] == "http.response.start":
-                date = _date_header(int(time.time()))
-                message = {**message, "headers": [date, _SERVER, *message.get("headers", ())]}
-                connection.streams_events = _EVENTS in message["headers"]
+                headers = [_date_header(int(time.time())), _SERVER, *message.get("headers", ())]
+                connection.streams_events = _EVENTS in headers
+                head = {**message, "headers": headers}
+                # A body of known length is at hand. That of a stream may take long.
+                if b"Content-Length" not in dict(headers):
+                    await send(head)
+                    head = None
             elif connection.in_body and not message.get("more_body"):
                 # The end of the response may close the socket. That would reset a client that still
                 # sends, and it would never read its 413. So discard the rest of the body first.
-                await send({**message, "more_body": True})
+                await send_body({**message, "more_body": True})
                 while (await receive()).get("more_body"):
                     pass
-                message = {"type": "http.response.body"}
-            await send(message)
+                await send({"type": "http.response.body"})
+            else:
+                await send_body(message)
+
+        async def send_body(message: Message) -> None:
+            nonlocal head
+            if head is None:
+                await send(message)
+                return
+            start, head = head, None
+            connection.output.cork()
+            try:
+                await send(start)
+                await send(message)
+            finally:
+                connection.output.uncork()
 
         if scope["method"] == "GET":
             await self._starts.acquire()
-            asyncio.get_running_loop().call_soon(self._starts.release)
+            if not self._started:
+                asyncio.get_running_loop().call_soon(self._end_turn)
+            self._started += 1
         await self._application(scope, receive, respond)
         # After an exception, uvicorn closes the connection.
         connection.answered()
+
+    def _end_turn(self) -> None:
+        for _ in range(self._started):
+            self._starts.release()
+        self._started = 0
 
     async def _serve_link(
         self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send

@@ -2,7 +2,7 @@
 
 httptools is the parser that makes a request cheap, but uvicorn gives it every byte that arrives. So
 a head may have any size, and pipelined requests pile up. `HttpProtocol` stands in front: it passes
-on one line or one body at a time, counts, and holds the next request back until the last one is
+on one head, line or body at a time, counts, and holds the next request back until the last one is
 answered. Only the parser decides what is valid and where a request ends.
 
 The classes override methods of asyncio's protocols and callbacks of httptools, and nothing else.
@@ -15,7 +15,7 @@ import ssl
 from contextlib import suppress
 from http import HTTPStatus
 from io import BytesIO
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
@@ -36,9 +36,48 @@ UNSENT_LIMIT: Final = 16_384
 PONGS_LIMIT: Final = 16_384
 """Bytes of pongs that may wait for a peer. An honest one sends a ping in 20 seconds."""
 
+_SHORT_HEAD: Final = re.compile(rb"(?:[^\r\n]++\r\n){1,100}\r\n")
 _OTHER_UPGRADE: Final = re.compile(rb"upgrade:(?!\s*websocket\s*$)", re.IGNORECASE)
 """`curl --http2` and Java's client offer `Upgrade: h2c`. httptools then skips the body, although
 uvicorn declines the offer. So the parser never sees this line."""
+
+
+class Corked:
+    """A transport that can join writes.
+
+    uvicorn writes head and body of a response apart. Each write is a system call and a packet, and
+    costs a seventh of a read.
+    """
+
+    def __init__(self, transport: asyncio.Transport) -> None:
+        self.inner = transport
+        self.is_closing = transport.is_closing
+        self._held: list[bytes] | None = None
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.inner, name)
+
+    def cork(self) -> None:
+        """Hold back what is written, until `uncork` or `close`."""
+        self._held = []
+
+    def uncork(self) -> None:
+        """Write what was held back."""
+        held, self._held = self._held, None
+        if held:
+            self.inner.write(b"".join(held))
+
+    def write(self, data: bytes) -> None:
+        """Write, or hold back."""
+        if self._held is None:
+            self.inner.write(data)
+        else:
+            self._held.append(data)
+
+    def close(self) -> None:
+        """Close behind all that was written."""
+        self.uncork()
+        self.inner.close()
 
 
 class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
@@ -84,7 +123,8 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     def _serve(self, transport: asyncio.Transport) -> None:
         self._transport, self._serving = transport, True
         transport.set_write_buffer_limits(UNSENT_LIMIT)
-        super().connection_made(transport)
+        self.output = Corked(transport)
+        super().connection_made(cast("asyncio.Transport", self.output))
         self._feed()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
@@ -136,10 +176,11 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self.sockets.mark_idle(self.socket)
 
     def _feed(self) -> None:
-        unread, self._unread = BytesIO(self._unread), b""
+        data, self._unread = self._unread, b""
+        unread = BytesIO(data)
         while self.in_body or not self._answering:
-            sized = self.in_body and self._body_left > 0
-            piece = unread.read(self._body_left) if sized else unread.readline()
+            size = self._body_left if self.in_body else self._plain_head(data, unread.tell())
+            piece = unread.read(size) if size > 0 else unread.readline()
             if not self.in_body and self._is_too_large(piece):
                 return
             if not piece or not (self.in_body or piece.endswith(b"\n")):
@@ -153,6 +194,11 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         self._unread = unread.read()
         if len(self._unread) > HEAD_LIMIT and self._transport.get_protocol() is self:
             self._transport.pause_reading()
+
+    def _plain_head(self, data: bytes, start: int) -> int:
+        """Return the size of a whole head at `start` whose lines need no checks; otherwise 0."""
+        found = None if self._head_size else _SHORT_HEAD.match(data, start, start + HEAD_LIMIT)
+        return 0 if found is None or b"upgrade" in found[0].lower() else len(found[0])
 
     def _parse(self, piece: bytes) -> None:
         self._head_size += len(piece)
@@ -225,12 +271,12 @@ class WebSocketProtocol(SharedReads, WebSocketsSansIOProtocol, asyncio.BufferedP
 
     def connection_made(self, transport: Any) -> None:
         """Start a deadline: uvicorn leaves a handshake unanswered if it cannot read it."""
-        self._transport: asyncio.Transport = transport
+        self._transport: asyncio.Transport = transport.inner
         # A link has asyncio's own limits, and the node's bounds.
         self._transport.set_write_buffer_limits()
         self._sockets.mark_flowing(self._socket)
         self._socket.set_deadline(REQUEST_TIMEOUT)
-        super().connection_made(transport)
+        super().connection_made(self._transport)
 
     def buffer_updated(self, nbytes: int) -> None:
         """Pass on what was read. Drop a peer that pings but does not read: its pongs pile up."""

@@ -25,6 +25,9 @@ Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 FRESH: Final = 2.0
 """Seconds for which the last report of the node counts as current."""
 
+_RENDERER: Final = JSONRenderer()
+_NEGOTIATOR: Final = FirstRenderer()
+
 
 def outside_transactions(view: Callable[..., Any]) -> Callable[..., Any]:
     """Exempt a view from `ATOMIC_REQUESTS` of a host project: it touches no database."""
@@ -83,6 +86,9 @@ class NodeView(APIView):
                 _tell_age(response)
         except EXPECTED as error:
             response = self.handle_exception(error)
+        # Without these cycles the request is freed at once, and not by the garbage collector.
+        self.request.parser_context = {}
+        vars(self).pop("head", None)
         if self.marked:
             listing = self.lists_keys and request.method in {"GET", "HEAD"}
             if word := mark(listing=listing):
@@ -97,6 +103,30 @@ class NodeView(APIView):
         self, _request: Request, *_args: Any, **_kwargs: Any
     ) -> HttpResponseBase:
         return empty(204, {"Allow": ", ".join(self.allowed_methods)})
+
+    def initialize_request(self, request: HttpRequest, *_args: Any, **_kwargs: Any) -> Request:
+        """Wrap the request, without parsers and authenticators."""
+        wrapped = Request(request, negotiator=_NEGOTIATOR)
+        # REST framework finds these too, but only after an exception at each use.
+        vars(wrapped).update(
+            method=request.method,
+            path=request.path,
+            headers=request.headers,
+            META=request.META,
+            read=request.read,
+            content_params=request.content_params,
+        )
+        if hasattr(request, "scope"):
+            vars(wrapped)["scope"] = request.scope
+        return wrapped
+
+    def perform_content_negotiation(
+        self,
+        request: Request,  # noqa: ARG002  (DRF's signature)
+        force: bool = False,  # noqa: ARG002
+    ) -> tuple[JSONRenderer, str]:
+        """Return the only renderer."""
+        return _RENDERER, _RENDERER.media_type
 
     def perform_authentication(self, request: Request) -> None:
         """Do nothing: users would need Django's apps for them."""

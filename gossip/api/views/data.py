@@ -157,8 +157,8 @@ def _written(written: Written[Entry], given: msgspec.Raw) -> HttpResponseBase:
 
 
 def _has_it(request: Request, tag: str) -> bool:
-    known = request.headers.get("If-None-Match", "")
-    return known.strip() == "*" or tag in conditions.tags(known)
+    known = request.headers.get("If-None-Match")
+    return known is not None and (known.strip() == "*" or tag in conditions.tags(known))
 
 
 def _value_member(entry: Entry) -> bytes:

@@ -13,7 +13,6 @@ import msgspec
 from django.http import HttpRequest
 from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
-from gossip.api import options
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
 from gossip.core.replica.values import depth_exceeds
 from gossip.core.spelling import suggestion
@@ -151,11 +150,6 @@ def explained(error: Exception, *shapes: type[msgspec.Struct]) -> str:
 def terms(request: HttpRequest) -> Terms:
     """Return the options of a write in the query."""
     return Terms(ttl=number(request.GET, "ttl"), if_version=number(request.GET, "ifVersion"))
-
-
-def refuse_options(request: HttpRequest) -> None:
-    """Refuse every option in the query."""
-    options.check(request, ())
 
 
 def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:

@@ -88,12 +88,16 @@ class Guard:
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
         """Return the answer if the request may not go on. Otherwise `rights_of` has its rights."""
-        node, need = settings.GOSSIP, self._needs.get(request.method or "")
+        node = settings.GOSSIP
         # The handler asks before the body, and the view after it. Meanwhile only the settings and
         # the file of tokens can change.
         guard, judged_by = request.META.get(_ADMITTED, (None, None))
         if guard is self and judged_by is node and not node.tokens_file:
             return None
+        return self._check(request, node)
+
+    def _check(self, request: HttpRequest, node: NodeSettings) -> HttpResponse | None:
+        need = self._needs.get(request.method or "")
         if node.local_http and need is not Need.PROBE and not is_local(request):
             return self._refuse(request, 403, NOT_LOCAL)
         if need is None:

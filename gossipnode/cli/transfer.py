@@ -191,8 +191,7 @@ def _common_prefix(first: str, last: str) -> str:
 
 
 def _has_reason(error: ClientError, reason: str) -> bool:
-    given = getattr(error, "reason", None)
-    return given == reason if given else _FORMER_TEXTS[reason] in str(error)
+    return error.reason == reason if error.reason else _FORMER_TEXTS[reason] in str(error)
 
 
 def _wrote_nothing(error: BaseException) -> bool:

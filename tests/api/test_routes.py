@@ -2,11 +2,12 @@
 
 import asyncio
 import hashlib
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler
 from django.http import HttpRequest, HttpResponse
 from django.test import override_settings
@@ -15,11 +16,13 @@ from django.urls import URLPattern, URLResolver, get_resolver, path, resolve
 from gossip.api.handler import ApiHandler
 from gossip.api.urls import served
 from gossip.api.views.base import NodeView
+from gossip.conf.tokens import tokens_file
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.fake_port import FakePort
+from tests.support.waiting import eventually
 
 SCOPES = {
     "empty": "",
@@ -210,3 +213,23 @@ async def test_a_route_that_does_not_say_what_it_needs_is_closed(port: FakePort)
     with override_settings(ROOT_URLCONF=__name__):
         assert (await ask(ApiHandler(), scope("GET", b"/silent"))).status == 405
         assert (await ask(ApiHandler(), scope("GET", b"/bare"))).status == 403
+
+
+@pytest.mark.parametrize("token", ["api", "write"])
+async def test_a_token_that_is_revoked_while_the_body_arrives_writes_nothing(
+    configure: Configure, port: FakePort, tokens: dict[str, Any], token: str
+) -> None:
+    client = configure(**(tokens if token == "write" else {"api_tokens": frozenset({"api"})}))
+
+    async def body() -> AsyncIterator[bytes]:
+        if file := tokens_file(settings.GOSSIP):
+            tokens["tokens_file"].write_text(table("another", ""))
+            eventually(lambda: file.find(b"write") is None)
+        else:
+            configure(api_tokens=frozenset({"another"}))
+        yield WRITE
+
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    response = await client.post("/gossip/data", content=body(), headers=headers)
+    assert response.status_code == 401
+    assert await port.get("shop/k") is None

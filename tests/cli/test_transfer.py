@@ -67,7 +67,7 @@ def test_an_import_names_the_keys_whose_values_change(
 def test_a_version_that_no_clock_reaches_is_a_bad_request(node: NodeProcess) -> None:
     with Client(url(node)) as client, pytest.raises(BadRequest, match="in milliseconds") as raised:
         client.merge([b'{"key":"late","value":1,"version":%d}' % 2**52])
-    assert raised.value.key == "late"
+    assert (raised.value.key, raised.value.reason) == ("late", "version")
 
 
 def test_an_export_merges_by_url_with_its_versions_deletes_and_expiries(

@@ -14,7 +14,7 @@ import msgspec
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.consul.base import DATACENTER, QueryView
+from gossip.consul.base import DATACENTER, QueryView, Unsupported
 from gossip.services import ChangeKind, MemberView
 
 _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
@@ -138,10 +138,12 @@ class NodesView(CatalogView):
 
 
 class MembersView(CatalogView):
-    # `consul members` names the segments, of which Consul's free edition has one.
     parameters: ClassVar = {"GET": {"segment"}}
 
     def render(self, members: list[MemberView]) -> object:
+        # `consul members` asks for all.
+        if self.request.GET.get("segment", "") not in {"", "_all"}:
+            raise Unsupported("network segments")
         return [_agent(member) for member in members]
 
 

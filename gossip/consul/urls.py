@@ -1,7 +1,4 @@
-"""The paths below `/v1/`. A standalone node serves them, and a site may include them:
-
-path("", include("gossip.consul.urls"))
-"""
+"""The paths below `/v1/`. A standalone node serves them, and a site may include this module."""
 
 from typing import Final
 

@@ -120,6 +120,7 @@ async def test_a_browser_does_not_run_a_raw_value(client: httpx.AsyncClient) -> 
         ("GET health/service/a?filter=x", {}, 501),
         ("GET health/service/a?passing=maybe", {}, 400),
         ("GET agent/members?wan=1", {}, 501),
+        ("GET agent/members?segment=a", {}, 501),
         ("PUT txn", {}, 501),
         ("GET a%0Ab", {}, 501),
     ],

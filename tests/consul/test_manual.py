@@ -5,6 +5,7 @@ import shlex
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
@@ -47,7 +48,9 @@ class Stage:
         self.cluster = stack.enter_context(Cluster(directory, 3))
         self.ports = {f"300{n}": node.port for n, node in enumerate(self.cluster, 1)}
         self.ports |= {"8000": free_port(), "8080": self.shop(FIRST)}
-        for text in re.findall(r"^```\w+\n(# .*?)^```$", (ROOT / PAGE).read_text(), re.M | re.S):
+        for text in re.findall(
+            r"^```\w+\n(# .*?)^```$", (ROOT / PAGE).read_text(), re.MULTILINE | re.DOTALL
+        ):
             (directory / text.split()[1]).write_text(self.local(text))
 
     def local(self, text: str) -> str:
@@ -116,7 +119,9 @@ def test_a_new_instance_gets_requests_until_its_node_is_killed(stage: Stage) -> 
 
     # The instance itself lives on: only the catalog can keep requests from it.
     stage.cluster.nodes[2].kill()
+    killed = time.monotonic()
     eventually(lambda: stage.greetings() == {FIRST}, within=2)
+    print(f"Traefik dropped the instance after {time.monotonic() - killed:.2f} s")
     eventually(lambda: address not in rendered.read_text())
 
 

@@ -22,7 +22,9 @@ INDEX = "X-Consul-Index"
 
 
 def watching(client: Client) -> int:
-    [count] = re.findall(r"^gossip_watchers (\d+)", client.get("/metrics").body.decode(), re.M)
+    [count] = re.findall(
+        r"^gossip_watchers (\d+)", client.get("/metrics").body.decode(), re.MULTILINE
+    )
     return int(count)
 
 
@@ -77,6 +79,15 @@ def test_an_index_holds_at_another_node_and_after_a_restart(cluster: Cluster) ->
     with waiting(first.client, "/v1/kv/b/?recurse") as [sock]:
         assert first.stop() == 0
         assert response(sock)[0] == 503
+
+    def first_index() -> str | None:
+        with suppress(OSError):
+            return first.client.get("/v1/health/service/shop").headers.get(INDEX)
+        return None
+
+    # Not even its first response lacks the instance.
+    first.start()
+    assert eventually(first_index, pause=0.001) == indexes(second)[-1]
     cluster.revive()
     assert indexes(first) == indexes(second)
 

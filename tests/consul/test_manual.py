@@ -5,7 +5,6 @@ import shlex
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
@@ -119,9 +118,7 @@ def test_a_new_instance_gets_requests_until_its_node_is_killed(stage: Stage) -> 
 
     # The instance itself lives on: only the catalog can keep requests from it.
     stage.cluster.nodes[2].kill()
-    killed = time.monotonic()
     eventually(lambda: stage.greetings() == {FIRST}, within=2)
-    print(f"Traefik dropped the instance after {time.monotonic() - killed:.2f} s")
     eventually(lambda: address not in rendered.read_text())
 
 

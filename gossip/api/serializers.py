@@ -19,6 +19,7 @@ from rest_framework.request import Request
 from gossip.api.events import HEARTBEAT
 from gossip.api.fields import (
     CountField,
+    FlagParameter,
     PositiveParameter,
     RawObjectField,
     TextParameter,
@@ -70,6 +71,7 @@ class StreamQuerySerializer(QuerySerializer):
         default=int(HEARTBEAT),
         help_text=f"Seconds of silence before a comment is sent, and never over {HEARTBEAT:.0f}",
     )
+    beats = FlagParameter(help_text="Send each such comment also as an event `heartbeat`")
 
     def validate_heartbeat(self, seconds: int) -> float:
         return min(seconds, HEARTBEAT)
@@ -88,6 +90,15 @@ class EventsQuerySerializer(StreamQuerySerializer):
     )
     prefix = TextParameter(help_text="Only keys that begin with this; members are not filtered")
     key = TextParameter(default=None, help_text="Only exactly this key; members are not filtered")
+    current = FlagParameter(
+        help_text="Begin with the present entries and `synced`, unless the stream resumes"
+    )
+
+    def read(self, request: Request) -> dict[str, Any]:
+        query = super().read(request)
+        if query["current"] and ChangeKind.DATA_SET not in query["types"]:
+            raise serializers.ValidationError({"types": ["must list data_set for `current`"]})
+        return query
 
     def validate_types(self, text: str) -> frozenset[ChangeKind]:
         try:

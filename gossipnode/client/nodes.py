@@ -4,7 +4,7 @@ Theory of operation. A node is sound while it responds without the mark `Gossip-
 leaves a node in doubt for a sound one, and returns to the first URL, which has its tags and
 conditions, once that has been sound for a while. It learns this from ordinary responses and
 heartbeats, and from probes. It has no thread of its own, so it sends the probes that are due before
-a request, and between two parts of a stream. A client at a sound first node sends none.
+a request, and between two parts of a stream.
 """
 
 import math
@@ -140,16 +140,17 @@ class Nodes:
             other = min(others, key=lambda each: self._conditions[each].next_probe, default=None)
             if other is None or self._conditions[other].next_probe > now:
                 return
-            # Other threads and tasks need not send the same probe.
-            self._conditions[other].next_probe = now + PROBE_INTERVAL
-            yield Probe(self, other)
+            yield self._probe(other)
             if self.better(node, listing=listing) != node:
                 return
 
-    def stream_probes(self, node: int) -> Iterator["Probe"]:
-        """The same for a stream. A busy one has no heartbeats, so its own node is probed too."""
+    def all_probes(self, node: int) -> Iterator["Probe"]:
+        """The same, and first one for this node if nothing has come from it lately.
+
+        A busy stream has no heartbeats, and the mark on the response to a write comes too late.
+        """
         if self.count > 1 and self.clock() > self._conditions[node].next_probe + PROBE_INTERVAL:
-            yield Probe(self, node)
+            yield self._probe(node)
         yield from self.probes(node)
 
     def better(self, node: int, *, listing: bool = False) -> int:
@@ -170,6 +171,11 @@ class Nodes:
         is_overdue = now - self._conditions[FIRST].sound_since > LONGEST_HOLD_DOWN
         if current.is_in_doubt() or is_overdue or now - self._written_at >= REPLICATION:
             self._preferred = self.better(self._preferred)
+
+    def _probe(self, node: int) -> "Probe":
+        # Other threads and tasks need not send the same probe.
+        self._conditions[node].next_probe = self.clock() + PROBE_INTERVAL
+        return Probe(self, node)
 
     def _alternatives(self, node: int, *, listing: bool) -> list[int]:
         is_in_doubt = self._conditions[node].is_in_doubt(listing=listing)

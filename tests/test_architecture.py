@@ -32,7 +32,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "cache": {"core", "services"},
     "layer": {"core", "rpc", "services", "utils"},
     "background": {"core", "runtime", "utils"},
-    "signals": {"background", "core", "runtime", "services"},
+    "signals": {"background", "core", "services"},
     "testing": {"core", "runtime", "services"},
     "testing_plugin": {"testing"},
     "api": {"conf", "core", "formats", "services", "utils"},

@@ -47,7 +47,9 @@ class Stage:
         self.cluster = stack.enter_context(Cluster(directory, 3))
         self.ports = {f"300{n}": node.port for n, node in enumerate(self.cluster, 1)}
         self.ports |= {"8000": free_port(), "8080": self.shop(FIRST)}
-        for text in re.findall(r"^```\w+\n(# .*?)^```$", (ROOT / PAGE).read_text(), re.M | re.S):
+        for text in re.findall(
+            r"^```\w+\n(# .*?)^```$", (ROOT / PAGE).read_text(), re.MULTILINE | re.DOTALL
+        ):
             (directory / text.split()[1]).write_text(self.local(text))
 
     def local(self, text: str) -> str:

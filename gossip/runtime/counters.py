@@ -11,9 +11,11 @@ engine has begun. Two checks exclude that, and neither depends on a thread of th
 Only Linux has this. The memory is no file in the data directory, whose disk may be full or frozen.
 """
 
+import fcntl
 import mmap
 import os
 import secrets
+import struct
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -33,6 +35,9 @@ _UNTIL: Final = SLOTS + 1
 _BYTES: Final = 8 * (SLOTS + 2)
 _LONGEST: Final = 3_600.0
 """Seconds that stand for a right without an end. Every call of a reader renews them."""
+_WRITE_LOCK: Final = struct.pack("h", fcntl.F_WRLCK)
+_WHOLE_FILE: Final = _WRITE_LOCK.ljust(64, b"\0")
+"""A `struct flock` of Linux, which begins with the type of the lock on every processor."""
 
 
 class Location(msgspec.Struct, frozen=True, array_like=True):
@@ -131,10 +136,9 @@ class CounterReader:
     @property
     def valid(self) -> bool:
         """Whether the engine that counts here is still the only one."""
+        # `os.lockf` would say the same by an exception, which takes three times as long.
         try:
-            os.lockf(self._descriptor, os.F_TEST, 0)
-        except (BlockingIOError, PermissionError):
-            return monotonic_ns() < self._numbers[_UNTIL]
+            holder = fcntl.fcntl(self._descriptor, fcntl.F_GETLK, _WHOLE_FILE)
         except OSError:
             return False
-        return False
+        return holder.startswith(_WRITE_LOCK) and monotonic_ns() < self._numbers[_UNTIL]

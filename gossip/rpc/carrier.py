@@ -99,7 +99,7 @@ class Carrier:
         while True:
             table = msgspec.msgpack.decode(await connection.recv(decode=False), type=TagTable)
             self._check_stall()
-            if self._connection is None:
+            if self._connection is not connection:
                 return
             if table.revision[0] != self._table.revision[0]:
                 _log.info("carrying_tags", epoch=table.revision[0])

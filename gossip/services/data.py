@@ -4,7 +4,7 @@ import asyncio
 import reprlib
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
-from typing import cast
+from typing import Any, cast
 
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.events import Copies
@@ -17,7 +17,7 @@ from gossip.services.asking import read, reading_port, refuse_own_loop, serving_
 from gossip.services.checks import checked_copies, checked_key, lifetime, value_text
 from gossip.services.errors import UnknownKey
 
-_SEVERAL = AbstractSet | list | tuple
+_SEVERAL = (AbstractSet, list, tuple)
 """Not a text, in which `in` would find a part of a tag; nor an iterator, which is read once."""
 
 
@@ -159,7 +159,7 @@ def checked_condition(only_if: object) -> Condition | None:
     """
     if only_if is None:
         return None
-    parts = only_if.parts if isinstance(only_if, All) else (only_if,)
+    parts: Any = only_if.parts if isinstance(only_if, All) else (only_if,)
     if not isinstance(parts, _SEVERAL) or not all(map(_is_simple, parts)):
         raise EntryFault(
             "condition",
@@ -170,11 +170,11 @@ def checked_condition(only_if: object) -> Condition | None:
 
 
 def _is_simple(condition: object) -> bool:
-    match condition:
-        case AtVersion(version):
-            return isinstance(version, int) and not isinstance(version, bool)
-        case OneOf(tags):
-            return isinstance(tags, _SEVERAL) and all(isinstance(tag, str) for tag in tags)
+    if isinstance(condition, AtVersion):
+        return type(condition.version) is int
+    if isinstance(condition, OneOf):
+        tags: object = condition.tags
+        return isinstance(tags, _SEVERAL) and all(isinstance(tag, str) for tag in tags)
     return isinstance(condition, Absent | Present)
 
 

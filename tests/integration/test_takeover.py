@@ -142,5 +142,7 @@ def test_streams_end_within_seconds_when_the_worker_is_frozen(
             streams.append(client.getresponse())
             assert streams[-1].status == 200
         processes.first.pause()
+        began = time.monotonic()
         for stream in streams:
             assert b'"reason":"lost"' in stream.read()
+        assert time.monotonic() - began < 10

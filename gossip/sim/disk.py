@@ -46,7 +46,7 @@ class Disk(msgspec.Struct):
     def damage(self, key: str, rng: random.Random) -> None:
         """Flip one bit in the version or the value of this row. Its stored hashes stay."""
         entry = self.entries[key]
-        entry = replace(entry, _hash=entry.hash)
+        entry = replace(entry, _hashes=entry.hashes())
         if entry.value is None or rng.random() < 0.5:
             self.entries[key] = replace(entry, version=entry.version ^ 1 << rng.randrange(48))
         else:
@@ -57,7 +57,7 @@ class Disk(msgspec.Struct):
     def load(self) -> tuple[Entry, ...]:
         """Move the damaged rows aside, and return the sound ones."""
         for key, entry in list(self.entries.items()):
-            if replace(entry, _value_hash=None, _hash=None).hash != entry.hash:
+            if replace(entry, _hashes=None).hash != entry.hash:
                 del self.entries[key]
                 self.damaged.add(key)
         return tuple(self.entries.values())

@@ -56,6 +56,10 @@ class Backlog:
     def __len__(self) -> int:
         return self._waiting.size + (self._standing is not None)
 
+    def __bool__(self) -> bool:
+        # The journal asks for each entry, and `len` is slow.
+        return bool(self._waiting.entries) or len(self) > 0
+
     def add_entry(self, entry: Entry) -> None:
         """Queue the current entry of its key."""
         self._waiting.entries[entry.key] = entry

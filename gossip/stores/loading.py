@@ -31,6 +31,8 @@ log = get_logger()
 
 BATCH = 1_000
 """Most entries loaded at a time, so that the caller can pause in between."""
+AT_START = 5_000
+"""The same at a start, when no client waits: each step opens a connection."""
 
 
 class Life(NamedTuple):
@@ -43,7 +45,9 @@ class Life(NamedTuple):
     standing: Standing
 
 
-def restore_entries(batch: int = BATCH, *, alias: str = "default") -> Iterator[tuple[Entry, ...]]:
+def restore_entries(
+    batch: int = AT_START, *, alias: str = "default"
+) -> Iterator[tuple[Entry, ...]]:
     """Yield all sound entries in any order, and move damaged rows aside. For a start."""
     with _reading(alias), transaction.atomic(using=alias, durable=True):
         mend_index(alias)

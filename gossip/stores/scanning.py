@@ -7,7 +7,7 @@ from functools import partial
 from operator import length_hint
 from typing import Any, Final
 
-from django.db import connections
+from django.db import OperationalError, connections
 
 from gossip.columns import escaped, unescaped
 from gossip.core.replica.steps import BULK_BYTES, first_step
@@ -54,9 +54,20 @@ def select_rows(
     connection = connections[alias]
     with connection.cursor() as cursor:
         if connection.vendor == "sqlite":
-            with _leniently(connection.connection):
+
+            def step() -> list[Placed]:
                 cursor.execute(f"SELECT rowid, {_COLUMNS} FROM {table} {clauses}", parameters)  # noqa: S608
                 return [(row[0], row[1:]) for row in first_step(iter(cursor), most, size, _length)]
+
+            try:
+                return step()
+            except OperationalError as error:
+                # SQLite's errors have a code. The driver's own means a text that is not UTF-8.
+                if hasattr(error.__cause__, "sqlite_errorcode"):
+                    raise
+            # Only now, because this way is much slower.
+            with _leniently(connection.connection):
+                return step()
         stored = [escaped(each) if isinstance(each, str) else each for each in parameters]
         cursor.execute(_ON_SERVER.format(table=table, clauses=clauses), [*stored, most, size])
         return [_from_server(*row) for row in cursor.fetchall()]
@@ -105,8 +116,7 @@ def _leniently(driver: sqlite3.Connection) -> Iterator[None]:
 
 def _length(placed: Sequence[Any]) -> int:
     """Return the length of key and value, which in a damaged row may be numbers."""
-    _, key, _, value, *_ = placed
-    return length_hint(key) + length_hint(value)
+    return length_hint(placed[1]) + length_hint(placed[3])
 
 
 def _from_server(place: str, *row: Any) -> Placed:

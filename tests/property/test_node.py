@@ -263,7 +263,7 @@ class NodeMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         state = self.subject.node._replica.share.state
-        hashes = [msgspec.structs.replace(entry, _hash=None).hash for entry in state.entries()]
+        hashes = [msgspec.structs.replace(entry, _hashes=None).hash for entry in state.entries()]
         assert state.root.equals(Root(len(hashes), f"{sum(hashes) % MODULUS:x}"))
 
 

@@ -11,7 +11,7 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH
 from tests.simulation.asking import denied, reasons, value, words
 
-LARGE = b'"%b"' % (b"x" * 9_000)
+LARGE = b'"%b"' % (b"x" * 8_560)
 QUOTA = 100_000
 """Room for ten values of `LARGE`."""
 KEYS = [f"key {number}" for number in range(30)]
@@ -132,11 +132,11 @@ def test_deleting_the_keys_that_filled_the_quota_makes_room_and_drops_no_tombsto
 
     first = fill("first")
     write_all(cluster, "n000", first, None)
-    assert (len(first), words(host)) == (164, [])
+    assert (len(first), words(host)) == (196, [])
     second = fill("second")
-    assert len(second) == 82
-    assert "164 remembered deletes" in reasons(host)[0]
+    assert len(second) == 98
+    assert "196 remembered deletes" in reasons(host)[0]
     assert all(each.node.get(key) for key in first for each in cluster.up)
     cluster.run(grace + 20)
-    assert len(second + fill("third")) == 164
+    assert len(second + fill("third")) == 196
     assert cluster.equal()

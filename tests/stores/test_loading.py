@@ -31,7 +31,7 @@ def test_tombstones_are_loaded_with_their_stored_hash(either: str) -> None:
     upsert_entries(either, [Entry("gone", 2, None, timestamp=5, origin="me")])
     ((gone,),) = load_entries(alias=either)
     assert gone.deleted
-    assert (gone._value_hash, gone._hash) == (b"", Entry("gone", 2, None).hash)
+    assert gone._hashes == Entry("gone", 2, None).hashes()
 
 
 def test_a_different_thread_may_load_each_batch(either: str) -> None:

@@ -1,4 +1,5 @@
 from itertools import permutations
+from random import Random
 
 import pytest
 from hypothesis import given
@@ -49,7 +50,7 @@ def stored(alias: str) -> list[Entry]:
 def test_an_entry_comes_back_from_its_row_unchanged_and_with_its_hashes(entry: Entry) -> None:
     back = entry_from_row((*entry_to_row(entry), None))
     assert (back, back.timestamp, back.origin) == (entry, entry.timestamp, entry.origin)
-    assert (back._value_hash, back._hash) == (entry.value_hash, entry.hash)
+    assert back._hashes == entry.hashes()
 
 
 @pytest.mark.parametrize(
@@ -65,7 +66,10 @@ def test_keys_are_stored_byte_for_byte(either: str, key: str) -> None:
 def test_the_greater_of_two_entries_stays_whichever_comes_first(either: str) -> None:
     pairs = list(permutations(range(len(ASCENDING)), 2))
     keyed = [
-        [replace(ASCENDING[place], key=f"{first}-{second}") for place in (first, second)]
+        [
+            replace(ASCENDING[place], key=f"{first}-{second}", _hashes=None)
+            for place in (first, second)
+        ]
         for first, second in pairs
     ]
     upsert_entries(either, [first for first, _ in keyed])
@@ -74,6 +78,25 @@ def test_the_greater_of_two_entries_stays_whichever_comes_first(either: str) -> 
         f"{first}-{second}": keyed[number][second > first]
         for number, (first, second) in enumerate(pairs)
     }
+
+
+def test_entries_stored_at_once_end_like_those_stored_one_by_one(either: str) -> None:
+    rng = Random(1)
+    chosen = [(rng.choice(ASCENDING), rng.randrange(60), time) for time in range(350)]
+
+    def under(prefix: str) -> list[Entry]:
+        return [
+            replace(entry, key=f"{prefix}{number}", timestamp=time, _hashes=None)
+            for entry, number, time in chosen
+        ]
+
+    def rows(prefix: str) -> list[tuple[object, ...]]:
+        found = (entry for entry in stored(either) if entry.key.startswith(prefix))
+        return [(entry.key[1:], entry.rank, entry.timestamp) for entry in found]
+
+    singly = sum(upsert_entries(either, [entry]) for entry in under("a"))
+    assert upsert_entries(either, under("b")) == singly
+    assert rows("b") == rows("a")
 
 
 def test_equal_versions_are_decided_by_the_value_hash(either: str) -> None:

@@ -29,8 +29,7 @@ class _Waiting(msgspec.Struct):
     bytes: int = 0
 
     def remove(self, key: str) -> None:
-        if key in self.entries:
-            self.bytes -= len(self.entries.pop(key)[2])
+        self.bytes -= len(self.entries.pop(key)[2])
 
 
 class Outbox:
@@ -51,7 +50,8 @@ class Outbox:
         item = entry, hops, text or encode_entry(entry)
         for link in links:
             waiting = self._waiting[link]
-            waiting.remove(entry.key)
+            if entry.key in waiting.entries:
+                waiting.remove(entry.key)
             waiting.entries[entry.key] = item
             waiting.bytes += len(item[2])
 

@@ -77,11 +77,9 @@ def text(value: object, most: int) -> str:
 
 def integer(value: object) -> int | None:
     """An integer in 1 … 2^53 - 1 as JavaScript writes it: never a boolean, never text."""
-    if isinstance(value, float) and value.is_integer():
-        value = int(value)
-    if type(value) is int and 1 <= value <= MAX_VERSION:
-        return value
-    return None
+    if type(value) is int:
+        return value if 1 <= value <= MAX_VERSION else None
+    return integer(int(value)) if isinstance(value, float) and value.is_integer() else None
 
 
 def ttl(value: object) -> int | None:

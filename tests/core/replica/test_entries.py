@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from gossip.core.replica.entries import MAX_VERSION, Entry, restored
+from gossip.core.replica.entries import MAX_VERSION, Entry
 
 VECTORS: list[dict[str, Any]] = json.loads(
     (Path(__file__).parents[2] / "vectors" / "values.json").read_text()
@@ -77,12 +77,6 @@ def test_null_is_an_ordinary_value() -> None:
     assert not entry(value=b"null").deleted
     assert entry(value=None).deleted
     assert entry(value=None).value_hash == b""
-
-
-def test_an_entry_from_the_store_keeps_the_hashes_stored_with_it() -> None:
-    loaded = restored("k", 5, b"1", None, 7, "0xa", b"stored", 42)
-    assert (loaded.value_hash, loaded.hash) == (b"stored", 42)
-    assert (loaded.timestamp, loaded.origin) == (7, "0xa")
 
 
 def test_equal_entries_do_not_differ() -> None:

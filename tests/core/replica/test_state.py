@@ -51,7 +51,7 @@ def test_the_root_counts_all_changes(size: int) -> None:
 def test_changes_do_not_pile_up_until_somebody_asks_for_the_root() -> None:
     entries = [Entry(f"{number}", 1, b"1") for number in range(5_000)]
     holding(*entries)
-    assert sum(each._hash is None for each in entries) < 600
+    assert sum(each._hashes is None for each in entries) < 600
 
 
 def test_the_size_follows_what_is_held() -> None:
@@ -59,6 +59,6 @@ def test_the_size_follows_what_is_held() -> None:
     large = state.size
     tombstone = entry("k", 2, None)
     state.merge(tombstone)
-    assert 0 < state.size == large - 5_000
+    assert 0 < state.size == large - 5_000 - 5_000 // 16
     state.forget(tombstone)
     assert state.size == 0

@@ -12,8 +12,7 @@ ENTRIES = [Entry(f"key {number}", 1, b"1") for number in range(300)]
 
 def summary(*entries: Entry) -> Summary:
     counted = Summary()
-    for entry in entries:
-        counted.replace(None, entry)
+    counted.add(entries)
     return counted
 
 
@@ -24,7 +23,8 @@ def test_a_summary_after_many_writes_equals_a_fresh_one(writes: list[tuple[str, 
     for key, version in writes:
         entry = Entry(key, version, b"1")
         if entry.supersedes(held.get(key)):
-            counted.replace(held.get(key), entry)
+            counted.remove([held[key]] if key in held else [])
+            counted.add([entry])
             held[key] = entry
     fresh = summary(*held.values())
     assert counted.count == len(held)
@@ -43,7 +43,8 @@ def test_all_versions_of_a_key_share_a_part() -> None:
 def test_a_sketch_shows_which_parts_differ() -> None:
     counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
     before = counted.sketch()
-    counted.replace(ENTRIES[7], changed)
+    counted.remove([ENTRIES[7]])
+    counted.add([changed])
     cells = enumerate(zip(before, counted.sketch(), strict=True))
     assert [part for part, (one, two) in cells if one != two] == [part_of(element_of(changed))]
 
@@ -52,7 +53,8 @@ def test_the_sketch_of_a_part_shows_which_range_differs() -> None:
     counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
     part = bytes([part_of(element_of(changed))])
     before = counted.sketch(part)
-    counted.replace(ENTRIES[7], changed)
+    counted.remove([ENTRIES[7]])
+    counted.add([changed])
     differing = [
         number
         for number, one, two in zip(ranges_of(part), before, counted.sketch(part), strict=True)
@@ -70,3 +72,14 @@ def test_elements_come_in_order_from_any_start() -> None:
     assert behind == everything[100:]
     some = [element for element, _ in counted.elements([9 << 8, 3 << 8, 9 << 8])]
     assert some == [element for element in everything if part_of(element) in {3, 9}]
+
+
+def test_an_element_is_told_from_the_same_bytes_of_other_keys() -> None:
+    def having(key: str, element: bytes) -> Entry:
+        return Entry(key, 1, b"1", _hashes=element[:2] + bytes(2) + element[2:])
+
+    others = having("ends", b"a000aaaa"), having("begins", b"aaaa0000"), having("twin", b"a" * 8)
+    removed = having("removed", b"a" * 8)
+    counted = summary(*others, removed)
+    counted.remove([removed])
+    assert list(counted.elements(ALL)) == list(summary(*others).elements(ALL))

@@ -9,8 +9,10 @@ import pytest
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
-from gossip.core.replica.entries import Entry, restored
+from gossip.core.replica.entries import Entry
 from gossip.core.replica.values import canonical, depth_exceeds, normalise, parse, respelled
+from gossip.stores.checking import entry_from_row
+from gossip.stores.rows import entry_to_row
 
 LIMITS = Limits()
 VECTORS: list[dict[str, str]] = json.loads(
@@ -59,7 +61,7 @@ def test_numbers_stored_by_an_earlier_version_are_rewritten_with_the_same_hash(
     stored: bytes, today: bytes
 ) -> None:
     assert respelled(stored) == today
-    assert restored("k", 5, stored, None, 5, None, b"", 0).value == today
+    assert entry_from_row((*entry_to_row(Entry("k", 5, stored)), None)).value == today
     # So older and newer nodes agree on what is equal, and repair nothing.
     earlier, later = Entry("k", 5, stored), Entry("k", 5, today)
     assert (earlier, earlier.hash, earlier.tag) == (later, later.hash, later.tag)

@@ -1,0 +1,45 @@
+"""The estimate of an entry's memory, beside the truth and beside that of release 0.2."""
+
+import subprocess
+import sys
+
+import pytest
+
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.state import size_of
+from tests.support.process import ROOT
+
+# A new process has no free memory that would hide the growth.
+FILL = """
+import os, sys
+from gossip.core.limits import Limits
+from gossip.core.replica.state import StateMap
+from gossip.core.wire.decoding import decode_entry
+
+def resident():
+    with open("/proc/self/statm") as file:
+        return int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+count, length = map(int, sys.argv[1:])
+line = b'{"key":"key/%d","version":1700000000000,"origin":"%b","value":{"text": "%b"}}'
+state, limits, before = StateMap(), Limits(), resident()
+for number in range(count):
+    state.merge(decode_entry(line % (number, b"n" * 66, b"x" * length), limits))
+assert state.root.n == count
+print((resident() - before) / state.size)
+"""
+
+
+@pytest.mark.parametrize(
+    ("count", "length"), [(22_000, 10), (10_000, 1_000), (3_000, 10_000), (400, 130_000)]
+)
+def test_the_estimate_is_a_little_above_the_resident_memory(count: int, length: int) -> None:
+    command = [sys.executable, "-c", FILL, str(count), str(length)]
+    assert 0.7 < float(subprocess.check_output(command, cwd=ROOT)) <= 1
+
+
+@pytest.mark.parametrize("length", [0, 1, 1_600, Limits().value])
+def test_this_release_and_the_last_take_from_each_other_what_fits_the_quota(length: int) -> None:
+    ours, theirs = size_of(Entry("k", 1, b"1" * length or None)), 600 + 1 + length
+    assert max(ours / theirs, theirs / ours) < 1.25

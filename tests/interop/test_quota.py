@@ -1,0 +1,45 @@
+"""Release 0.2.0 estimates the size of the state differently, and shares a quota all the same."""
+
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from gossipnode.client import Client, StateFull, Write
+from tests.support.cluster import Cluster
+from tests.support.process import NodeProcess
+from tests.support.released import UNENCRYPTED, checkout, run_from
+
+pytestmark = pytest.mark.full
+
+
+def fill(node: NodeProcess, value: str) -> int:
+    with Client(f"http://127.0.0.1:{node.port}") as client, suppress(StateFull):
+        for step in count():
+            client.batch(Write(f"{step}/{number}", value) for number in range(3))
+    return step * 3
+
+
+@pytest.mark.parametrize(
+    ("filled_by", "value"), [("old", "x" * 5_000), ("new", "x")], ids=["large", "small"]
+)
+def test_a_state_that_fills_one_release_is_whole_on_both_and_after_the_upgrade(
+    tmp_path: Path, filled_by: str, value: str
+) -> None:
+    cluster = Cluster(tmp_path, 2, settings={"GOSSIP_MAX_STATE_BYTES": "400000"})
+    old, new = cluster
+    run_from(old, checkout(tmp_path / "released", UNENCRYPTED))
+    with cluster:
+        written = fill(old if filled_by == "old" else new, value)
+        assert len(cluster.wait_equal()) == written > 0
+        # The other release counts this state as more than the quota.
+        assert max(client.stats()["stateBytes"] for client in cluster.clients) > 400_000
+
+        for node in cluster:
+            node.stop()
+        new.forget()
+        run_from(old, None)
+        cluster.revive()
+        assert len(cluster.wait_equal()) == written
+        assert old.client.request("DELETE", "/gossip/data/0%2F0").status == 200

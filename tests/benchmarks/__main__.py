@@ -28,6 +28,7 @@ from tests.benchmarks import (
     three_nodes,
     throughput,
     twenty,
+    wsgi_reads,
 )
 from tests.benchmarks.case import Values
 from tests.benchmarks.record import Record, measured_revision
@@ -48,6 +49,7 @@ CASES = {
     "cost": cost.CASE,
     "large": large.CASE,
     "caches": caches.CASE,
+    "wsgi_reads": wsgi_reads.CASE,
     "mixed": mixed.CASE,
 }
 

@@ -125,7 +125,7 @@ def test_a_full_node_refuses_growth_and_opens_a_state_beyond_its_quota(make: Mak
     assert (refused.status, "GOSSIP_MAX_STATE_BYTES" in refused.json["message"]) == (507, True)
     assert client.health()["reasons"][0].startswith("quota: ")
     assert client.post("k0", "y" * 100_000).status == 201
-    assert [client.delete(f"k{number}").status for number in range(10)] == [200] * 10
+    assert [client.delete(f"k{number}").status for number in range(11)] == [200] * 11
     assert client.post("new", 1).status == 201
     assert client.health()["reasons"] == []
 

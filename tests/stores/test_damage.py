@@ -233,10 +233,10 @@ async def test_a_reader_without_a_worker_neither_shows_nor_denies_a_damaged_key(
     if moved:
         await asyncio.to_thread(start, either)
     with closing(StoredEntries(either)) as stored:
-        for read in (stored.get("k"), listed(stored), listed(stored, "k")):
+        for read in (stored.get_many(["k"]), listed(stored), listed(stored, "k")):
             with pytest.raises(Unavailable, match="damaged"):
                 await read
-        assert (await stored.get("a"), await stored.get("absent")) == (A, None)
+        assert await stored.get_many(["a", "absent"]) == [A, None]
         assert (await listed(stored, "a"), await listed(stored, after="k")) == ([A], [Z])
 
 
@@ -249,8 +249,8 @@ async def test_a_reader_without_a_worker_denies_no_key_while_the_store_is_not_co
 
     await asyncio.to_thread(fill)
     with closing(StoredEntries(either)) as stored:
-        assert await stored.get("a") == A
-        for read in (stored.get("absent"), listed(stored), listed(stored, "absent")):
+        assert await stored.get_many(["a"]) == [A]
+        for read in (stored.get_many(["absent"]), listed(stored), listed(stored, "absent")):
             with pytest.raises(Unavailable, match="not caught up"):
                 await read
 

@@ -34,7 +34,7 @@ def named(subject: Subject) -> list[str]:
 
 def test_the_bound_itself_is_allowed() -> None:
     for room, expected in (0, ["k0"]), (-1, []):
-        subject = Subject(legacy_state_bytes=603 + room)
+        subject = Subject(legacy_state_bytes=503 + room)
         subject.hold(*keys(1))
         assert pushed(subject.plain(1, "p"), 1) == expected
 

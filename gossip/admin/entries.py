@@ -269,6 +269,8 @@ class EntryAdmin(LargeTableAdmin):
 
     def save_model(self, request: HttpRequest, obj: EntryRow, form: Any, change: bool) -> None:
         """Save nothing: the form has written the entry. A new one gets its alias."""
+        for loss in form.lost:
+            messages.warning(request, in_line(loss.message))
         if form.unconfirmed is not None:
             messages.warning(request, in_line(str(form.unconfirmed)))
         if not change:

@@ -2,6 +2,7 @@
 
 import json
 import time
+from collections.abc import Sequence
 from typing import Any, Final
 
 import msgspec
@@ -15,6 +16,7 @@ from gossip.core.errors import (
     WriteUnanswered,
     WriteUnconfirmed,
 )
+from gossip.core.replica.losses import Loss, losses
 from gossip.core.replica.values import normalise
 from gossip.models import EntryRow
 from gossip.utils.escaping import in_line, in_text, literal
@@ -47,6 +49,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
 
     unconfirmed: WriteUnconfirmed | None = None
     """Set if the entry is written, but has too few copies."""
+    lost: Sequence[Loss] = ()
+    """What the node changes in the value."""
 
     class Meta:
         model = EntryRow
@@ -69,9 +73,10 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         """Return the value if it is valid."""
         text: str = self.cleaned_data["value"]
         try:
-            normalise(text.encode(), services.LIMITS)
+            stored = normalise(text.encode(), services.LIMITS)
         except (EntryFault, UnicodeEncodeError) as fault:
             raise forms.ValidationError(f"Not a value: {fault}") from None
+        self.lost = losses(text.encode(), stored)
         return text
 
     def clean(self) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from rest_framework.exceptions import (
     ValidationError,
 )
 
+from gossip.api import warnings
 from gossip.api.responses import failure
 from gossip.core.errors import (
     EntryFault,
@@ -111,7 +112,8 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
 def _fields(error: Exception) -> dict[str, object]:
     """Return the copies of an unconfirmed write, or the key and the reason of a refusal."""
     if isinstance(error, WriteUnconfirmed):
-        return {"copies": error.copies}
+        changed = error.field if isinstance(error, warnings.Unconfirmed) else {}
+        return {"copies": error.copies, **changed}
     fields: dict[str, object] = {}
     if isinstance(error, EntryFault | WriteRefused | OutOfScope) and error.key is not None:
         fields["key"] = error.key

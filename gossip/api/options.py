@@ -21,17 +21,24 @@ ELSEWHERE: Final = {
 }
 """The options of the data, and the requests that take each."""
 _OF_WRITES: Final = ("ttl", "ifVersion", "copies")
+_LISTS: Final = ("tag",)
+"""The options that take several values."""
 
 
-def check(request: HttpRequest, known: Collection[str]) -> None:
-    """Raise `ParseError` for a near miss of a `known` name, or an option of another request."""
+def check(request: HttpRequest, known: Collection[str], *, of_data: bool) -> None:
+    """Raise `ParseError` for a near miss of a `known` name, or for two values of one.
+
+    A write, and a read `of_data`, also refuse the options of other requests.
+    """
     # In a read, `?version=3` is a cache buster. In a write it is a condition.
     writes = request.method not in {"GET", "HEAD"}
-    for name in request.GET:
+    for name, values in request.GET.lists():
         if name in known:
+            if len(set(values)) > 1 and name not in _LISTS:
+                raise ParseError(f"`{name}` is given twice: it takes one value")
             continue
         refusal = f"`{name[:40]}` is no option of this request"
-        if name in ELSEWHERE:
+        if name in ELSEWHERE and (writes or of_data):
             raise ParseError(f"{refusal}: it is one of {ELSEWHERE[name]}")
         if hint := suggestion(name, known):
             raise ParseError(refusal + hint)

@@ -5,10 +5,19 @@ from typing import Any, Final
 
 import msgspec
 
+from gossip.core.errors import WriteUnconfirmed
 from gossip.core.replica.losses import Reason, losses
 
 MOST: Final = 100
 """Warnings that a response lists. One more for each reason, without a key, counts the rest."""
+
+
+class Unconfirmed(WriteUnconfirmed):
+    """A write with too few copies. It is made, so its response has the `field` of `about` too."""
+
+    def __init__(self, error: WriteUnconfirmed, field: dict[str, Any]) -> None:
+        super().__init__(error.copies, str(error))
+        self.field = field
 
 
 def about(values: Iterable[tuple[str | None, msgspec.Raw, bytes | None]]) -> dict[str, Any]:

@@ -18,9 +18,8 @@ from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.losses import Reason, losses
 from gossip.core.replica.values import normalise
-from gossip.core.spelling import meant
 from gossip.core.wire import fields
-from gossip.core.wire.exported import CAUSES, FIELDS, NO_VALUE, decode_line, refuse_unknown
+from gossip.core.wire.exported import CAUSES, NO_VALUE, check_names, decode_line
 from gossip.formats import export
 from gossip.formats.keys import NamedKeys
 from gossip.formats.recognizing import Format, recognize
@@ -94,7 +93,7 @@ class Reader:
             if _is_last(item):
                 refuse(item.line, "it ends an export, but the first line of that is missing")
             if self._wants(key := _key(_object(item), item.line), item.line):
-                _check_names(key, item, item.data)
+                _check_names(key, item, strict=True)
                 if "value" not in item.data and item.data.get("deleted") is not True:
                     _refuse_key(item, key, NO_VALUE)
                 yield item.line, self._described(key, item)
@@ -151,9 +150,7 @@ class Reader:
             if self._wants(key, item.line):
                 if not _object(item).keys() & {"value", "version"}:
                     _refuse_key(item, key, "it has neither `value` nor `version`")
-                # Legacy nodes may keep fields of their own, so only near misses are refused.
-                others = (name for name in item.data if name not in FIELDS)
-                _check_names(key, item, (name for name in others if meant(name, FIELDS)))
+                _check_names(key, item, strict=False)
                 yield item.line, self._described(key, item)
 
     def _inside(self, *wanted: str) -> Iterator[str]:
@@ -247,9 +244,9 @@ def _check_last(last: Value, count: int, rest: Iterator[Value]) -> None:
         refuse(item.line, "it comes after the last one")
 
 
-def _check_names(key: str, item: Value, names: Iterable[str]) -> None:
+def _check_names(key: str, item: Value, *, strict: bool) -> None:
     try:
-        refuse_unknown(names)
+        check_names(item.data, strict=strict)
     except EntryFault as fault:
         _refuse_key(item, key, str(fault))
 

@@ -28,11 +28,29 @@ def decoded(read: bytes, source: str) -> str:
 
 
 def parsed(text: str) -> Any:
-    """Return the value of a JSON text. Raises `Failure`."""
+    """Return the value that a node keeps of a JSON text, and warn of changes. Raises `Failure`.
+
+    The node cannot warn for us: it never sees a repeated name, and says nothing for a query.
+    """
+    # Only `--parse` needs these, and every command loads this module.
+    from gossip.core.errors import EntryFault
+    from gossip.core.limits import Limits
+    from gossip.core.replica.losses import losses
+    from gossip.core.replica.values import normalise
+
     try:
-        return json.loads(text)
+        # Python's errors name the line and the column.
+        value = json.loads(text)
+        given = text.encode()
+        kept = normalise(given, Limits())
+    except EntryFault as fault:
+        raise Failure(str(fault), Code.USAGE) from fault
     except (ValueError, RecursionError) as error:
         raise Failure(f"the value is not JSON: {error}", Code.USAGE) from error
+    lost = losses(given, kept)
+    for loss in lost:
+        tell(loss.message)
+    return json.loads(kept) if lost else value
 
 
 def as_json(value: object) -> str:

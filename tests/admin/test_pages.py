@@ -148,6 +148,16 @@ def test_members_are_shown_and_found_with_their_tags(client: Client, port: FakeP
     assert re.findall(r'class="tag">(.*?)<', page) == ["role=signer", "note=&lt;b&gt;"]
 
 
+def test_a_value_that_the_node_changes_is_saved_with_warnings(
+    client: Client, port: FakePort
+) -> None:
+    form = {"key": "k", "value": '{"<b>": 1, "<b>": 9007199254740993}', "seen": "0"}
+    page = client.post("/admin/gossip/entryrow/add/", form, follow=True).content.decode()
+    rounded, repeated = re.findall(r'<li class="warning">(.*?)</li>', page)
+    assert "9007199254740993 was rounded to 9007199254740992" in rounded
+    assert "&lt;b&gt;&#x27; is repeated" in repeated
+
+
 def test_an_unconfirmed_write_is_saved_and_logged_with_a_warning(
     client: Client, port: FakePort
 ) -> None:

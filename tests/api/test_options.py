@@ -5,6 +5,7 @@ import pytest
 
 from gossip.api.urls import VIEWS
 from gossip.core.replica.entries import Entry
+from gossip.core.wire.exported import MOST_OTHERS
 from tests.support.fake_port import NOW, FakePort
 
 JSON = {"Content-Type": "application/json"}
@@ -93,6 +94,47 @@ async def test_a_read_ignores_cache_busters(
 ) -> None:
     port.hold(Entry("k", NOW, b"1"))
     assert (await client.get(f"/gossip/{path}?{UNRELATED}&version=3&Expires=5")).is_success
+
+
+@pytest.mark.parametrize("path", ["gossip/peers", "gossip/stats", "gossip/health", "p2p/peers"])
+async def test_a_read_of_something_else_ignores_the_options_of_the_data(
+    client: httpx.AsyncClient, path: str
+) -> None:
+    assert (await client.get(f"/{path}?limit=1&after=a&prefix=a&ttl=1&copies=1")).is_success
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "name"),
+    [
+        ("PUT", "data/k", "ttl"),
+        ("PUT", "tags/k", "ttl"),
+        ("DELETE", "data/k", "ifVersion"),
+        ("GET", "data", "prefix"),
+        ("HEAD", "events", "key"),
+    ],
+)
+async def test_an_option_with_two_values_is_refused(
+    client: httpx.AsyncClient, port: FakePort, method: str, path: str, name: str
+) -> None:
+    stored = Entry("k", NOW, b"1")
+    port.hold(stored)
+    response = await client.request(method, f"/gossip/{path}?{name}=1&{name}={NOW}", json="2")
+    assert response.status_code == 400
+    assert method == "HEAD" or response.json()["message"].startswith(f"`{name}` is given twice")
+    assert await port.get("k") is stored
+
+
+@pytest.mark.parametrize("path", ["data?limit=1&limit=1", "data?_=1&_=2", "peers?tag=a&tag=b"])
+async def test_a_repetition_that_loses_nothing_passes(client: httpx.AsyncClient, path: str) -> None:
+    assert (await client.get(f"/gossip/{path}")).is_success
+
+
+@pytest.mark.parametrize(("count", "status"), [(MOST_OTHERS, 200), (MOST_OTHERS + 1, 400)])
+async def test_an_entry_may_have_a_few_fields_that_resemble_none(
+    client: httpx.AsyncClient, count: int, status: int
+) -> None:
+    entry = {"key": "k", "value": 1, "version": NOW} | {f"note{n}": n for n in range(count)}
+    assert (await client.post("/gossip/batch", json={"entries": [entry]})).status_code == status
 
 
 async def test_probes_and_preflights_take_any_query(client: httpx.AsyncClient) -> None:

@@ -61,6 +61,19 @@ async def test_a_changed_value_is_written_with_warnings(
 
 
 @pytest.mark.parametrize("way", WAYS)
+async def test_a_write_that_lacks_copies_is_made_and_has_its_warnings(
+    client: httpx.AsyncClient, port: FakePort, way: str
+) -> None:
+    port.refusal = services.WriteUnconfirmed(1)
+    method, path, body = WAYS[way]
+    content = body.replace("VALUE", "9007199254740993")
+    response = await client.request(method, path, content=content, headers=JSON)
+    assert (response.status_code, response.json()["copies"]) == (504, 1)
+    [warning] = response.json()["warnings"]
+    assert (warning["key"], warning["reason"]) == ("k", "rounded")
+
+
+@pytest.mark.parametrize("way", WAYS)
 async def test_other_responses_lack_the_field(client: httpx.AsyncClient, way: str) -> None:
     assert "warnings" not in await write(client, way, '{"a": 1.0, "id": "9007199254740993"}')
 

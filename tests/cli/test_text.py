@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from gossipnode.cli.text import as_json, in_line
+from gossipnode.cli.codes import Failure
+from gossipnode.cli.text import as_json, in_line, parsed
 from tests.support.asked_node import url
 from tests.support.command import Script, environment, on_terminal
 from tests.support.process import NodeProcess
@@ -64,3 +65,24 @@ def test_exports_and_errors_about_files_are_escaped_on_a_terminal_and_exact_in_a
         assert "\\u009b2J" in shown
         assert [control for control in OBEYED if control in shown] == []
     assert "\u009b2J" in local("export", "-").output
+
+
+@pytest.mark.parametrize("command", [["set"], ["send"], ["ask", "--wait", "0.1"]])
+def test_a_command_warns_once_of_each_change_to_a_parsed_value(
+    script: Script, command: list[str]
+) -> None:
+    errors = script(*command, "changed", "--parse", '{"a": 1, "a": 9007199254740993}').errors
+    assert errors.count("9007199254740993 was rounded to 9007199254740992") == 1
+    assert errors.count("The name 'a' is repeated") == 1
+
+
+def test_a_parsed_value_is_what_a_node_would_keep(capsys: pytest.CaptureFixture[str]) -> None:
+    assert parsed('{"a": 1.5, "b": "9007199254740993"}') == {"a": 1.5, "b": "9007199254740993"}
+    assert capsys.readouterr().err == ""
+    assert parsed('{"a": 1, "a": 9007199254740993}') == {"a": 2**53}
+
+
+@pytest.mark.parametrize("text", ['{"a": NaN, "a": 1}', '"\udc80"', "1e999", "9" * 400])
+def test_a_parsed_value_that_no_node_takes_is_an_error(text: str) -> None:
+    with pytest.raises(Failure):
+        parsed(text)

@@ -142,7 +142,6 @@ def test_the_format_option_settles_a_file_that_fits_two() -> None:
         ('{"header": {}, "kvs": []}', "etcdctl"),
         ('{"header":{"cluster_id":1,"member_id":2,"revision":1,"raft_term":2}}', "etcdctl"),
         (text([FIRST, LISTED[0] | {"expires_at": 5}]), "line 2 .* did you mean `expiresAt`"),
-        (text([FIRST, LISTED[0] | {"note": 5}]), "line 2 .* `note` is no field"),
         ('{"success":true,"state":{"data":{"a":{"value":1,"ttl":5}}}}', "mean `expiresAt`"),
         ('{"a": 1}'.encode("utf-16-le"), "UTF-16 without a byte-order mark"),
         ('{"a": 1}'.encode("utf-16-be"), "UTF-16 without a byte-order mark"),

@@ -60,6 +60,8 @@ class NodeView(APIView):
     """The names that each method takes in its query. `GET` takes the fields of `query`."""
     checks_query = True
     """Whether near misses of these names are refused. A probe takes any query."""
+    of_data = False
+    """Whether `GET` refuses the options of the data that it does not take, such as `limit`."""
     tells_age = True
     """Whether the answer is data of the node, which may be old in another process."""
     marked = True
@@ -138,10 +140,10 @@ class NodeView(APIView):
         # A preflight has the query of another request.
         if request.method == "OPTIONS" or not self.checks_query:
             return
+        known = self.parameters.get(request.method or "", ())
         if request.method in {"GET", "HEAD"} and (query := getattr(self, "query", None)):
-            options.check(request, query.fields)
-        else:
-            options.check(request, self.parameters.get(request.method or "", ()))
+            known = query.fields
+        options.check(request, known, of_data=self.of_data)
 
 
 def _rendered(response: Response) -> HttpResponse:

@@ -1,6 +1,6 @@
 """Many keys in one request: batches of writes, and the export of the state."""
 
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import ClassVar
 
 import msgspec
@@ -37,7 +37,11 @@ class BatchView(NodeView):
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
         for write in writes:
             demand(request, "write", write.key)
-        written = await abatch_counted(writes, copies)
+        try:
+            written = await abatch_counted(writes, copies)
+        except services.WriteUnconfirmed as error:
+            given = ((w.key, w.value, None) for w in writes if isinstance(w.value, msgspec.Raw))
+            raise warnings.Unconfirmed(error, warnings.about(given)) from None
         changed = warnings.about(
             (write.key, write.value, entry.value)
             for write, entry in zip(writes, written.result, strict=True)
@@ -51,6 +55,7 @@ class ExportView(NodeView):
 
     needs: ClassVar = {"GET": Need.READ}
     query = ExportQuerySerializer()
+    of_data = True
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
@@ -63,9 +68,11 @@ class ExportView(NodeView):
         return chunked(_lines(found), "application/x-ndjson")
 
 
-async def _merge(lines: Iterable[msgspec.Raw], copies: object) -> services.Written[int]:
+async def _merge(lines: Sequence[msgspec.Raw], copies: object) -> services.Written[int]:
     try:
         return await amerge_counted(lines, copies)
+    except services.WriteUnconfirmed as error:
+        raise warnings.Unconfirmed(error, warnings.about(batches.merged_values(lines))) from None
     except services.WriteRefused as refusal:
         if refusal.reason != "clock" or refusal.key is None:
             raise

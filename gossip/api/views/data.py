@@ -19,8 +19,8 @@ from gossip.api.permissions import Need, demand, rights_of
 from gossip.api.responses import acknowledged, begin, empty, failure, iso, stream, success
 from gossip.api.serializers import PageQuerySerializer
 from gossip.api.views.base import NodeView
+from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.services import Written
 from gossip.services.data import adelete_counted, aset_counted
 
 # RFC 9745: since 2026-12-25.
@@ -34,6 +34,7 @@ class DataView(NodeView):
 
     needs: ClassVar = {"GET": Need.READ, "POST": Need.WRITE}
     query = PageQuerySerializer()
+    of_data = True
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
@@ -47,8 +48,7 @@ class DataView(NodeView):
         demand(request, "write", wanted.key)
         only_if = conditions.condition(request, wanted.if_version)
         copies = parsers.given(wanted.copies)
-        written = await aset_counted(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
-        return _written(written, wanted.value)
+        return await _set(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
 
 
 class KeyView(NodeView):
@@ -59,6 +59,7 @@ class KeyView(NodeView):
         "PUT": ("ttl", "ifVersion", "copies"),
         "DELETE": ("ifVersion", "copies"),
     }
+    of_data = True
 
     async def get(self, request: Request, key: str) -> HttpResponseBase:
         """Read a key."""
@@ -83,7 +84,7 @@ class KeyView(NodeView):
         demand(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
         copies = parsers.given(parsers.copies(request.GET))
-        return _written(await aset_counted(name, value, terms.lifetime, only_if, copies), value)
+        return await _set(name, value, terms.lifetime, only_if, copies)
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
@@ -100,6 +101,7 @@ class AsideView(NodeView):
     """`/gossip/aside`, deprecated."""
 
     needs: ClassVar = {"GET": Need.READ}
+    of_data = True
 
     async def get(self, _request: Request) -> HttpResponseBase:
         """Always empty: a node defers no update."""
@@ -123,6 +125,7 @@ class StateView(NodeView):
 
     needs: ClassVar = {"GET": Need.READ}
     query = PageQuerySerializer()
+    of_data = True
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
@@ -144,7 +147,13 @@ class StateView(NodeView):
         return stream(opened, found, member, b"}}}")
 
 
-def _written(written: Written[Entry], given: msgspec.Raw) -> HttpResponseBase:
+async def _set(
+    key: str, given: msgspec.Raw, ttl: float | None, only_if: Condition | None, copies: object
+) -> HttpResponseBase:
+    try:
+        written = await aset_counted(key, given, ttl, only_if, copies)
+    except services.WriteUnconfirmed as error:
+        raise warnings.Unconfirmed(error, warnings.about([(key, given, None)])) from None
     entry = written.result
     told: dict[str, Any] = {
         "message": f"Data set for key '{entry.key}'",

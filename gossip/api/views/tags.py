@@ -16,6 +16,7 @@ class TagsView(NodeView):
     """`/gossip/tags`."""
 
     needs: ClassVar = {"GET": Need.READ}
+    of_data = True
 
     async def get(self, _request: Request) -> HttpResponseBase:
         """The tags of this node."""

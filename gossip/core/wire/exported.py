@@ -1,10 +1,10 @@
 """Reads a line of an export, in a file or in a batch.
 
-Peers may send fields that we do not know, and a delete without `deleted`. In a line that somebody
-has edited, both are mistakes.
+Peers may send a delete without `deleted`, and fields of any name. In a line that somebody has
+edited, the first is a mistake, and so is a name that resembles a field of ours.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
@@ -12,11 +12,13 @@ import msgspec
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from gossip.core.spelling import suggestion
+from gossip.core.spelling import meant, suggestion
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.fields import MALFORMED, WireEntry
 
 FIELDS: Final = WireEntry.__struct_encode_fields__
+MOST_OTHERS: Final = 16
+"""Unknown fields that an entry may have. To compare each with our own takes time."""
 NO_VALUE: Final = "it has neither `value` nor `deleted`"
 CAUSES: Final = {
     "entry": "a text is not valid Unicode, or a number is out of range",
@@ -37,7 +39,7 @@ def decode_line(line: bytes, limits: Limits) -> Entry:
         members = _decode_members(line)
     except MALFORMED as error:
         raise EntryFault("entry", f"it is no valid JSON object: {error}") from None
-    refuse_unknown(members)
+    check_names(members)
     if bytes(members.get("key", b""))[:1] != b'"':
         raise EntryFault("entry", CAUSES["key"])
     if "value" not in members and bytes(members.get("deleted", b"")) != b"true":
@@ -48,9 +50,10 @@ def decode_line(line: bytes, limits: Limits) -> Entry:
         raise EntryFault(fault.reason, CAUSES.get(fault.reason, str(fault))) from None
 
 
-def refuse_unknown(names: Iterable[str]) -> None:
-    """Raise `EntryFault` for the first name that is no field of an entry."""
-    for name in names:
-        if name not in _KNOWN:
+def check_names(names: Collection[str], *, strict: bool = False) -> None:
+    """Raise `EntryFault` for a near miss of a field; if `strict`, for any unknown name."""
+    others = [name for name in names if name not in _KNOWN]
+    for count, name in enumerate(others):
+        if strict or count == MOST_OTHERS or meant(name, FIELDS):
             problem = f"`{name[:40]}` is no field of an entry{suggestion(name, FIELDS)}"
             raise EntryFault("entry", problem)

@@ -25,8 +25,9 @@ class Bursts(Generic[T]):
     caller handles a burst, so all changes of that time form the next one.
     """
 
-    def __init__(self, subject: Callable[[T], str], quiet: float) -> None:
-        """A burst ends when no item came for `quiet` seconds."""
+    def __init__(self, subject: Callable[[T], str], quiet: float, *, held: bool = False) -> None:
+        """A burst ends when no item came for `quiet` seconds. `held`: not before `release`."""
+        self._is_held = held
         self._subject = subject
         self._quiet = quiet
         self._changed = threading.Condition()
@@ -46,21 +47,27 @@ class Bursts(Generic[T]):
         if self._error is not None:
             raise self._error
 
-    def schedule(self, after: float = 0.0, failed: Iterable[T] = ()) -> None:
-        """Yield a burst in so many seconds at the latest, even an empty one.
+    def release(self, *, even_empty: bool) -> None:
+        """Let the first burst end: it has all items that belong together."""
+        with self._changed:
+            self._is_held = False
+            if even_empty:
+                self._due = time.monotonic()
+            self._changed.notify_all()
 
-        It begins with the `failed` items, unless it has later ones of their subjects.
+    def repeat(self, failed: list[T], after: float) -> None:
+        """Begin the next burst with these items, unless it has later ones of their subjects.
+
+        If no item comes for `after` seconds, they are that burst, even if there are none.
         """
         with self._changed:
-            self._due = time.monotonic() + after
-            self._failed.extend(failed)
-            self._changed.notify_all()
+            self._due, self._failed = time.monotonic() + after, failed
 
     def _next(self) -> list[T] | None:
         with self._changed:
             while not self._has_ended and len(self._burst) < MOST and (left := self._left()) > 0:
                 self._changed.wait(min(left, threading.TIMEOUT_MAX))
-            if self._has_ended and not self._burst:
+            if self._has_ended and (self._is_held or not self._burst):
                 return None
             again = [item for item in self._failed if self._subject(item) not in self._burst]
             burst = [*again, *self._burst.values()]
@@ -72,6 +79,8 @@ class Bursts(Generic[T]):
         return burst[-MOST:]
 
     def _left(self) -> float:
+        if self._is_held:
+            return math.inf
         if not self._burst:
             return self._due - time.monotonic()
         end = min(self._last + self._quiet, self._first + LONGEST_BURST * self._quiet)

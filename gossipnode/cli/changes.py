@@ -68,10 +68,13 @@ def watch(
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
         raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", Code.USAGE)
     run = None if command is None else Program(command, "GOSSIP_WATCH_")
-    bursts = None if debounce is None else Bursts[_Report](attrgetter("subject"), debounce)
+    bursts = None
+    if debounce is not None:
+        # The present values are one burst, however long their pages take.
+        bursts = Bursts[_Report](attrgetter("subject"), debounce, held=current)
     # With these options a program renders the state, so its result must exist and stay current.
     renders = current and run is not None and bursts is not None
-    on_synced = bursts.schedule if bursts and renders else lambda: None
+    on_synced = partial(bursts.release, even_empty=renders) if bursts else lambda: None
     with node(url, token) as client:
         if members:
             # It reports only changes of status and tags anyway.
@@ -94,7 +97,7 @@ def watch(
                     pause = FIRST_PAUSE
                 elif renders:
                     tell(f"--exec runs again in {pause:g} s")
-                    bursts.schedule(pause, burst)
+                    bursts.repeat(burst, pause)
                     pause = min(2 * pause, LONGEST_PAUSE)
         finally:
             # The thread of the bursts would report that the client closes its connection.

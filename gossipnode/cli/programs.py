@@ -151,13 +151,21 @@ def _stop(process: Process, *, own_group: bool) -> None:
             send(signal.SIGTERM)
             while time.monotonic() < deadline:
                 time.sleep(POLL_INTERVAL)
-                process.poll()
+                if process.poll() is not None and own_group:
+                    _reap(process.pid)
                 send(0)
             tell(f"--exec has not ended {STOP_TIMEOUT:g} s after SIGTERM, and is killed")
         finally:
             # A second signal to the command gets here early.
             send(signal.SIGKILL)
     process.wait()
+
+
+def _reap(group: int) -> None:
+    """Collect the ended orphans of a group. They are ours if we are a container's first process."""
+    with suppress(ChildProcessError):
+        while os.waitpid(-group, os.WNOHANG)[0]:
+            pass
 
 
 def _feed(descriptor: int, given: bytes) -> None:

@@ -23,6 +23,15 @@ def test_a_burst_has_the_last_change_of_each_key_and_an_error_follows_it() -> No
         next(found)
 
 
+def test_a_part_of_the_present_values_is_no_burst() -> None:
+    def changes() -> Iterator[str]:
+        yield "a"
+        raise Refused("no more")
+
+    with pytest.raises(Refused):
+        next(Bursts(str, 60, held=True).of(changes()))
+
+
 def test_changes_that_never_pause_are_reported_too() -> None:
     seen: list[list[str]] = []
     changes = itertools.takewhile(lambda _: not seen, itertools.repeat("a"))
@@ -37,14 +46,14 @@ def test_a_burst_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_failed_items_come_again_unless_later_ones_replace_them() -> None:
     items: queue.Queue[str] = queue.Queue()
-    gathering = Bursts(itemgetter(0), 0.01)
+    gathering = Bursts(itemgetter(0), 0.01, held=True)
     found = gathering.of(iter(items.get, "end"))
-    gathering.schedule()
+    gathering.release(even_empty=True)
     assert next(found) == []
-    gathering.schedule(0.01, ["a1", "b1"])
+    gathering.repeat(["a1", "b1"], 0.01)
     assert next(found) == ["a1", "b1"]
     # A new item does not wait for the pause.
-    gathering.schedule(3600, ["a1", "b1"])
+    gathering.repeat(["a1", "b1"], 3600)
     items.put("a2")
     assert next(found) == ["b1", "a2"]
     items.put("end")

@@ -7,6 +7,7 @@ import pty
 import select
 import signal
 import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,6 +15,7 @@ from shlex import quote
 
 import pytest
 
+from gossipnode.client import Client, Write
 from tests.support.command import COMMAND, Script
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
@@ -221,6 +223,26 @@ def test_a_stop_kills_children_that_ignore_it(
         eventually(lambda: not is_running(tmp_path / "pid"))
 
 
+def test_a_stop_does_not_wait_for_ended_orphans_in_a_container(
+    script: Script, node: NodeProcess
+) -> None:
+    node.client.set("orphan/a", 1)
+    # With PR_SET_CHILD_SUBREAPER the command adopts orphans, as the first process does.
+    adopt = "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)"
+    words = [sys.executable, "-c", f"{adopt}; os.execv(sys.argv[1], sys.argv[1:])", *COMMAND]
+    is_awaited = "grep -q ^State:.S /proc/$PPID/status"
+    program = f"sh -c 'sleep 60 & until {is_awaited}; do :; done; kill $PPID; exec sleep 60'"
+    done = subprocess.run(
+        [*words, "watch", "orphan/", "--current", "--exec", program],
+        env=script.environment,
+        start_new_session=True,
+        capture_output=True,
+        timeout=60,
+        check=False,
+    )
+    assert (done.returncode, done.stderr) == (128 + signal.SIGTERM, b"")
+
+
 def test_a_program_can_ask_at_the_terminal(script: Script, node: NodeProcess) -> None:
     node.client.set("terminal/a", 1)
     program = "sh -c 'read word < /dev/tty; echo got $word'"
@@ -248,6 +270,15 @@ def test_a_rendering_program_runs_at_the_start_without_keys(script: Script) -> N
     options = ("--current", "--once", "--debounce", "0.1", "--exec", program)
     assert script("watch", "nothing/", *options) == (0, "burst 0\n0\n", "")
     assert script("watch", "nothing", "--exact", *options) == (0, "deleted\n0\n", "")
+
+
+def test_the_first_burst_has_all_present_values(script: Script) -> None:
+    with Client(script.environment["GOSSIP_URL"]) as client:
+        for part in range(5):
+            client.batch(Write(f"pages/{part}/{number}", 1) for number in range(500))
+    options = ("pages/", "--current", "--once", "--debounce", "0.0001")
+    assert script("watch", *options, "--exec", "wc -l") == (0, "2500\n", "")
+    assert script("watch", *options).output.count("\n") == 2500
 
 
 def test_a_rendering_program_runs_again_until_it_succeeds(

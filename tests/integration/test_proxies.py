@@ -293,6 +293,39 @@ def test_a_proxy_repeats_a_lost_write_only_without_a_condition(
     assert node.client.get(path).json["data"] == "mine"
 
 
+@pytest.mark.parametrize(
+    ("method", "query", "status"),
+    [("PUT", "", 200), ("PUT", "?cas=0", 502), ("DELETE", "?dc=dc1&cas=5", 502)],
+)
+def test_a_proxy_repeats_a_lost_write_of_consul_only_without_cas(
+    node: NodeProcess, method: str, query: str, status: int
+) -> None:
+    with forgetful(node.port) as ports, nginx(ports) as proxy:
+        answer = TlsClient(proxy, TOKEN).request(method, f"/v1/kv/lost-{status}{query}", b"")
+    assert answer.status == status
+
+
+def impatient(text: str) -> str:
+    """One second stands for the minute that nginx waits by default."""
+    return "proxy_read_timeout 1s;\n" + below_a_path(text)
+
+
+def test_a_blocking_query_outlasts_the_timeout_of_other_reads(node: NodeProcess) -> None:
+    index = node.client.get("/v1/kv/quiet").headers["X-Consul-Index"]
+    with nginx([node.port], impatient) as proxy:
+        answer = TlsClient(proxy).get(f"/node1/v1/kv/quiet?index={index}&wait=2s")
+    assert (answer.status, answer.headers.get("X-Consul-Index")) == (404, index)
+
+
+@pytest.mark.parametrize("path", ["/gossip/data/k", "/v1/kv/k", "/v1/kv/k?index=0"])
+def test_other_reads_do_not_wait_long_for_a_frozen_process(path: str) -> None:
+    with (
+        socket.create_server(("127.0.0.1", 0)) as frozen,
+        nginx([frozen.getsockname()[1]], impatient) as proxy,
+    ):
+        assert TlsClient(proxy).get(f"/node1{path}").status == 504
+
+
 def unavailable(message: str) -> bytes:
     """The 503 of a web process."""
     body = failure(503, message).content

@@ -85,17 +85,19 @@ class QueryView(ConsulView):
         raise NotImplementedError
 
     async def get(self, request: Request, **_path: str) -> HttpResponseBase:
-        index, wait = integer(request, "index"), _wait(request.GET.get("wait", ""))
+        index, wait = integer(request, "index") or 0, _wait(request.GET.get("wait", ""))
         options = tuple((n, *v) for n, v in sorted(request.GET.lists()) if n not in _OF_QUERIES)
         # One token has one object, which lives as long as its requests.
         query = blocking.Query((request.path, options, id(rights_of(request))), self.body)
         if index:
+            if not hasattr(request, "scope"):
+                raise Unsupported("blocking queries under WSGI, where each would hold a worker")
             async with self.watch() as watch:
                 result = await query.wait(request, watch, index, wait)
         else:
             result = await query.read()
         response = _response(result)
-        response["X-Consul-Index"] = str(result.index)
+        response["X-Consul-Index"] = str(result.index(index))
         response["X-Consul-KnownLeader"] = "true"
         response["X-Consul-LastContact"] = str(int(services.stale_for() * 1000))
         return response

@@ -1,9 +1,12 @@
 """Blocking queries: `?index=N` returns when the response is no longer the one that had index N.
 
-Theory of operation. The index is a hash of the body. No counter could serve: a late write may have
-a smaller version, an expiry has none, and the counter of one node means nothing to another. Nodes
-with equal data have equal indexes, so a client keeps waiting across restarts and behind a balancer.
-The index goes back at half of all changes; Consul's clients must then ask again without one.
+Theory of operation. The low bits of an index are a hash of the body, and only they are compared. No
+counter could serve: a late write may have a smaller version, an expiry has none, and the counter of
+one node means nothing to another. Nodes with equal data have equal hashes, so a client keeps
+waiting across restarts and behind a balancer.
+
+The high bits count the changes that this client has seen: it brings the count in its `index`. So
+its index grows, although no node remembers it. Many clients ignore a response with a smaller one.
 
 A waiting request is a watcher, and holds no body. Equal queries share a read, if it began after
 they asked for it. So a change costs one listing, however many clients wait for it.
@@ -31,6 +34,10 @@ HELD: Final = 64 * 1_048_576
 """Bytes of all bodies in memory. A body must be complete before its index can be sent."""
 SMALL: Final = 16_384
 """Bytes of a body that is never refused, so that stalled readers keep no ordinary query out."""
+HASHES: Final = 2**32
+"""One change in so many leaves the hash as it is, and is seen only with the next one."""
+COUNTS: Final = 2**21 - 1
+"""After so many changes the count starts again: JavaScript and Lua are exact only below 2^53."""
 
 _clock: Final = count(1)
 
@@ -57,10 +64,12 @@ class Result:
         if self.size > SMALL and Result.held > HELD:
             raise Unavailable(f"responses take {HELD >> 20} MiB at most: ask for a longer prefix")
 
-    @property
-    def index(self) -> int:
-        """1 for a 404, else greater. Below 2^53, which JavaScript holds exactly."""
-        return 2 + int(self._hash.hexdigest()[:13], 16) if self.parts else 1
+    def index(self, known: int = 0) -> int:
+        """Return `known` if it is an index of this body, else the next index. Never 0."""
+        seen, old = divmod(known, HASHES)
+        # A 404 differs from an empty body.
+        new = int(self._hash.hexdigest(), 16) % HASHES if self.parts else 0
+        return known if seen and old == new else (seen % COUNTS + 1) * HASHES + new
 
 
 class _SharedRead:
@@ -97,25 +106,26 @@ class Query:
     async def wait(self, request: HttpRequest, watch: Watch, index: int, timeout: float) -> Result:  # noqa: ASYNC109  (a result, not an error)
         """Return the first result with another index, or the present one after `timeout`."""
         loop, rights = asyncio.get_running_loop(), rights_of(request)
-        timer = loop.call_later(timeout, watch.end, WatchEnded("over", "the time is over"))
+        deadline = loop.time() + timeout
         # Django's own handler cancels the view instead.
         gone = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
         gone.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
             with scopes.while_valid(rights, watch):
-                while (result := await self.read(PAUSE)).index == index:
+                while (result := await self.read(PAUSE)).index(index) == index:
+                    if loop.time() >= deadline:
+                        break
                     del result
-                    await scopes.batch(rights, "read", watch)
+                    await scopes.batch(rights, "read", watch, deadline)
                     while watch.has_changes:
                         await watch.batch()
         except WatchEnded as ended:
             # The watch keeps the error. Its traceback would keep this frame, and so the result.
             ended.__traceback__ = None
-            if ended.reason not in {"over", "slow", "lost"}:
+            if ended.reason not in {"slow", "lost"}:
                 raise Unavailable(str(ended)) from None
             result = await self.read(PAUSE)
         finally:
-            timer.cancel()
             gone.cancel()
         if rights.revoked.is_set():
             raise Unavailable(scopes.REVOKED)
@@ -137,7 +147,7 @@ def refuse_doubt() -> None:
     """Raise `Unavailable` if what the node just said may lack keys or members.
 
     Consul's clients do not know `Gossip-Stale`, and a proxy would drop its routes. A node in the
-    minority goes on: it has the state, and a proxy must learn whom it can still reach.
+    minority goes on: it has the state, and its catalog keeps the services of the silent members.
     """
     if (word := mark()) not in {None, "minority"}:
         raise Unavailable(f"this node may lack keys or members ({word}): ask another one")

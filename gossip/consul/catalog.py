@@ -2,6 +2,10 @@
 
 A tag whose value is a URL or `host:port` is an instance of the service with the tag's name. The tag
 `NAME.tags` holds the Consul tags of that instance, separated by commas.
+
+A node in the minority cannot tell whether the others are down or it is cut off from them. If that
+leaves a service without an instance, its last ones stay `passing`: otherwise a proxy would drop the
+route. An error would keep the route too, but the survivor of two nodes would never serve again.
 """
 
 import re
@@ -16,9 +20,12 @@ from rest_framework.exceptions import ParseError
 from gossip import services
 from gossip.consul.base import DATACENTER, QueryView, Unsupported
 from gossip.services import ChangeKind, MemberView
+from gossip.services.cluster import mark
 
 _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}
+_TOGETHER: Final = 60_000
+"""Milliseconds within which members fall silent for one cause. Earlier ones had failed before."""
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
 
@@ -33,15 +40,12 @@ class Instance(NamedTuple):
     host: str
     port: int
     tags: list[str]
+    status: str
 
     @property
     def id(self) -> str:
         # Clients tell instances apart by it and by the name of the node, which may be shared.
         return f"{self.name}-{self.member.record.node_id[-12:]}"
-
-    @property
-    def status(self) -> str:
-        return _HEALTH[self.member.status]
 
     def service(self) -> dict[str, object]:
         return {
@@ -71,29 +75,40 @@ class Instance(NamedTuple):
 class CatalogView(QueryView):
     """A query about the active and the suspected members, this node included."""
 
-    def render(self, members: list[MemberView]) -> object:
+    def render(self) -> object:
         raise NotImplementedError
 
     def watch(self) -> AbstractAsyncContextManager[services.Watch]:
         return services.watch(kinds=_KINDS)
 
     async def body(self) -> AsyncIterator[bytes]:
-        others = [member for member in await services.amembers() if member.status in _HEALTH]
+        self.others, self.in_minority = await services.amembers("all"), mark() == "minority"
         record = (await services.aoverview()).me
         self.me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)
-        members = sorted([self.me, *others], key=lambda member: member.record.node_id)
-        yield msgspec.json.encode(self.render(members), order="deterministic")
+        yield msgspec.json.encode(self.render(), order="deterministic")
 
-    def selected(self, members: list[MemberView]) -> list[Instance]:
-        """Return the instances of the service in the path that have all tags of the query."""
-        tags = set(self.request.GET.getlist("tag")) - {""}
-        return [each for each in _instances(members, self.kwargs["name"]) if tags <= {*each.tags}]
+    def members(self) -> list[MemberView]:
+        listed = (member for member in (self.me, *self.others) if member.status in _HEALTH)
+        return sorted(listed, key=lambda member: member.record.node_id)
+
+    def instances(self) -> list[Instance]:
+        """Return the instances of the service in the path, if any, with all tags of the query."""
+        name, tags = self.kwargs.get("name"), set(self.request.GET.getlist("tag")) - {""}
+        found = list(_instances(self.members(), name))
+        if self.in_minority:
+            served = {each.name for each in found if each.status == "passing"}
+            last = (
+                each for each in _instances(_cut_off(self.others), name) if each.name not in served
+            )
+            kept = {each.id: each._replace(status="passing") for each in last}
+            found = [*(each for each in found if each.id not in kept), *kept.values()]
+        return [each for each in found if tags <= {*each.tags}]
 
 
 class ServicesView(CatalogView):
-    def render(self, members: list[MemberView]) -> object:
+    def render(self) -> object:
         found: dict[str, set[str]] = {}
-        for instance in _instances(members):
+        for instance in self.instances():
             found.setdefault(instance.name, set()).update(instance.tags)
         return found
 
@@ -101,54 +116,54 @@ class ServicesView(CatalogView):
 class ServiceView(CatalogView):
     parameters: ClassVar = {"GET": {"tag"}}
 
-    def render(self, members: list[MemberView]) -> object:
+    def render(self) -> object:
         return [
             _node(each.member)
             | {
                 "ServiceName" if field == "Service" else f"Service{field}": value
                 for field, value in each.service().items()
             }
-            for each in self.selected(members)
+            for each in self.instances()
         ]
 
 
 class HealthView(CatalogView):
     parameters: ClassVar = {"GET": {"tag", "passing"}}
 
-    def render(self, members: list[MemberView]) -> object:
+    def render(self) -> object:
         passing = self.request.GET.get("passing", "false").lower()
         if passing not in _TRUE | _FALSE:
             raise ParseError("`passing` must be true or false")
         return [
             {"Node": _node(each.member), "Service": each.service(), "Checks": [each.check()]}
-            for each in self.selected(members)
+            for each in self.instances()
             if each.status == "passing" or passing in _FALSE
         ]
 
 
 class ChecksView(CatalogView):
-    def render(self, members: list[MemberView]) -> object:
+    def render(self) -> object:
         state = self.kwargs["state"]
-        return [each.check() for each in _instances(members) if state in {"any", each.status}]
+        return [each.check() for each in self.instances() if state in {"any", each.status}]
 
 
 class NodesView(CatalogView):
-    def render(self, members: list[MemberView]) -> object:
-        return [_node(member) for member in members]
+    def render(self) -> object:
+        return [_node(member) for member in self.members()]
 
 
 class MembersView(CatalogView):
     parameters: ClassVar = {"GET": {"segment"}}
 
-    def render(self, members: list[MemberView]) -> object:
+    def render(self) -> object:
         # `consul members` asks for all.
         if self.request.GET.get("segment", "") not in {"", "_all"}:
             raise Unsupported("network segments")
-        return [_agent(member) for member in members]
+        return [_agent(member) for member in self.members()]
 
 
 class SelfView(CatalogView):
-    def render(self, _members: list[MemberView]) -> object:
+    def render(self) -> object:
         record = self.me.record
         config = {"Datacenter": DATACENTER, "NodeName": record.called, "NodeID": record.node_id}
         return {"Config": config, "Member": _agent(self.me), "Meta": {}}
@@ -157,16 +172,24 @@ class SelfView(CatalogView):
 class LeaderView(CatalogView):
     """There is none. Tools wait until one is named, so a node that can serve names itself."""
 
-    def render(self, _members: list[MemberView]) -> object:
+    def render(self) -> object:
         return urlsplit(self.me.record.api_endpoint or "").netloc or self.me.record.called
 
 
-def _instances(members: list[MemberView], only: str | None = None) -> Iterator[Instance]:
+def _cut_off(members: list[MemberView]) -> list[MemberView]:
+    """Return the members that fell silent last."""
+    silent = [member for member in members if member.status in {"suspected", "lost"}]
+    last = max((member.silent_since or 0 for member in silent), default=0)
+    return [member for member in silent if (member.silent_since or 0) >= last - _TOGETHER]
+
+
+def _instances(members: list[MemberView], only: str | None) -> Iterator[Instance]:
     for member in members:
+        status = _HEALTH.get(member.status, "critical")
         for name, value in sorted(member.tags.items()):
             if only in {None, name} and not name.endswith(".tags") and (found := _address(value)):
                 tags = map(str.strip, member.tags.get(f"{name}.tags", "").split(","))
-                yield Instance(member, name, *found, [tag for tag in tags if tag])
+                yield Instance(member, name, *found, [tag for tag in tags if tag], status)
 
 
 def _address(text: str | None) -> tuple[str, int] | None:

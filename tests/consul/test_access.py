@@ -6,7 +6,7 @@ from typing import Any
 import httpx
 import pytest
 from django.core.handlers.asgi import ASGIHandler
-from django.test import override_settings
+from django.test import Client, override_settings
 from django.urls import include, path, resolve
 
 from gossip.api.parsers import MAX_BODY
@@ -149,3 +149,14 @@ async def test_a_site_can_include_the_routes(port: FakePort) -> None:
     with override_settings(ROOT_URLCONF=__name__):
         request = scope("GET", b"/cluster/v1/kv/shop%2Fk", query=b"raw&index=7")
         assert (await ask(ASGIHandler(), request)).body == b"1"
+
+
+async def test_no_blocking_query_holds_a_worker_of_a_wsgi_site(port: FakePort) -> None:
+    port.hold(KEY)
+
+    def statuses() -> list[int]:
+        queries = ("", "index=0", "index=7")
+        return [Client().get(f"/cluster/v1/kv/shop/k?{query}").status_code for query in queries]
+
+    with override_settings(ROOT_URLCONF=__name__):
+        assert await asyncio.to_thread(statuses) == [200, 200, 501]

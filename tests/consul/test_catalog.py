@@ -2,8 +2,9 @@
 
 import httpx
 import pytest
+from msgspec.structs import replace
 
-from tests.support.fake_port import FakePort
+from tests.support.fake_port import NOW, FakePort
 
 
 @pytest.mark.parametrize(
@@ -45,3 +46,28 @@ async def test_active_is_passing_suspected_is_critical_and_others_are_gone(
     assert services == {"shop": ["active", "suspected", "v:1"]}
     [check] = (await client.get("/v1/health/state/critical")).json()
     assert check["ServiceTags"] == ["suspected", "v:1"]
+
+
+@pytest.mark.parametrize("status", ["suspected", "lost"])
+async def test_a_node_in_the_minority_keeps_the_last_instances_of_a_service(
+    client: httpx.AsyncClient, port: FakePort, status: str
+) -> None:
+    def know(name: str, status: str, silent_since: int | None, *offered: str) -> None:
+        port.know(f"0x{name}", status, tags=dict.fromkeys(offered, f"{name}:80"))
+        port.views[-1] = replace(port.views[-1], silent_since=silent_since)
+
+    async def passing() -> dict[str, list[str]]:
+        found = {}
+        for name in (await client.get("/v1/catalog/services")).json():
+            if entries := (await client.get(f"/v1/health/service/{name}?passing")).json():
+                found[name] = [each["Service"]["Address"] for each in entries]
+        return found
+
+    know("near", "active", None, "shop")
+    know("far1", status, NOW - 5_000, "shop", "blog")
+    know("far2", status, NOW, "blog")
+    know("dead", "lost", NOW - 3_600_000, "blog", "wiki")
+    know("left", "inactive", None, "blog", "news")
+    assert await passing() == {"shop": ["near"]}
+    port.stale = "minority"
+    assert await passing() == {"shop": ["near"], "blog": ["far1", "far2"]}

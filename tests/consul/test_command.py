@@ -69,9 +69,7 @@ def test_the_catalog_and_the_members(consul: Consul) -> None:
 
 
 @pytest.mark.parametrize("what", [("key", "-key=seen/k"), ("keyprefix", "-prefix=seen/")])
-def test_a_watch_sees_each_change_although_the_index_goes_back(
-    real: NodeProcess, tmp_path: Path, what: tuple[str, str]
-) -> None:
+def test_a_watch_sees_each_change(real: NodeProcess, tmp_path: Path, what: tuple[str, str]) -> None:
     command = ["consul", "watch", f"-http-addr=127.0.0.1:{real.port}", f"-type={what[0]}", what[1]]
     with running(tmp_path, [*command, "cat"]) as log:
         for number in range(12):

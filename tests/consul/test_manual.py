@@ -84,9 +84,9 @@ class Stage:
 
         eventually(shows)
 
-    def announce(self, service: str, greeting: str) -> str:
-        """Start a service beside the third node; return its address."""
-        address, client = f"127.0.0.1:{self.shop(greeting)}", self.cluster.clients[2]
+    def announce(self, service: str, greeting: str, at: int = 2) -> str:
+        """Start a service beside a node; return its address."""
+        address, client = f"127.0.0.1:{self.shop(greeting)}", self.cluster.clients[at]
         for name, value in {service: address, f"{service}.tags": "traefik.enable=true"}.items():
             assert client.request("PUT", f"/gossip/tags/{name}", f'"{value}"'.encode()).status < 300
         return address
@@ -101,8 +101,10 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
     program("traefik"), program("consul")
     with ExitStack() as stack:
         stage = Stage(tmp_path, stack)
-        with (tmp_path / "traefik.yml").open("a") as file:
-            file.write("global: {checkNewVersion: false, sendAnonymousUsage: false}\n")
+        file = tmp_path / "traefik.yml"
+        # Without polling, only a blocking query can bring a change.
+        text = file.read_text().replace("watch: true", "watch: true\n    refreshInterval: 1h")
+        file.write_text(text + "global: {checkNewVersion: false, sendAnonymousUsage: false}\n")
         stack.enter_context(running(tmp_path, ["traefik", "--configFile=traefik.yml"]))
         for command in commands(PAGE):
             stage.perform(command)
@@ -112,14 +114,28 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
 def test_a_new_instance_gets_requests_until_its_node_is_killed(stage: Stage) -> None:
     rendered = stage.directory / "shop.conf"
     address = stage.announce("shop", SECOND)
-    # Less than the interval at which Traefik would poll.
-    eventually(lambda: stage.greetings() == {FIRST, SECOND}, within=10)
+    eventually(lambda: stage.greetings() == {FIRST, SECOND})
     eventually(lambda: address in rendered.read_text())
 
     # The instance itself lives on: only the catalog can keep requests from it.
     stage.cluster.nodes[2].kill()
-    eventually(lambda: stage.greetings() == {FIRST}, within=2)
+    eventually(lambda: stage.greetings() == {FIRST})
+    # So Traefik has not waited until the member is lost.
+    assert stage.cluster.clients[0].get("/v1/health/state/critical").json
     eventually(lambda: address not in rendered.read_text())
+
+
+def test_traefik_keeps_its_routes_when_its_node_loses_all_others(stage: Stage) -> None:
+    own, *others = stage.cluster
+    for node in others:
+        node.kill()
+    eventually(lambda: own.client.get("/gossip/peers").json["peers"][1:] == [])
+    # The route to this new service shows that Traefik has read the catalog since.
+    stage.announce("blog", SECOND, at=0)
+    own.client.set("traefik/http/routers/blog/rule", "PathPrefix(`/blog`)")
+    own.client.set("traefik/http/routers/blog/service", "blog@consulcatalog")
+    eventually(lambda: stage.greetings("/blog") == {SECOND})
+    assert stage.greetings() == {FIRST}
 
 
 @pytest.mark.parametrize("end", [NodeProcess.stop, NodeProcess.kill])

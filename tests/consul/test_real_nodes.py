@@ -61,8 +61,9 @@ def test_a_late_write_a_delete_and_an_expiry_end_a_wait(cluster: Cluster) -> Non
     with waiting(here, where) as [sock]:
         there.delete("a/late")
         assert response(sock) == (200, ["a/new"])
-    assert here.request("PUT", "/gossip/data/a/new?ttl=2", b"1").status == 201
     with waiting(here, where) as [sock]:
+        # This write leaves the list of keys as it is.
+        assert here.request("PUT", "/gossip/data/a/new?ttl=1", b"1").status == 201
         assert response(sock) == (404, b"")
 
 

@@ -58,6 +58,9 @@ class KeyView(QueryView):
         demand(request, "write", self.key)
         if integer(request, "flags"):
             raise Unsupported("flags other than 0, which locks use too")
+        if "Transfer-Encoding" in request.headers and not hasattr(request, "scope"):
+            # Django would read an empty body.
+            raise Unsupported("a body without Content-Length under WSGI")
         try:
             text = parsers.raw_body(request).decode()
         except UnicodeDecodeError:

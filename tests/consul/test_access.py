@@ -160,3 +160,12 @@ async def test_no_blocking_query_holds_a_worker_of_a_wsgi_site(port: FakePort) -
 
     with override_settings(ROOT_URLCONF=__name__):
         assert await asyncio.to_thread(statuses) == [200, 200, 501]
+
+
+async def test_a_wsgi_site_does_not_take_a_chunked_body_for_an_empty_one(port: FakePort) -> None:
+    port.hold(KEY)
+    chunked = {"Transfer-Encoding": "chunked"}
+    with override_settings(ROOT_URLCONF=__name__):
+        response = await asyncio.to_thread(Client().put, "/cluster/v1/kv/shop/k", headers=chunked)
+    assert response.status_code == 501
+    assert await port.held() == [KEY]

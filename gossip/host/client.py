@@ -198,6 +198,8 @@ def _beside() -> _Connection:
     with _finding:
         if _found is None:
             _found = _Connection(django_settings.GOSSIP)
+            # The app's own function imports this module at each call: a fifth of a read.
+            serving.look_beside(node_beside)
         return _found
 
 

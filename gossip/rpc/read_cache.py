@@ -37,7 +37,7 @@ class ReadCache:
             return _UNKNOWN
         count, lasted, entry = kept
         # If the clock has passed the expiry, either way, the node decides: it may be catching up.
-        if entry is not None and entry.lasts(time_ns() // 1_000_000) != lasted:
+        if entry and entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != lasted:
             return _UNKNOWN
         if count != self.counters.count(key) or not self.counters.valid:
             return _UNKNOWN

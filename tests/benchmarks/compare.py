@@ -40,15 +40,15 @@ def compare(other: Path, keys: int, rounds: int) -> None:
         _row("a key in batches", Unit.MICROSECONDS, pair, batches, rounds)
         memory = _share(Unit.MEGABYTES, [three_nodes.memory(nodes) for nodes in pair])
         print(f"| memory with {keys:,} keys | {memory} | |", flush=True)
-        # These two take most of the time of a run.
-        few = (rounds + 1) // 2
+        # Long loads take most of the time of a run, and short ones scatter most.
+        few, many = (rounds + 1) // 2, 2 * rounds
         _row("a restart with them", Unit.SECONDS, pair, three_nodes.restart, few)
         _row("an empty node joins", Unit.SECONDS, pair, three_nodes.join, few)
-        _row("a read", Unit.MICROSECONDS, pair, three_nodes.reads, rounds)
-        _row("a durable write", Unit.MICROSECONDS, pair, three_nodes.writes, rounds)
+        _row("a read", Unit.MICROSECONDS, pair, three_nodes.reads, many)
+        _row("a durable write", Unit.MICROSECONDS, pair, three_nodes.writes, many)
         watchers = f"a change at {three_nodes.WATCHERS:,} watchers"
         _row(watchers, Unit.MILLISECONDS, pair, three_nodes.watchers, few)
-        _row("`gossipnode get`", Unit.MILLISECONDS, pair, command, rounds)
+        _row("`gossipnode get`", Unit.MILLISECONDS, pair, command, many)
 
 
 def _row(what: str, unit: Unit, pair: Pair, load: Callable[[Cluster], Cost], rounds: int) -> None:

@@ -1,10 +1,9 @@
 """Writes the changes of the data and the members as server-sent events.
 
-Theory of operation of `current`. The watch begins first. Then pages of entries alternate with the
-changes that have come meanwhile, so the changes do not pile up however long the listing takes. Each
-page is read anew, behind the last key of the previous one. So it is newer than all changes taken so
-far, and a change of a key that is still to be listed need not be sent. No event before `synced` has
-an id: a client that is cut off in the listing must not resume.
+Theory of operation of `current`. The watch begins first, and its changes follow the listing. If
+they pile up, the listing is interrupted for them, and read anew behind its last key. So it is newer
+than all changes taken so far, and a change of a key that is still to be listed need not be sent. No
+event before `synced` has an id: a client that is cut off in the listing must not resume.
 """
 
 import asyncio
@@ -27,6 +26,11 @@ RETRY: Final = 3_000
 """Milliseconds after which a refused browser connects again, as after a lost connection."""
 KEPT: Final = 2 * 1_048_576
 """Bytes of changes whose texts are kept: more than the largest batch of writes."""
+BACKLOG: Final = 524_288
+"""Bytes of waiting changes that interrupt a listing: an eighth of what may wait."""
+RENEW_AFTER: Final = 10.0
+"""Seconds after which a listing is read anew. A web process has it from a connection to the worker,
+which misses its pings while the client reads nothing."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
 """Words of `Gossip-Stale` under which a listing must not replace what a client has."""
 
@@ -70,7 +74,10 @@ async def stream(
     `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
     """
     now = asyncio.get_running_loop().time
-    async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
+    of_keys = ChangeKind.DATA_SET in kinds or ChangeKind.DATA_DELETED in kinds
+    async with services.watch(
+        kinds=kinds, prefix=prefix, key=key, after=after, end_if_withheld=of_keys
+    ) as watch:
         lists = current and not watch.resumed
         yield await _opening(watch, after, lists=lists)
         try:
@@ -136,39 +143,48 @@ async def _opening(watch: Watch, after: str | None, *, lists: bool) -> bytes:
 
 async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
     """Yield the present entries, the changes of those that are listed already, and `synced`."""
-    last_key, last_id = "", watch.start
-    while True:
-        # If sending never has to wait, no other task would run.
-        await asyncio.sleep(0)
-        await watch.wait_for_turn()
-        page = await _page(watch, rights, last_key)
+    last_key, last_id, complete = "", watch.start, False
+    now = asyncio.get_running_loop().time
+    while not complete:
+        renew_at = now() + RENEW_AFTER
+        async for page in _pages(watch, rights, last_key):
+            _listing_mark()
+            for piece in pieces(event(ChangeKind.DATA_SET, _about_entry(entry)) for entry in page):
+                yield piece
+            last_key = page[-1].key
+            # If sending never has to wait, no other task would run.
+            await asyncio.sleep(0)
+            await watch.wait_for_turn()
+            if watch.unread > BACKLOG or watch.has_ended or now() > renew_at:
+                break
+        else:
+            complete = True
         stale = _listing_mark()
-        for piece in pieces(event(ChangeKind.DATA_SET, _about_entry(entry)) for entry in page):
-            yield piece
-        last_key = page[-1].key if page else last_key
         async for changes in _waiting(watch):
             last_id = changes[-1].id
             due = (
                 change
                 for change in changes
                 if change.key is None
-                or ((not page or change.key <= last_key) and rights.allows("read", change.key))
+                or ((complete or change.key <= last_key) and rights.allows("read", change.key))
             )
             for piece in pieces(event(change.kind, _about(change)) for change in due):
                 yield piece
-        if not page:
-            yield event("synced", {"stale": stale}, last_id)
-            return
+    yield event("synced", {"stale": stale}, last_id)
 
 
-async def _page(watch: Watch, rights: Rights, after: str) -> list[Entry]:
-    """Read the next entries of interest; none after the last."""
+async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list[Entry]]:
+    """Yield the entries of interest behind this key."""
     prefix, key = watch.interest.prefix, watch.interest.key
+    await watch.wait_for_turn()
     if key is None:
-        return await anext(scopes.slices(rights, prefix=prefix, after=after), [])
-    # Not a read of the key, which would show a withheld one.
-    first: list[Entry] = await anext(scopes.slices(rights, prefix=key, after=after, limit=1), [])
-    return [entry for entry in first if entry.key == key and key.startswith(prefix)]
+        async for page in scopes.slices(rights, prefix=prefix, after=after):
+            yield page
+    elif key.startswith(prefix):
+        # Not a read of the key, which would show a withheld one.
+        async for page in scopes.slices(rights, prefix=key, after=after, limit=1):
+            if page[0].key == key:
+                yield page
 
 
 async def _waiting(watch: Watch) -> AsyncIterator[list[Change]]:

@@ -87,7 +87,7 @@ class Feed:
         One about withheld keys is a gap: they have left the listings, and no change says so.
         """
         if notice.kind is NoticeKind.KEYS_WITHHELD:
-            self._break_off(WatchEnded("lost", "the node was away, and now withholds some keys"))
+            self._report_withheld()
         elif notice.kind in _MEMBER_KINDS:
             # A copy, since a watcher must not be able to change the node's record.
             tags = dict(notice.tags or {})
@@ -101,11 +101,12 @@ class Feed:
             self._watchers.remove(watch)
         self._forget()
 
-    def _break_off(self, ended: WatchEnded) -> None:
-        """End the watches of clients, and let none resume."""
+    def _report_withheld(self) -> None:
+        """End the watches that ask for it, and let none resume from before."""
+        ended = WatchEnded("lost", "the node was away, and now withholds some keys")
         self._epoch = secrets.token_hex(4)
         for watch in self._watchers:
-            if not watch.interest.internal:
+            if isinstance(watch.interest, Interest) and watch.interest.end_if_withheld:
                 watch.end(ended)
                 self._leave(watch)
 

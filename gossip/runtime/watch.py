@@ -85,6 +85,8 @@ class Interest(msgspec.Struct, frozen=True):
     """Whether the node itself watches. Such watchers have their own limit, and are not counted."""
     key: str | None = None
     """The only key of interest. It does not filter changes of members either."""
+    end_if_withheld: bool = False
+    """Whether the watch ends as `lost` when the node begins to withhold keys."""
 
     def covers(self, change: Change, /) -> bool:
         if change.kind not in self.kinds:
@@ -208,6 +210,11 @@ class Subscription(Generic[T]):
     def has_changes(self) -> bool:
         """Whether changes wait, so that `batch` returns at once."""
         return bool(self._queue)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether `batch` raises once the changes that wait are taken."""
+        return self._ended is not None
 
     async def batch(self, deadline: float | None = None) -> list[T]:
         """Wait for the next changes and return them, some 64 KiB at most. Raises `WatchEnded`.

@@ -7,11 +7,12 @@ from typing import Any
 import httpx
 import pytest
 
+from gossip import services
 from gossip.api.events import stream
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP, Unavailable
-from gossip.runtime.watch import QUEUED
+from gossip.runtime.watch import QUEUED, ChangeKind
 from gossipnode.client.events import Event, EventReader
 from tests.api.test_events import ALL, browsing, heard
 from tests.support.fake_port import FakePort
@@ -75,8 +76,12 @@ async def test_one_key_is_listed_alone(
     assert follower.values.keys() == listed
 
 
-@pytest.mark.parametrize("seed", range(5))
-async def test_no_change_during_the_listing_is_missed(port: FakePort, seed: int) -> None:
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("backlog", [0, 20_000, QUEUED])
+async def test_no_change_during_the_listing_is_missed(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch, seed: int, backlog: int
+) -> None:
+    monkeypatch.setattr("gossip.api.events.BACKLOG", backlog)
     fill(port, 4 * STEP)
     chance, follower = random.Random(seed), following()
     version = 1
@@ -103,6 +108,37 @@ async def test_a_slow_reader_gets_synced_while_more_changes_than_may_wait(port: 
         port.hold(*(Entry(f"a{number}", written, value) for number in range(8)))
     assert follower.last == "synced"
     assert written * (len(value) + 350) > QUEUED
+
+
+async def test_keys_that_are_appended_all_the_time_do_not_hold_synced_back(port: FakePort) -> None:
+    follower = following()
+    for number in range(20):
+        port.hold(Entry(f"log/{number:02}", 1, b"1"))
+        await follower.step()
+    assert "synced" in {event.kind for event in follower.events}
+
+
+async def test_a_listing_that_has_waited_for_its_client_is_read_anew(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gossip.api.events.RENEW_AFTER", -1)
+    fill(port, 2 * STEP)
+    follower = following()
+    await follower.step()
+    await follower.step()
+    port.hold(Entry(f"k{STEP:05}", 2, None))
+    await follower.finish()
+    assert len(follower.events) == 2 + (2 * STEP - 1)
+
+
+async def test_a_listing_ends_soon_after_its_watch(port: FakePort) -> None:
+    fill(port, 3 * STEP)
+    follower = following()
+    await follower.step()
+    await follower.step()
+    port.feed.close()
+    assert (await follower.finish()).data["reason"] == "stopping"
+    assert len(follower.values) == STEP
 
 
 async def test_only_a_complete_listing_can_be_resumed(port: FakePort) -> None:
@@ -163,6 +199,19 @@ async def test_withheld_keys_make_a_follower_list_again(port: FakePort) -> None:
     second = following(synced.id)
     await second.step()
     assert [event.kind for event in second.events] == ["hello", "gap"]
+
+
+async def test_withheld_keys_end_no_watch_in_python_and_no_stream_of_members(
+    port: FakePort,
+) -> None:
+    members = Follower(stream(frozenset({ChangeKind.PEER_LEFT}), "", None))
+    await members.step()
+    async with services.watch() as changes:
+        port.feed.member(Notice(NoticeKind.KEYS_WITHHELD, "1 keys"))
+        port.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
+        assert (await anext(changes)).kind is ChangeKind.PEER_LEFT
+    await members.step()
+    assert members.last == "peer_left"
 
 
 @pytest.mark.parametrize("query", ["current=true&types=peer_left", "current=", "beats=maybe"])

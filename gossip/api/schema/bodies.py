@@ -115,6 +115,7 @@ class UnconfirmedSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
     copies = serializers.IntegerField(min_value=1, help_text="Nodes that are known to have it")
+    warnings = warnings()
 
 
 class CopyingSerializer(serializers.Serializer[Any]):

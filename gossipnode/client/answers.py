@@ -25,6 +25,8 @@ MAY_STILL_HAPPEN: Final = "may still happen"
 
 STALE: Final = "Gossip-Stale"
 """The header with which a node marks its responses while it is in doubt."""
+INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
+"""Its words under which a listing may lack most of the cluster's state."""
 
 _log = logging.getLogger("gossipnode.client")
 

@@ -115,9 +115,8 @@ class Attempts:
         if self._may_move and self._is_read and self.nodes.take_pin():
             self._may_move = False
         if self._may_move:
-            probes = self.nodes.probes if self._is_read else self.nodes.all_probes
-            yield from probes(self.nodes.choose())
-            self.nodes.reconsider()
+            yield from self.nodes.probes(self.nodes.choose())
+            self.nodes.reconsider(is_read=self._is_read)
 
     def begin(self) -> int:
         """Return the node for the next attempt."""

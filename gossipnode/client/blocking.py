@@ -14,7 +14,7 @@ from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.following import Following, check_stream
-from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening, Move
+from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess, Probe
 from gossipnode.client.streams import Stream
 from gossipnode.client.subjects import Keys, Members, Subject
@@ -257,6 +257,7 @@ class Client:
         With `exact` it follows only the key of that name.
 
         `on_synced` is called once, when the caller has taken all current values, even if none.
+        With it, the watch begins only at a node that has the state of its cluster.
         """
         keys = Keys(prefix, current=current, exact=exact)
         return self._follow(self._following(keys, on_synced=on_synced))
@@ -358,32 +359,22 @@ class Client:
                 INHERITED.append(parts)
 
     def _hear(self, hearing: Hearing[T]) -> Generator[T | None, None, None]:
-        def connect(node: int) -> Generator[bytes, None, None]:
-            return self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
-
-        ahead = None
-        try:
-            while True:
-                broken: Exception | None = None
-                try:
-                    node = hearing.begin()
-                    stream, ahead = ahead or connect(node), None
-                    with closing(stream) as parts:
-                        for received in parts:
-                            yield from hearing.receive(received)
-                            if hearing.is_over:
-                                return
-                            self._probe(hearing.probes())
-                            for move in hearing.moves():
-                                ahead = _opened(connect(move.node), move)
-                            if hearing.is_due():
-                                break
-                except FAILURES as error:
-                    broken = error
-                time.sleep(hearing.pause_after(broken))
-        finally:
-            if ahead is not None:
-                ahead.close()
+        while True:
+            broken: Exception | None = None
+            try:
+                node = hearing.begin()
+                stream = self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
+                with closing(stream) as parts:
+                    for received in parts:
+                        yield from hearing.receive(received)
+                        if hearing.is_over:
+                            return
+                        self._probe(hearing.probes())
+                        if hearing.is_due():
+                            break
+            except FAILURES as error:
+                broken = error
+            time.sleep(hearing.pause_after(broken))
 
     def _following(self, subject: Subject[T], **options: Any) -> Following[T]:
         return Following(
@@ -413,15 +404,3 @@ class Client:
             except FAILURES as error:
                 broken = error
             time.sleep(following.pause_after(broken))
-
-
-def _opened(
-    stream: Generator[bytes, None, None], move: Move
-) -> Generator[bytes, None, None] | None:
-    """Open the connection of a move; None if the node fails."""
-    try:
-        next(stream)
-    except FAILURES:
-        return None
-    move.is_open = True
-    return stream

@@ -82,8 +82,8 @@ class Page(NamedTuple):
     changes: tuple[Change, ...]
     next: "Call[Page] | None"
     """The call for the next page; None on the last."""
-    stale: bool = False
-    """Whether the node says that it may lack keys."""
+    stale: str = ""
+    """The node's word if it may lack keys."""
 
     def entries(self) -> list[Entry]:
         """Return the entries that have a value."""
@@ -148,7 +148,7 @@ def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
         found = fields(response)["state"]["data"]
         changes = tuple(change(key, told) for key, told in found.items())
         following = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
-        return Page(changes, following, STALE in response.headers)
+        return Page(changes, following, response.headers.get(STALE, ""))
 
     return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
 
@@ -182,8 +182,8 @@ class Roster(NamedTuple):
     """All members that a node lists."""
 
     members: list[Member]
-    stale: bool
-    """Whether the node says that it may lack some."""
+    stale: str
+    """The node's word if it may lack some."""
 
 
 def roster() -> Call[Roster]:
@@ -191,7 +191,7 @@ def roster() -> Call[Roster]:
     call = members("all")
 
     def read(response: httpx.Response) -> Roster:
-        return Roster(call.read(response), STALE in response.headers)
+        return Roster(call.read(response), response.headers.get(STALE, ""))
 
     return Call(read, call.method, call.path, call.query)
 

@@ -13,7 +13,7 @@ from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts, meaning
 from gossipnode.client.following import Following, check_stream
-from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening, Move
+from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
 from gossipnode.client.nodes import INHERITED, Nodes, PerProcess, Probe
 from gossipnode.client.streams import AsyncStream
 from gossipnode.client.subjects import Keys, Members, Subject
@@ -320,33 +320,23 @@ class AsyncClient:
                 INHERITED.append(parts)
 
     async def _hear(self, hearing: Hearing[T]) -> AsyncGenerator[T | None, None]:
-        def connect(node: int) -> AsyncGenerator[bytes, None]:
-            return self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
-
-        ahead = None
-        try:
-            while True:
-                broken: Exception | None = None
-                try:
-                    node = hearing.begin()
-                    stream, ahead = ahead or connect(node), None
-                    async with aclosing(stream) as parts:
-                        async for received in parts:
-                            for heard in hearing.receive(received):
-                                yield heard
-                            if hearing.is_over:
-                                return
-                            await self._probe(hearing.probes())
-                            for move in hearing.moves():
-                                ahead = await _opened(connect(move.node), move)
-                            if hearing.is_due():
-                                break
-                except FAILURES as error:
-                    broken = error
-                await _sleep(hearing.pause_after(broken))
-        finally:
-            if ahead is not None:
-                await ahead.aclose()
+        while True:
+            broken: Exception | None = None
+            try:
+                node = hearing.begin()
+                stream = self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
+                async with aclosing(stream) as parts:
+                    async for received in parts:
+                        for heard in hearing.receive(received):
+                            yield heard
+                        if hearing.is_over:
+                            return
+                        await self._probe(hearing.probes())
+                        if hearing.is_due():
+                            break
+            except FAILURES as error:
+                broken = error
+            await _sleep(hearing.pause_after(broken))
 
     def _following(self, subject: Subject[T], **options: Any) -> Following[T]:
         return Following(
@@ -380,18 +370,6 @@ class AsyncClient:
             except FAILURES as error:
                 broken = error
             await _sleep(following.pause_after(broken))
-
-
-async def _opened(
-    stream: AsyncGenerator[bytes, None], move: Move
-) -> AsyncGenerator[bytes, None] | None:
-    """Open the connection of a move; None if the node fails."""
-    try:
-        await anext(stream)
-    except FAILURES:
-        return None
-    move.is_open = True
-    return stream
 
 
 async def _sleep(seconds: float) -> None:

@@ -22,7 +22,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import httpx
 
-from gossipnode.client.answers import fields
+from gossipnode.client.answers import INCOMPLETE, fields
 from gossipnode.client.attempts import (
     TIMEOUT,
     Attempts,
@@ -50,7 +50,7 @@ for a state of several pages."""
 READ_DISPUTED: Final = 5.0
 """The same for one page while the node shows an older state than was reported."""
 DRAINED: Final = 0.25
-"""Seconds of waiting for a stream that show that no backlog is left, so that a move skips none."""
+"""Seconds of waiting for a stream that show that no backlog is left."""
 LATE: Final = 0.5
 """Seconds by which a wait may exceed its limit, for each node."""
 
@@ -59,23 +59,34 @@ T = TypeVar("T")
 _log = logging.getLogger("gossipnode.client")
 
 
-class Idle:
-    """Measures how long a client waits for a stream, without the time that the caller is busy."""
+class Backlog:
+    """Tells from the time that a client waits for a stream whether parts are waiting for it."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
-        self.last = self.total = 0.0
-        """Seconds: for the last part, and for all since `total` was reset."""
+        self.is_empty = False
+        """Whether none was known to wait when the last part came."""
         self._clock = clock
-        self._since = math.inf
+        self._empty_at = clock()
+        self._waiting_since = math.inf
+        self._waited = 0.0
 
-    def begin(self) -> None:
+    @property
+    def age(self) -> float:
+        """The most seconds for which a part can have waited."""
+        return self._clock() - self._empty_at
+
+    def begin_waiting(self) -> None:
         """Note that the client waits for the next part."""
-        self._since = self._clock()
+        self._waiting_since = self._clock()
 
-    def end(self) -> None:
+    def end_waiting(self) -> None:
         """Note that a part has come."""
-        self.last, self._since = max(self._clock() - self._since, 0.0), math.inf
-        self.total += self.last
+        now = self._clock()
+        # A sum, because the single pauses of a busy stream are short.
+        self._waited += max(now - self._waiting_since, 0.0)
+        self._waiting_since, self.is_empty = math.inf, self._waited >= DRAINED
+        if self.is_empty:
+            self._empty_at, self._waited = now, 0.0
 
 
 class Following(Generic[T]):
@@ -103,7 +114,7 @@ class Following(Generic[T]):
         self._end = math.inf if within is None else self._clock() + within
         self._startup = Startup(startup_timeout, self._clock)
         self._events = EventReader()
-        self._idle = Idle(self._clock)
+        self._backlog = Backlog(self._clock)
         self._silence = SILENCE
         self._failed = 0
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
@@ -147,7 +158,7 @@ class Following(Generic[T]):
 
     def receive(self, received: bytes) -> Iterator[T]:
         """Yield the changes in these bytes of the stream."""
-        self._idle.end()
+        self._backlog.end_waiting()
         is_silent = True
         for event in self._events.read(received):
             self._last_id = event.id or self._last_id
@@ -170,7 +181,10 @@ class Following(Generic[T]):
             self._plan_reading(is_silent=is_silent)
 
     def take(self, read: Any) -> Iterator[T]:
-        """Yield the changes in the answer to `to_read`."""
+        """Yield the changes in the answer to `to_read`. Raises `Unavailable`."""
+        if self._on_synced is not None and read.stale in INCOMPLETE:
+            # The caller would take this for the whole state, and render an empty file, say.
+            raise Unavailable(f"the node may lack the state of its cluster ({read.stale})")
         yield from self._subject.take(read)
         if self.to_read is not None:
             return
@@ -192,13 +206,11 @@ class Following(Generic[T]):
 
     def probes(self) -> Iterator[Probe]:
         """Yield the probes to send now; then decide whether to move."""
-        yield from self.nodes.all_probes(self.node)
+        yield from self.nodes.stream_probes(self.node)
         other = self.nodes.better(self.node)
-        if other != self.node and (not self._greeted or self._idle.total >= DRAINED):
+        if other != self.node and (not self._greeted or self._backlog.is_empty):
             self._move_to = other
-        elif other == self.node:
-            self._idle.total = 0.0
-        self._idle.begin()
+        self._backlog.begin_waiting()
 
     def is_due(self) -> bool:
         """Whether to connect again: to move, for heartbeats, or to keep the time limit."""
@@ -252,6 +264,9 @@ class Following(Generic[T]):
         return self._startup.pause_after(of_all(self._errors))
 
     def _greet(self, hello: dict[str, Any]) -> None:
+        if not self._begun:
+            # A failure from now on is another matter than the start, and gets its own warning.
+            self._failed = 0
         self._begun = self._greeted = True
         # A node that was replaced or has crashed may lag like any other, at the same URL.
         self._subject.connect(self.node, (self.node, hello.get("nodeId"), hello.get("startedAt")))
@@ -282,7 +297,7 @@ def log_move(node: int, other: int, nodes: Nodes) -> None:
     """Say why a stream moves."""
     if nodes.has_marked(node):
         _log.warning("the node of URL %d is in doubt; moving to URL %d", node + 1, other + 1)
-    elif other != node:
+    else:
         _log.warning("returning to the first URL")
 
 

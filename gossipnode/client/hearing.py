@@ -6,19 +6,17 @@ until `is_over`. If the connection ends before that, it waits for `pause_after` 
 Nodes keep no messages. So a listener cannot resume, and reports a gap instead. A query that may
 have been sent is never sent again.
 
-A listener that moves of its own will connects to the next node before it leaves the last: the
-client sends the `probes`, opens the connection that `moves` asks for, and reads on from the old one
-until `is_due`. That delivers its backlog, and what was on its way while the new one began.
+After each part the client sends the `probes`, and ends the connection if that `is_due`. A listener
+moves of its own will only when it has no backlog, and delivers its last part once it is connected
+again. So it misses only what comes while it connects, however slow its caller is.
 """
 
-import json
 import logging
 import sys
 import time
 from abc import ABC, abstractmethod
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import replace
 from typing import Any, Final, Generic, TypeVar
 
 import httpx
@@ -28,7 +26,7 @@ from gossipnode.client.attempts import Attempts, Startup, meaning, pause
 from gossipnode.client.calls import FIRST
 from gossipnode.client.errors import AnswerLost, Unavailable, UnexpectedAnswer
 from gossipnode.client.events import COMMENT, Event, EventReader
-from gossipnode.client.following import DRAINED, HEARTBEAT, SILENCE, Idle, log_move
+from gossipnode.client.following import HEARTBEAT, SILENCE, Backlog, log_move
 from gossipnode.client.nodes import Nodes, Probe
 from gossipnode.client.values import Gap, Message
 
@@ -39,8 +37,6 @@ SHORT_SILENCE: Final = 3.0 * HEARTBEAT
 of a watch, because a needless change loses messages."""
 RUNS: Final = 20_000
 """Runs of senders whose last message a listener remembers: as many as a node lists members."""
-OVERLAP: Final = 100_000
-"""Messages that a listener remembers of the time in which it has two connections."""
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -79,22 +75,9 @@ class Hearing(ABC, Generic[T_co]):
         """Yield the probes to send after a part of the stream."""
         return iter(())
 
-    def moves(self) -> Iterator["Move"]:
-        """Yield the connection to open beside the present one, if any."""
-        return iter(())
-
     def is_due(self) -> bool:
-        """Whether to close this connection, and to go on with that of the move."""
+        """Whether to close this connection, in order to move."""
         return False
-
-
-@dataclass(slots=True)
-class Move:
-    """A listener's next connection."""
-
-    node: int
-    is_open: bool = False
-    """The client sets it once the node has accepted the request."""
 
 
 class Listening(Hearing[Message | Gap]):
@@ -120,24 +103,15 @@ class Listening(Hearing[Message | Gap]):
         self._timeout = timeout
         self._wall_clock = wall_clock
         self._is_connected = False
-        self._idle = Idle(clock)
-        self._next_node: int | None = None
-        """The node of a connection that is open, and waits for its turn."""
-        self._next_opened_at: float | None = None
-        self._offset: float | None = None
-        """Our clock less the node's. Both are wall clocks, which NTP keeps from drifting apart."""
-        self._doubts_offset = False
+        self._backlog = Backlog(clock)
+        self._move_to: int | None = None
+        self._is_due = False
+        self._held: list[Message | Gap | None] = []
+        """The last items of the connection before a move."""
+        self._offsets: tuple[float, float] | None = None
+        """Our wall clock and our monotonic clock at the greeting, each less the node's clock."""
         self._last: dict[tuple[str, int], list[int]] = {}
         """By sender and run: the position of the last message."""
-        self._overlap: dict[tuple[str, str], Counter[int]] = {}
-        """By sender and addressee: hashes of the messages that the next connection may repeat."""
-        self._room = 0
-
-    def begin(self) -> int:
-        if self._next_node is not None:
-            self.nodes.prefer(self._next_node)
-        self._next_node = None
-        return super().begin()
 
     def request(self) -> dict[str, Any]:
         has_others = self.nodes.count > 1
@@ -151,91 +125,68 @@ class Listening(Hearing[Message | Gap]):
         }
 
     def receive(self, received: bytes) -> Iterator[Message | Gap | None]:
-        self._idle.end()
-        arrived_at = self._wall_clock()
+        self._backlog.end_waiting()
+        if self._move_to is not None and self._backlog.is_empty:
+            self._is_due = True
+            self._held.extend(self._items(received))
+            return
+        for item in self._items(received):
+            deadline = item.deadline if isinstance(item, Message) else None
+            late = 0.0 if deadline is None else self._wall_clock() - deadline
+            if not isinstance(item, Message) or late <= 0:
+                yield item
+            elif late > self._backlog.age:
+                # A node sends no query that is over, so its clock has been set back.
+                yield replace(item, deadline=None)
+            else:
+                line = "skipping the query %r from %s: its asker gave up %.1f s ago"
+                _log.warning(line, item.topic, item.sender, late)
+
+    def probes(self) -> Iterator[Probe]:
+        if not self._is_due:
+            yield from self.nodes.stream_probes(self._node)
+            other = self.nodes.better(self._node)
+            self._move_to = None if other == self._node else other
+            self._is_due = self._move_to is not None and not self._is_connected
+            self._backlog.begin_waiting()
+
+    def is_due(self) -> bool:
+        return self._is_due
+
+    def _items(self, received: bytes) -> Iterator[Message | Gap | None]:
         for event in self._events.read(received):
             if event.kind == COMMENT:
                 self.nodes.note(self._node, event.data["mark"])
-                if self._next_node is None:
-                    self._overlap.clear()
             elif event.kind == "hello":
-                yield self._greet(event.data)
+                yield from self._greet(event.data)
             elif not self._is_connected:
                 raise UnexpectedAnswer(f"{self._urls[self._node]} sends events without a greeting")
             elif event.kind == "message":
-                message = _message(event, self._urls[self._node], self._offset)
-                if self._is_new(message, event.data.get("position")) and self._is_in_time(
-                    message, arrived_at
-                ):
+                message = _message(event, self._urls[self._node], self._offset())
+                if self._follows(message.sender, event.data.get("position")):
                     yield message
             elif event.kind == "gap":
                 yield Gap(event.data.get("from") or "")
             elif event.kind == "end":
                 raise Unavailable(_reason(event))
 
-    def probes(self) -> Iterator[Probe]:
-        if self._next_node is None:
-            yield from self.nodes.all_probes(self._node)
-
-    def moves(self) -> Iterator[Move]:
-        node = self.nodes.better(self._node)
-        if self._next_node is None and (node != self._node or self._doubts_offset):
-            self._doubts_offset = False
-            yield (move := Move(node))
-            if move.is_open:
-                log_move(self._node, node, self.nodes)
-                self._next_node, self._next_opened_at = node, self._wall_clock()
-                self._idle.total, self._room = 0.0, OVERLAP
-                self._overlap.clear()
-            else:
-                self.nodes.note_failure(node)
-        self._idle.begin()
-
-    def is_due(self) -> bool:
-        is_drained = not self._is_connected or self._idle.total >= DRAINED
-        return self._next_node is not None and is_drained
-
-    def _greet(self, hello: dict[str, Any]) -> Gap | None:
-        # The greeting of a move has waited since its connection was opened.
-        opened_at, self._next_opened_at = self._next_opened_at or self._wall_clock(), None
-        self._offset = opened_at - hello["now"] / 1000 if "now" in hello else None
+    def _greet(self, hello: dict[str, Any]) -> list[Message | Gap | None]:
+        self._offsets = None
+        if "now" in hello:
+            now = hello["now"] / 1000
+            self._offsets = self._wall_clock() - now, self.nodes.clock() - now
         # The gap comes only now, so that whoever catches up after it misses nothing more.
-        first = Gap() if self._is_open else None
+        items, self._held = [*self._held, Gap() if self._is_open else None], []
         self._is_open = self._is_connected = True
-        return first
+        return items
 
-    def _is_in_time(self, message: Message, arrived_at: float) -> bool:
-        """Whether the asker of a query still waits, now that the caller comes to take it."""
-        if message.deadline is None or (late := self._wall_clock() - message.deadline) <= 0:
-            return True
-        _log.warning(
-            "skipping the query %r from %s: its asker gave up %.1f s ago",
-            message.topic,
-            message.sender,
-            late,
-        )
-        # A node sends no query that is over. If this one did not wait for the caller, a clock may
-        # have been set, and only a new greeting can show that.
-        self._doubts_offset |= message.deadline < arrived_at and self._idle.last >= DRAINED
-        return False
-
-    def _is_new(self, message: Message, position: list[int] | None) -> bool:
-        """Whether no earlier connection has brought a message."""
-        if not self._follows(message.sender, position):
-            return False
-        # Older nodes, and messages to one member, have no position: these are known by content.
-        origin = message.sender, message.to
-        if self._next_node is not None:
-            if self._room:
-                self._room -= 1
-                self._overlap.setdefault(origin, Counter())[_digest(message)] += 1
-        elif (heard := self._overlap.get(origin)) is not None:
-            if not position and heard[digest := _digest(message)]:
-                heard[digest] -= 1
-                return False
-            # They come in order, so no later one is a repetition.
-            del self._overlap[origin]
-        return True
+    def _offset(self) -> float | None:
+        """Return the seconds by which our wall clock is ahead of the node's; in doubt, more."""
+        if self._offsets is None:
+            return None
+        # If ours was set, the node's may have been set with it, or not.
+        wall, monotonic = self._offsets
+        return max(wall, monotonic + self._wall_clock() - self.nodes.clock())
 
     def _follows(self, sender: str, position: list[int] | None) -> bool:
         """Whether a message follows those that we have heard: the next node may lag."""
@@ -251,10 +202,12 @@ class Listening(Hearing[Message | Gap]):
         return True
 
     def pause_after(self, error: Exception | None) -> float:
-        if self._next_node is not None:
+        move_to, self._move_to, self._is_due = self._move_to, None, False
+        if move_to is not None:
+            log_move(self._node, move_to, self.nodes)
             self._restart()
+            self.nodes.prefer(move_to)
             return 0.0
-        self._next_opened_at = None
         error = error or Unavailable("the node ends the stream")
         if not self._is_connected or isinstance(error, UnexpectedAnswer):
             return self._attempts.pause_after(error)
@@ -319,10 +272,6 @@ def _message(event: Event, via: str = "", offset: float | None = None) -> Messag
         return Message(told["from"], told["topic"], told["value"], to, reply, via, deadline)
     except (AttributeError, KeyError, TypeError) as error:
         raise UnexpectedAnswer("the node sends a message in a form that is not known") from error
-
-
-def _digest(message: Message) -> int:
-    return hash((message.topic, message.reply, json.dumps(message.value)))
 
 
 def _reason(end: Event) -> str:

@@ -144,11 +144,8 @@ class Nodes:
             if self.better(node, listing=listing) != node:
                 return
 
-    def all_probes(self, node: int) -> Iterator["Probe"]:
-        """The same, and first one for this node if nothing has come from it lately.
-
-        A busy stream has no heartbeats, and the mark on the response to a write comes too late.
-        """
+    def stream_probes(self, node: int) -> Iterator["Probe"]:
+        """The same, and first one for this node if its stream has been too busy for heartbeats."""
         if self.count > 1 and self.clock() > self._conditions[node].next_probe + PROBE_INTERVAL:
             yield self._probe(node)
         yield from self.probes(node)
@@ -164,11 +161,11 @@ class Nodes:
                 return other
         return node
 
-    def reconsider(self) -> None:
+    def reconsider(self, *, is_read: bool) -> None:
         """Prefer a better node, if there is one."""
         current, now = self._conditions[self._preferred], self.clock()
-        # A client that writes without a pause returns all the same, but later.
-        is_overdue = now - self._conditions[FIRST].sound_since > LONGEST_HOLD_DOWN
+        # A client that writes without a pause returns all the same, but later, and with a write.
+        is_overdue = not is_read and now - self._conditions[FIRST].sound_since > LONGEST_HOLD_DOWN
         if current.is_in_doubt() or is_overdue or now - self._written_at >= REPLICATION:
             self._preferred = self.better(self._preferred)
 

@@ -17,7 +17,7 @@ from gossipnode.client import (
     calls,
     in_batches,
 )
-from tests.client.answers import answer, refused
+from tests.client.answers import refused
 from tests.client.conftest import Connect
 from tests.support.asked_node import url
 from tests.support.process import NodeProcess
@@ -131,8 +131,16 @@ def test_two_conditions_that_contradict_each_other_write_nothing(
     assert client.get("two/conditions") is None
 
 
-def test_the_warnings_of_a_node_are_logged(caplog: pytest.LogCaptureFixture) -> None:
-    warnings = [{"key": "k", "reason": "rounded", "message": "Rounded"}, {"message": "Cut"}]
-    body = {"success": True, "results": [{"version": 1}], "warnings": warnings}
-    batches.batch([Write("k", 2**60)]).answered(answer(200, body, "POST"))
-    assert caplog.messages == ["'k': Rounded", "Cut"]
+def test_the_warnings_of_a_node_are_logged(
+    connect: Connect, node: NodeProcess, caplog: pytest.LogCaptureFixture
+) -> None:
+    client = connect(url(node))
+    client.set("rounded/no", {"warnings": [{"message": "a value"}]})
+    client.set("rounded/set", 2**60 + 1)
+    client.batch([Write("rounded/no", 1), Write("rounded/batch", [2**60 + 1])])
+    client.merge([b'{"key":"rounded/merge","value":%d,"version":1}' % (2**60 + 1)])
+    client.send("t", 2**60 + 1)
+    *writes, sent = caplog.messages
+    keys = [line.split(":")[0] for line in writes]
+    assert keys == ["'rounded/set'", "'rounded/batch'", "'rounded/merge'"]
+    assert "round" in sent

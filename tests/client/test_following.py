@@ -200,7 +200,7 @@ def test_a_wait_with_a_timeout_of_zero_reads_once() -> None:
 
 
 def test_a_pause_is_not_negative_if_the_timeout_ends_meanwhile() -> None:
-    times = chain((0.0, 0.0, 0.98), repeat(1.02))
+    times = chain((0.0, 0.0, 0.0, 0.98), repeat(1.02))
     following = follow(
         "k", current=True, exact=True, retries=9, within=1, clock=lambda: next(times)
     )

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from gossipnode.client import AnswerLost, Congested, Gap, Unsupported, calls, messages
+from gossipnode.client import AnswerLost, Congested, Gap, Message, Unsupported, calls, messages
 from gossipnode.client.attempts import Attempts
 from gossipnode.client.hearing import Asking, Listening
 from gossipnode.client.nodes import Nodes
@@ -63,7 +63,8 @@ def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> Non
         )
         text = "".join(f"event: message\ndata: {each}\n\n" for each in events)
         listening.begin()
-        return [tuple(each.value) for each in list(listening.receive(HELLO + text.encode()))[1:]]
+        _, *new = listening.receive(HELLO + text.encode())
+        return [tuple(each.value) for each in new if isinstance(each, Message)]
 
     listening = Listening("", ["http://a", "http://b"], 0, 10.0)
     assert heard((7, 1, 0), (7, 2, 0)) == [(7, 1, 0), (7, 2, 0)]
@@ -71,74 +72,74 @@ def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> Non
 
 
 class Listener:
-    """Drives a listener of two nodes as a client does. Both its clocks are one virtual clock."""
+    """Drives a listener of two nodes as a client does, with virtual clocks."""
 
     def __init__(self, hello: bytes = HELLO) -> None:
         self.clock = Clock()
-        self.listening = Listening(
-            "", ["http://a", "http://b"], 0, 10.0, clock=self.clock, wall_clock=self.clock
-        )
+        self.step = 0.0
+        """Seconds by which the wall clock has been set."""
+        urls = ["http://a", "http://b"]
+        self.listening = Listening("", urls, 0, 10.0, clock=self.clock, wall_clock=self.wall_clock)
         self.listening.begin()
-        self.moves: list[int] = []
         assert self.receive(hello) == [None]
 
-    def receive(self, part: bytes, *, after: float = 0.0, accepts: bool = True) -> list[object]:
-        """Return the values of the messages in a part, and all other items as they are."""
+    def wall_clock(self) -> float:
+        return self.clock.now + self.step
+
+    def receive(self, part: bytes, *, after: float = 0.0, busy: float = 0.0) -> list[object]:
+        """Return the values of the messages in a part, and all other items as they are.
+
+        The part comes `after` so many seconds, and the caller is `busy` with each item.
+        """
         self.clock.now += after
-        heard = list(self.listening.receive(part))
-        respond(self.listening.probes(), {})
-        for move in self.listening.moves():
-            move.is_open = accepts
-            self.moves.append(move.node)
-        return [getattr(each, "value", each) for each in heard]
+        heard: list[object] = []
+        for each in self.listening.receive(part):
+            heard.append(getattr(each, "value", each))
+            self.clock.now += busy
+        respond(self.listening.probes(), {1: ""})
+        return heard
 
 
 def message(value: object, **more: object) -> bytes:
     return event("message", None, **{"from": "a", "topic": "t", "value": value}, **more)
 
 
-@pytest.mark.parametrize("has_positions", [True, False])
-def test_a_listener_that_moves_delivers_its_backlog_and_nothing_twice(has_positions: bool) -> None:
+def test_a_listener_that_moves_delivers_its_backlog_and_nothing_twice() -> None:
     def numbered(*numbers: int) -> bytes:
-        return b"".join(message(n, position=[7, n, 0] if has_positions else None) for n in numbers)
+        return b"".join(message(n, position=[7, n, 0]) for n in numbers)
 
     listener = Listener()
     listener.receive(b": minority\n\n")
-    assert listener.moves == [1]
-    assert listener.receive(numbered(1, 2)) == [1, 2]
+    assert listener.receive(numbered(1, 2), busy=1) == [1, 2]
     assert not listener.listening.is_due()
-    assert listener.receive(numbered(3), after=1) == [3]
+    # The caller gets this one later, so that no message is lost while it works on it.
+    assert listener.receive(numbered(3), after=1) == []
     assert listener.listening.is_due()
     assert (listener.listening.pause_after(None), listener.listening.begin()) == (0, 1)
-    assert listener.receive(HELLO + numbered(2, 3, 4) + message(1)) == [Gap(), 4, 1]
-
-
-def test_a_listener_stays_without_a_gap_if_the_next_node_refuses_it() -> None:
-    listener = Listener()
-    assert listener.receive(b": minority\n\n", accepts=False) == []
-    assert listener.receive(message(1), after=1) == [1]
-    assert (listener.moves, listener.listening.is_due()) == ([1], False)
+    assert listener.receive(HELLO + numbered(2, 3, 4)) == [3, Gap(), 4]
 
 
 def test_a_query_is_skipped_if_its_deadline_passes_while_the_caller_is_busy(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     listener = Listener(event("hello", now=5_000_000))
-    queries = (message(seconds, deadline=5_000_000 + seconds * 1000) for seconds in (1, 2, 9))
-    heard = listener.listening.receive(b"".join(queries) + message("plain"))
-    assert getattr(next(heard), "deadline", None) == listener.clock.now + 1
-    listener.clock.now += 3
-    assert [getattr(each, "value", None) for each in heard] == [9, "plain"]
+    first, *later = (message(n, deadline=5_000_000 + n * 1000) for n in (2, 3, 9))
+    heard = listener.listening.receive(first)
+    assert getattr(next(heard), "deadline", None) == listener.clock.now + 2
+    listener.clock.now += 4
+    assert listener.receive(b"".join(later) + message("plain")) == [9, "plain"]
     assert caplog.messages == ["skipping the query 't' from a: its asker gave up 1.0 s ago"]
-    assert list(listener.listening.moves()) == []
 
 
-def test_a_listener_compares_the_clocks_anew_if_a_query_is_over_as_it_arrives() -> None:
-    listener = Listener(event("hello", now=0))
-    assert listener.receive(message("lost", deadline=6_000), after=3_600) == []
-    assert listener.moves == [0]
-    listener.receive(b":\n\n", after=2)
-    listener.listening.pause_after(None)
-    listener.listening.begin()
-    again = event("hello", now=1_000) + message("over", deadline=2_000) + message(1, deadline=6_000)
-    assert listener.receive(again) == [Gap(), 1]
+@pytest.mark.parametrize("pause", [0.01, 10])
+@pytest.mark.parametrize("at_node", [-3_600, -6, 0, 6, 3_600])
+@pytest.mark.parametrize("at_client", [-3_600, -6, 0, 6, 3_600])
+def test_no_live_query_is_skipped_after_a_clock_was_set(
+    at_client: int, at_node: int, pause: float
+) -> None:
+    listener = Listener(event("hello", now=5_000_000))
+    listener.step = at_client
+    for n in range(1, 200):
+        query = message(n, deadline=(5_000 + at_node + n * pause + 5) * 1000)
+        assert listener.receive(query, after=pause) == [n]
+    assert not listener.listening.is_due()

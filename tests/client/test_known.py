@@ -67,7 +67,8 @@ class Watcher:
                 assert following.pause_after(Unreachable("gone")) == 0
                 self._connect(resumed=True)
                 return
-            self.reported += following.take(Page(self.states[node], None, node in self.marks))
+            page = Page(self.states[node], None, self.marks.get(node, ""))
+            self.reported += following.take(page)
         respond(following.probes(), self.marks)
         if following.is_due():
             node = following.node
@@ -155,7 +156,7 @@ def test_a_watch_leaves_a_node_in_doubt_if_it_can_and_returns(is_busy: bool) -> 
 
 def test_a_marked_list_of_members_removes_nobody() -> None:
     member, members = Member("a", "active", None, None, "", "", None), Members(current=False)
-    assert list(members.take(Roster([member], stale=False))) == []
+    assert list(members.take(Roster([member], stale=""))) == []
     for _ in range(3):
-        assert list(members.take(Roster([], stale=True))) == []
-    assert [each.status for each in members.take(Roster([], stale=False))] == ["removed"]
+        assert list(members.take(Roster([], stale="minority"))) == []
+    assert [each.status for each in members.take(Roster([], stale=""))] == ["removed"]

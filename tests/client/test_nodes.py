@@ -40,10 +40,11 @@ class Caller:
         return self.clock.now - began
 
 
-@pytest.mark.parametrize("is_read", [True, False])
 @pytest.mark.parametrize("mark", ["minority", "worker", "behind", "provisional", "unheard-of"])
-def test_a_call_leaves_a_node_in_doubt_for_a_sound_one(mark: str, is_read: bool) -> None:
-    assert Caller().call({0: mark, 1: mark}, is_read=is_read) == 2
+def test_a_call_leaves_a_node_in_doubt_for_a_sound_one(mark: str) -> None:
+    marks, writer = {0: mark, 1: mark}, Caller()
+    assert Caller().call(marks) == 2
+    assert [writer.call(marks, is_read=False) for _ in range(2)] == [0, 2]
 
 
 def test_a_client_stays_if_no_node_is_sound_and_probes_seldom() -> None:
@@ -61,9 +62,13 @@ def test_many_silent_nodes_are_probed_a_few_at_a_time() -> None:
     assert [caller.call(marks) for _ in range(15)][-1] == 63
 
 
-def test_reads_at_a_sound_first_node_and_a_single_url_need_no_probe() -> None:
+@pytest.mark.parametrize("is_read", [True, False])
+def test_a_sound_first_node_and_a_single_url_need_no_probe(is_read: bool) -> None:
     several, single = Caller(), Caller(1)
-    assert several.call({}) == single.call({0: "minority"}, is_read=False) == 0
+    for _ in range(2):
+        assert several.call({}, is_read=is_read) == 0
+        assert single.call({0: "minority"}, is_read=is_read) == 0
+        several.clock.now = single.clock.now = several.clock.now + 60
     assert several.probed == single.probed == []
 
 
@@ -105,7 +110,18 @@ def test_a_steady_writer_returns_late_because_the_first_node_may_lack_its_last_w
     assert 60 < caller.seconds_to_return(is_read=False, step=0.5) < 65
 
 
-def test_writes_at_the_same_time_share_one_probe() -> None:
+def test_a_read_goes_where_the_write_before_it_went_while_a_client_returns() -> None:
+    caller = Caller()
+    caller.call({0: "minority"})
+    for _ in range(200):
+        written_at = caller.call({}, is_read=False)
+        caller.clock.now += 0.5
+        assert caller.call({}) == written_at
+    assert written_at == 0
+
+
+def test_calls_at_the_same_time_share_one_probe() -> None:
     nodes = Nodes(2, Clock())
+    nodes.note(0, "minority")
     pending = [list(Attempts(nodes, 0, 10.0, is_read=False).probes()) for _ in range(3)]
     assert [len(probes) for probes in pending] == [1, 0, 0]

@@ -2,11 +2,12 @@
 
 import asyncio
 import shutil
+import sqlite3
 import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -43,6 +44,13 @@ class Service:
         self.threads = [threading.Thread(target=job, daemon=True) for job in jobs]
         for thread in self.threads:
             thread.start()
+
+    def check_end(self) -> None:
+        """Wait for its end, and check that it has heard no message twice."""
+        for thread in self.threads:
+            thread.join(30)
+            assert not thread.is_alive()
+        assert len(set(self.heard)) == len(self.heard)
 
     def _watch(self) -> None:
         with Client(self._urls) as client:
@@ -91,6 +99,16 @@ def behind_proxies(directory: Path) -> Iterator[tuple[Cluster, Network]]:
         yield nodes, network
 
 
+def spoil_disk(node: NodeProcess, fault: str, backup: Path) -> None:
+    if fault == "damaged row":
+        with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as database, database:
+            database.execute("UPDATE gossip_entry SET value = '0' WHERE key = 's/healed'")
+        return
+    shutil.rmtree(node.data_dir)
+    if fault == "old copy":
+        shutil.copytree(backup, node.data_dir)
+
+
 def test_a_service_ends_with_the_state_of_its_node_and_at_its_node(tmp_path: Path) -> None:
     with behind_proxies(tmp_path) as (cluster, network):
         own, second, third = cluster
@@ -128,13 +146,27 @@ def test_a_service_ends_with_the_state_of_its_node_and_at_its_node(tmp_path: Pat
         own.pause()
         change_and_wait("s/frozen", third, second, third)
         own.resume()
+        change_and_wait("s/thawed", own, own)
+
+        # The two others reach each other only through this node.
+        apart = network.split([second], [third])
+        change_and_wait("s/bridged", own, own)
+        apart.end()
+
+        for fault in ("damaged row", "old copy", "lost disk"):
+            own.stop()
+            spoil_disk(own, fault, tmp_path / "backup")
+            change_and_wait("s/changed", second, second, third)
+            own.bring_up()
+            eventually(lambda: own.client.data("s/") == second.client.data("s/"), within=60)
+            change_and_wait("s/returned", own, own)
+
         own.kill()
         change_and_wait("s/never-at-own", third, second, third)
 
         cluster.kill()
         for node in cluster:
-            shutil.rmtree(node.data_dir)
-        shutil.copytree(tmp_path / "backup", own.data_dir)
+            spoil_disk(node, "old copy" if node is own else "lost disk", tmp_path / "backup")
         cluster.bring_up()
         assert own.client.data("s/") == saved
         eventually(partial(served, own, own), within=180)
@@ -143,10 +175,7 @@ def test_a_service_ends_with_the_state_of_its_node_and_at_its_node(tmp_path: Pat
         with Client(url(own)) as client:
             client.send(LAST, next(numbers))
         for service in services:
-            for thread in service.threads:
-                thread.join(30)
-                assert not thread.is_alive()
-            assert len(set(service.heard)) == len(service.heard)
+            service.check_end()
 
 
 PROGRAM = """
@@ -217,7 +246,5 @@ def test_a_service_returns_to_a_restarted_node_of_the_last_release(tmp_path: Pat
         eventually(partial(listens_at, own))
         sender.set(LAST, 1)
         sender.send(LAST, next(numbers))
-        for thread in service.threads:
-            thread.join(30)
+        service.check_end()
         assert service.state == {LAST: 1}
-        assert len(set(service.heard)) == len(service.heard)

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Thread
 
 import pytest
 
@@ -35,6 +36,37 @@ def test_streams_wait_for_a_node_whose_port_is_not_open_yet(
         with node:
             node.client.set("k", 1)
             assert all(each.result(30) for each in begun)
+
+
+@pytest.mark.full
+def test_a_watch_is_not_synced_by_a_node_that_has_yet_to_meet_its_cluster(
+    connect: Connect, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    old = NodeProcess(free_port(), tmp_path / "old")
+    with old:
+        old.client.set("k", 1)
+    peers = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{old.port}/ws"}
+    new = NodeProcess(free_port(), tmp_path / "new", settings=peers)
+    seen: list[object] = []
+
+    def follow() -> None:
+        client = connect(url(new), startup_timeout=60)
+        for change in client.watch("k", current=True, on_synced=lambda: seen.append("synced")):
+            seen.append(change.value)
+            if change.value == 2:
+                return
+
+    new.start()
+    try:
+        (thread := Thread(target=follow, daemon=True)).start()
+        eventually(lambda: seen or "(provisional)" in caplog.text, within=60)
+        assert seen == []
+        with old:
+            eventually(lambda: seen == [1, "synced"], within=60)
+            new.client.set("k", 2)
+            thread.join(30)
+    finally:
+        new.kill()
 
 
 @pytest.mark.parametrize("seconds", [0, 0.3])

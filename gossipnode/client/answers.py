@@ -2,6 +2,7 @@
 
 import json
 import logging
+from contextlib import suppress
 from typing import Any, Final
 
 import httpx
@@ -53,6 +54,16 @@ def fields(response: httpx.Response) -> dict[str, Any]:
 def log_warnings(response: httpx.Response) -> None:
     """Log what the node says that it has changed in the values of a write or a message."""
     warnings = _object(response).get("warnings") if b'"warnings"' in response.content else None
+    _log_each(warnings)
+
+
+def log_query_warnings(response: httpx.Response) -> None:
+    """Likewise for a query, whose body is a stream."""
+    with suppress(ValueError):
+        _log_each(json.loads(response.headers.get("Gossip-Warnings", "[]")))
+
+
+def _log_each(warnings: object) -> None:
     for warning in warnings if isinstance(warnings, list) else ():
         match warning:
             case {"key": str(key), "message": str(message)}:

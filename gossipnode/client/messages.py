@@ -6,7 +6,7 @@ from typing import Final
 
 import httpx
 
-from gossipnode.client.answers import fields, require_route
+from gossipnode.client.answers import fields, log_query_warnings, require_route
 from gossipnode.client.calls import Call, json_text
 from gossipnode.client.errors import BadRequest, Congested, MemberMissing
 from gossipnode.client.following import check_stream
@@ -40,6 +40,7 @@ def check_events(response: httpx.Response) -> None:
     if not response.is_success:
         _sent(response)
     check_stream(response)
+    log_query_warnings(response)
 
 
 def _message(topic: str, value: object, to: str | None) -> dict[str, object]:

@@ -140,7 +140,9 @@ def test_the_warnings_of_a_node_are_logged(
     client.batch([Write("rounded/no", 1), Write("rounded/batch", [2**60 + 1])])
     client.merge([b'{"key":"rounded/merge","value":%d,"version":1}' % (2**60 + 1)])
     client.send("t", 2**60 + 1)
-    *writes, sent = caplog.messages
+    assert list(client.ask("t", 2**60 + 1, wait=0.1)) == []
+    *writes, sent, asked = caplog.messages
     keys = [line.split(":")[0] for line in writes]
     assert keys == ["'rounded/set'", "'rounded/batch'", "'rounded/merge'"]
     assert "round" in sent
+    assert asked == sent

@@ -1,8 +1,11 @@
 """Options in the query: they work where they make sense, and are refused where they do not."""
 
+from typing import Any
+
 import httpx
 import pytest
 
+from gossip import services
 from gossip.api.urls import VIEWS
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.exported import MOST_OTHERS
@@ -230,3 +233,12 @@ async def test_a_limit_is_a_positive_integer_in_plain_digits(
     answer = await client.get("/gossip/history", params={"limit": limit})
     assert answer.status_code == 400
     assert answer.json()["message"] == "`limit` must be a positive integer"
+
+
+@pytest.mark.parametrize("only_if", [True, (services.Absent(),)])
+@pytest.mark.parametrize("what", [{"value": 1}, {"delete": True}])
+async def test_a_batch_refuses_what_is_no_condition(
+    port: FakePort, only_if: Any, what: dict[str, Any]
+) -> None:
+    with pytest.raises(services.EntryFault, match="`only_if` is"):
+        await services.abatch([services.Write("k", only_if=only_if, **what)])

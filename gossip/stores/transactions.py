@@ -82,6 +82,10 @@ class Transactions:
         if connection.connection is None:
             connection.ensure_connection()
             driver: Any = connection.connection
+            if connection.vendor == "sqlite":
+                # To undo a statement of many rows, SQLite would keep its pages in a temporary file.
+                with connection.cursor() as cursor:
+                    cursor.execute("PRAGMA temp_store = MEMORY")
             if isinstance(driver, sqlite.Connection):
                 driver.checkpoint_at(sqlite.CHECKPOINT)
 

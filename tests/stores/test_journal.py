@@ -2,8 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 from django.db import connections
@@ -15,8 +16,10 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.standing import Standing
 from gossip.runtime.ports import EpochOver
 from gossip.stores import journal as module
+from gossip.stores import transactions
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import begin_life, load_entries
+from gossip.stores.rows import upsert_entries
 from tests.stores.databases import (
     every_connection,
     locked,
@@ -111,6 +114,29 @@ async def test_a_full_disk_refuses_only_the_writes_that_no_longer_fit(alias: str
     assert answers.committed
     assert answers.failed
     assert set(await stored(alias)) == {f"key-{request}" for request in answers.committed}
+
+
+async def test_a_batch_needs_no_room_outside_the_data_directory(
+    alias: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    open_files = set[str]()
+
+    def observed(*arguments: Any) -> int:
+        count = upsert_entries(*arguments)
+        for descriptor in Path("/proc/self/fd").iterdir():
+            with suppress(OSError):
+                open_files.add(descriptor.readlink().name)
+        return count
+
+    monkeypatch.setattr(transactions, "upsert_entries", observed)
+    async with running(alias) as (journal, answers):
+        for version in 1, 2:
+            batch = (Entry(f"{key}", version, b'"%b"' % (b"x" * 2_000)) for key in range(200))
+            journal.commit(RequestId(version), *batch)
+            await answers.wait(version)
+    assert answers.committed == [1, 2]
+    # So SQLite names its temporary files.
+    assert not [name for name in open_files if name.startswith("etilqs_")]
 
 
 async def test_a_failing_store_and_its_recovery_are_logged_once_each(

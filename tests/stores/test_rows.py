@@ -1,7 +1,9 @@
+import sqlite3
 from itertools import permutations
 from random import Random
 
 import pytest
+from django.db import connections
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -97,6 +99,12 @@ def test_entries_stored_at_once_end_like_those_stored_one_by_one(either: str) ->
     singly = sum(upsert_entries(either, [entry]) for entry in under("a"))
     assert upsert_entries(either, under("b")) == singly
     assert rows("b") == rows("a")
+
+
+def test_statements_have_no_more_parameters_than_old_versions_of_sqlite_take(alias: str) -> None:
+    connections[alias].ensure_connection()
+    connections[alias].connection.setlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER, 999)
+    assert upsert_entries(alias, [Entry(f"{number}", 1, b"1") for number in range(1_050)]) == 1_050
 
 
 def test_equal_versions_are_decided_by_the_value_hash(either: str) -> None:

@@ -1,11 +1,13 @@
 """Versions of a key and their total order."""
 
 import json
+import pickle
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from gossip.core.replica.entries import MAX_VERSION, Entry
 
@@ -82,3 +84,25 @@ def test_null_is_an_ordinary_value() -> None:
 def test_equal_entries_do_not_differ() -> None:
     pairs = [(Entry("k", 1, b"1"), Entry("k", 1, value)) for value in (b"1", b"2")]
     assert [one != other for one, other in pairs] == [False, True]
+
+
+def test_an_entry_may_be_changed_after_its_value_was_hashed() -> None:
+    first = entry()
+    assert first.tag
+    assert replace(first, key="other", version=6).hash == Entry("other", 6, b"1").hash
+
+
+def test_a_pickle_of_release_0_2_is_read() -> None:
+    class Released:
+        def __reduce__(self) -> tuple[object, ...]:
+            return Entry, ("k", 5, b"1", None, 7, "me", None, entry().value_hash, entry().hash)
+
+    loaded = pickle.loads(pickle.dumps(Released()))
+    assert (loaded, loaded.origin, loaded.hashes()) == (entry(), "me", entry().hashes())
+
+
+def test_a_pickle_has_only_the_fields_that_release_0_2_knows() -> None:
+    hashed = entry(expires_at=9, timestamp=7, origin="me", signature="s")
+    assert hashed.hash
+    assert hashed.__reduce__() == (Entry, ("k", 5, b"1", 9, 7, "me", "s"))
+    assert pickle.loads(pickle.dumps(hashed)) == hashed

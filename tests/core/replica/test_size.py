@@ -2,12 +2,15 @@
 
 import subprocess
 import sys
+import tracemalloc
 
+import msgspec
 import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import size_of
+from gossip.core.replica.values import normalise
 from tests.support.process import ROOT
 
 # A new process has no free memory that would hide the growth.
@@ -43,3 +46,16 @@ def test_the_estimate_is_a_little_above_the_resident_memory(count: int, length: 
 def test_this_release_and_the_last_take_from_each_other_what_fits_the_quota(length: int) -> None:
     ours, theirs = size_of(Entry("k", 1, b"1" * length or None)), 600 + 1 + length
     assert max(ours / theirs, theirs / ours) < 1.25
+
+
+@pytest.mark.parametrize(
+    "value", ["x" * 100_000, ["x" * 100_000], [1.0, "x" * 100_000]], ids=["text", "list", "changed"]
+)
+def test_a_value_keeps_no_spare_room_of_an_encoder(value: object) -> None:
+    tracemalloc.start()
+    try:
+        kept = [normalise(msgspec.json.encode(value), Limits()) for _ in range(100)]
+        used, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert used < 1.2 * sum(map(len, kept))

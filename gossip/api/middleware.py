@@ -35,7 +35,7 @@ PERMISSIONS = {
     "Access-Control-Allow-Headers": (
         "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID"
     ),
-    "Access-Control-Expose-Headers": f"Age, ETag, Expires-At, {STALE}, Retry-After",
+    "Access-Control-Expose-Headers": f"Age, ETag, Expires-At, {STALE}, Gossip-Warnings, Retry-After",
     # Seconds for which a browser may remember a preflight. Chrome's upper bound is 7200.
     "Access-Control-Max-Age": "600",
 }

@@ -103,7 +103,7 @@ async def test_a_page_of_a_named_origin_may_read(
     answer = await client.get(path, headers={"Origin": APP})
     assert answer.headers["Access-Control-Allow-Origin"] == APP
     exposed = answer.headers["Access-Control-Expose-Headers"]
-    assert exposed == "Age, ETag, Expires-At, Gossip-Stale, Retry-After"
+    assert exposed == "Age, ETag, Expires-At, Gossip-Stale, Gossip-Warnings, Retry-After"
     assert answer.headers["Vary"] == "Origin"
 
 

@@ -217,12 +217,15 @@ class NodeMachine(RuleBasedStateMachine):
     def commit(self, count: int) -> None:
         settled = self.settle(count)
         for _, entry in settled:
-            self.model.merge(entry)
+            self.model.receive(entry, MAX_VERSION, legacy=self.has_legacy_peer)
         requests = tuple(request for request, _ in settled)
         effects = self.subject.handle(Committed(requests))
         self.done(effects)
         assert [(reply.request, *reply.entries) for reply in replies(effects)] == settled
-        assert stored(effects) == []
+        # Only the repair of a tie is stored: the commit has stored the entry itself.
+        assert {(entry.key, entry.version - 1) for entry in stored(effects)} <= {
+            (entry.key, entry.version) for _, entry in settled if self.has_legacy_peer
+        }
 
     @precondition(lambda self: self.model.pending)
     @rule(count=st.integers(1, 3))

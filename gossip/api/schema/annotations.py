@@ -226,7 +226,10 @@ OPERATIONS: Final = {
         "messages",
         _stream("ReplyEvents") | _UNREACHABLE,
         _SEND,
-        [serializers.StreamQuerySerializer],
+        [
+            serializers.StreamQuerySerializer,
+            _header("Gossip-Warnings", "`warnings` as JSON, if the value changed", response=[200]),
+        ],
         {"application/json": bodies.QuerySerializer},
         events.REPLIES,
         "Send a query, and stream its replies",

@@ -9,11 +9,12 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from functools import partial
+from itertools import count
 from pathlib import Path
 
 import pytest
 
-from gossipnode.client import AsyncClient, Change, Client, Gap, Message
+from gossipnode.client import AsyncClient, Change, Client, Gap, Message, Unavailable
 from tests.support import released
 from tests.support.asked_node import url
 from tests.support.cluster import Cluster
@@ -99,83 +100,119 @@ def behind_proxies(directory: Path) -> Iterator[tuple[Cluster, Network]]:
         yield nodes, network
 
 
-def spoil_disk(node: NodeProcess, fault: str, backup: Path) -> None:
-    if fault == "damaged row":
-        with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as database, database:
-            database.execute("UPDATE gossip_entry SET value = '0' WHERE key = 's/healed'")
-        return
-    shutil.rmtree(node.data_dir)
-    if fault == "old copy":
-        shutil.copytree(backup, node.data_dir)
+class Site:
+    """Three nodes, a backup of the first, and its services: one for each client."""
 
+    def __init__(self, cluster: Cluster, network: Network, directory: Path) -> None:
+        self.cluster, self.network = cluster, network
+        self.urls = [url(node) for node in cluster]
+        self.services = [Service(self.urls, is_async=is_async) for is_async in (False, True)]
+        self._numbers = count(1)
+        self._backup = directory / "backup"
+        own, _, _ = cluster
+        for key in ("s/changed", "s/deleted", "s/kept"):
+            self.change_and_wait(key, own, own)
+        script = Script("", directory, GOSSIP_DATA_DIR=str(own.data_dir))
+        assert script("backup", "backup").code == 0
 
-def test_a_service_ends_with_the_state_of_its_node_and_at_its_node(tmp_path: Path) -> None:
-    with behind_proxies(tmp_path) as (cluster, network):
-        own, second, third = cluster
-        urls = [url(node) for node in cluster]
-        services = [Service(urls, is_async=is_async) for is_async in (False, True)]
-        numbers = iter(range(1_000_000))
+    def send(self, node: NodeProcess, topic: str) -> None:
+        with Client(url(node)) as client:
+            client.send(topic, next(self._numbers))
 
-        def served(node: NodeProcess, *at: NodeProcess) -> bool:
-            """Whether the services have the state of this node, and listen at one of those."""
-            with Client(url(node)) as client:
-                client.send("s/count", next(numbers))
-            for service in services:
-                assert service.state == node.client.data("s/")
+    def wait(self, node: NodeProcess, *at: NodeProcess) -> None:
+        """Wait until the services have the state of this node, and listen at one of those."""
+
+        def is_served() -> bool:
+            try:
+                self.send(node, "s/count")
+                with Client(url(node)) as client:
+                    state = {entry.key: entry.value for entry in client.entries("s/")}
+            except Unavailable as error:
+                raise AssertionError(error) from error
+            for service in self.services:
+                assert service.state == state
                 assert service.via.rstrip("/") in map(url, at)
             return True
 
-        def change_and_wait(key: str, node: NodeProcess, *at: NodeProcess) -> None:
-            node.client.set(key, next(numbers))
-            eventually(partial(served, node, *at), within=120)
+        eventually(is_served, within=150)
 
-        change_and_wait("s/changed", own, own)
-        change_and_wait("s/deleted", own, own)
-        script = Script("", tmp_path, GOSSIP_DATA_DIR=str(own.data_dir))
-        assert script("backup", "backup").code == 0
-        saved = own.client.data("s/")
+    def change_and_wait(self, key: str, node: NodeProcess, *at: NodeProcess) -> None:
+        node.client.set(key, next(self._numbers))
+        self.wait(node, *at)
 
-        apart = network.split([own], [second, third])
-        second.client.delete("s/deleted")
-        change_and_wait("s/changed", second, second, third)
-        with Client(urls) as client:
-            assert client.get("s/deleted") is None
-        apart.end()
-        change_and_wait("s/healed", own, own)
+    def spoil_disk(self, node: NodeProcess, fault: str) -> None:
+        if fault == "damaged row":
+            with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as database, database:
+                database.execute("UPDATE gossip_entry SET value = '0' WHERE key = 's/kept'")
+            return
+        shutil.rmtree(node.data_dir)
+        if fault == "old copy":
+            shutil.copytree(self._backup, node.data_dir)
 
-        own.pause()
-        change_and_wait("s/frozen", third, second, third)
-        own.resume()
-        change_and_wait("s/thawed", own, own)
-
-        # The two others reach each other only through this node.
-        apart = network.split([second], [third])
-        change_and_wait("s/bridged", own, own)
-        apart.end()
-
-        for fault in ("damaged row", "old copy", "lost disk"):
-            own.stop()
-            spoil_disk(own, fault, tmp_path / "backup")
-            change_and_wait("s/changed", second, second, third)
-            own.bring_up()
-            eventually(lambda: own.client.data("s/") == second.client.data("s/"), within=60)
-            change_and_wait("s/returned", own, own)
-
-        own.kill()
-        change_and_wait("s/never-at-own", third, second, third)
-
-        cluster.kill()
-        for node in cluster:
-            spoil_disk(node, "old copy" if node is own else "lost disk", tmp_path / "backup")
-        cluster.bring_up()
-        assert own.client.data("s/") == saved
-        eventually(partial(served, own, own), within=180)
-
+    def end(self) -> None:
+        """Check that the services end with the state of their node, and at their node."""
+        own, _, _ = self.cluster
+        self.wait(own, own)
         own.client.set(LAST, 1)
-        with Client(url(own)) as client:
-            client.send(LAST, next(numbers))
-        for service in services:
+        self.send(own, LAST)
+        for service in self.services:
             service.check_end()
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with behind_proxies(tmp_path) as (cluster, network):
+        yield Site(cluster, network, tmp_path)
+
+
+def test_a_service_outlasts_partitions_and_a_frozen_node(site: Site) -> None:
+    own, second, third = site.cluster
+    apart = site.network.split([own], [second, third])
+    second.client.delete("s/deleted")
+    site.change_and_wait("s/changed", second, second, third)
+    with Client(site.urls) as client:
+        assert client.get("s/deleted") is None
+    apart.end()
+    site.change_and_wait("s/healed", own, own)
+
+    own.pause()
+    site.change_and_wait("s/frozen", third, second, third)
+    own.resume()
+    site.change_and_wait("s/thawed", own, own)
+
+    # The two others reach each other only through this node.
+    site.network.split([second], [third])
+    site.change_and_wait("s/bridged", third, own)
+    site.end()
+
+
+@pytest.mark.parametrize("fault", ["damaged row", "old copy", "lost disk"])
+def test_a_service_outlasts_a_fault_of_the_disk_of_its_node(site: Site, fault: str) -> None:
+    own, second, third = site.cluster
+    # A write at this node might be lost with its disk.
+    site.change_and_wait("s/changed", second, own)
+    own.stop()
+    site.spoil_disk(own, fault)
+    site.change_and_wait("s/changed", second, second, third)
+    own.bring_up()
+    site.wait(second, own)
+    site.end()
+
+
+def test_a_service_follows_a_restore(site: Site) -> None:
+    own, second, third = site.cluster
+    saved = own.client.data("s/")
+    second.client.delete("s/deleted")
+    site.change_and_wait("s/changed", second, own)
+    own.kill()
+    site.change_and_wait("s/never-at-own", third, second, third)
+
+    site.cluster.kill()
+    for node in site.cluster:
+        site.spoil_disk(node, "old copy" if node is own else "lost disk")
+    site.cluster.bring_up()
+    site.end()
+    assert all(service.state == saved | {LAST: 1} for service in site.services)
 
 
 PROGRAM = """

@@ -65,12 +65,13 @@ class Call(Generic[T]):
 
     def answered(self, response: httpx.Response) -> T:
         """Return the result that the answer has. Raises `ClientError`."""
+        # First, because a write that lacks copies raises an error, but is made.
+        if not self.is_read:
+            log_warnings(response)
         try:
             result = self.read(response)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise UnexpectedAnswer(f"{response.url} answers in a form that is not known") from error
-        if not self.is_read:
-            log_warnings(response)
         if self.waits_for_copies:
             require_copies(response)
         return result

@@ -10,6 +10,7 @@ from gossipnode.client import (
     ConditionFailed,
     MemberMissing,
     Unavailable,
+    Unconfirmed,
     UnexpectedAnswer,
     Unsupported,
     Write,
@@ -17,7 +18,7 @@ from gossipnode.client import (
     calls,
     in_batches,
 )
-from tests.client.answers import refused
+from tests.client.answers import answer, refused
 from tests.client.conftest import Connect
 from tests.support.asked_node import url
 from tests.support.process import NodeProcess
@@ -146,3 +147,10 @@ def test_the_warnings_of_a_node_are_logged(
     assert keys == ["'rounded/set'", "'rounded/batch'", "'rounded/merge'"]
     assert "round" in sent
     assert asked == sent
+
+
+def test_a_write_that_lacks_copies_has_its_warnings_too(caplog: pytest.LogCaptureFixture) -> None:
+    body = {"success": False, "error": "Late", "copies": 1, "warnings": [{"message": "Rounded"}]}
+    with pytest.raises(Unconfirmed):
+        batches.batch([Write("k", 2**60)], 2).answered(answer(504, body, "POST"))
+    assert caplog.messages == ["Rounded"]

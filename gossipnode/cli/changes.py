@@ -74,7 +74,7 @@ def watch(
         bursts = Bursts[_Report](attrgetter("subject"), debounce, held=current)
     # With these options a program renders the state, so its result must exist and stay current.
     renders = current and run is not None and bursts is not None
-    on_synced = partial(bursts.release, even_empty=renders) if bursts else lambda: None
+    on_synced = partial(bursts.release, even_empty=renders) if bursts and current else None
     with node(url, token) as client:
         if members:
             # It reports only changes of status and tags anyway.
@@ -144,7 +144,12 @@ def _deliver(report: _Report, run: Program | None, *, once: bool) -> int:
 
 
 def _changed_values(
-    client: "Client", prefix: str, *, current: bool, exact: bool, on_synced: Callable[[], object]
+    client: "Client",
+    prefix: str,
+    *,
+    current: bool,
+    exact: bool,
+    on_synced: Callable[[], object] | None,
 ) -> Iterator["Change"]:
     """Watch like `client.watch`, but leave out the changes after which a value is as before."""
     digests: dict[str, bytes] = {}
@@ -153,7 +158,8 @@ def _changed_values(
     def synced() -> None:
         nonlocal is_reporting
         is_reporting = True
-        on_synced()
+        if on_synced is not None:
+            on_synced()
 
     # Only the present values tell whether the first write of a key is a renewal.
     for change in client.watch(prefix, current=True, exact=exact, on_synced=synced):

@@ -118,7 +118,7 @@ async def _stop_before_the_server(
         runner.stop(drain=True)
 
     restore = signals.on_stop(stop)
-    shutdown.add_done_callback(lambda _: runner.stop())
+    shutdown.add_done_callback(lambda _: runner.recycle())
     await asyncio.wait((running,))
     restore()
     if line := _failure(running):

@@ -7,8 +7,10 @@ or a WSGI process, connects in a thread when it first uses `gossip.services`.
 import asyncio
 import os
 import threading
+import time
 from collections.abc import Coroutine, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from math import inf
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -24,13 +26,18 @@ from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address
 from gossip.runtime import absent, serving
 from gossip.runtime.ports import NodePort, Unavailable
-from gossip.runtime.tasks import cancel
+from gossip.runtime.tasks import cancel, in_thread
 from gossip.stores.lock import EngineLock
 
 T = TypeVar("T")
 
 FIND_WITHIN: Final = 5.0
 """Seconds to find the node, which another process may be taking over."""
+RESTART_WITHIN: Final = 300.0
+"""Seconds without a sign of life after which a node counts as gone, and its database as old."""
+_LIFE_EVERY: Final = 20.0
+_VIEW_WITHIN: Final = 0.5
+"""Seconds that a new connection waits for the view in Redis, if it has no other sign of life."""
 
 
 def patience(settings: NodeSettings) -> float:
@@ -145,6 +152,7 @@ class _Connection:
         self._thread = threading.Thread(target=self._live, name="gossip", daemon=True)
         self._thread.start()
         self.node = self.run(connect(settings, foreign=foreign))
+        self.view_due = time.monotonic() + _VIEW_WITHIN
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run this coroutine in the thread, and wait for its result."""
@@ -178,15 +186,31 @@ def node_beside() -> serving.Serving | None:
 
 
 def _absent_node() -> NodePort | None:
-    """Return the project's node, which does not answer now, if it has left a database."""
+    """Return the project's node, which does not answer now, if it may be restarting."""
     settings = django_settings.GOSSIP
     if is_tested():
         return None
-    # Workers on other machines leave no lock here.
-    elsewhere = settings.redis_url and connections[settings.database_alias].vendor != "sqlite"
-    if elsewhere or os.path.exists(EngineLock(settings.data_dir).path):  # noqa: PTH110  # never raises
+    away_for = inf
+    with suppress(OSError):
+        away_for = time.time() - EngineLock(settings.data_dir).path.stat().st_mtime
+    if away_for < RESTART_WITHIN:
         return _beside().node
-    return None
+    # Workers on other machines leave no lock here, but a view in Redis.
+    elsewhere = settings.redis_url and connections[settings.database_alias].vendor != "sqlite"
+    if (found := _found) is None or (away_for == inf and not elsewhere):
+        return None
+    while elsewhere and found.node.away_for == inf and time.monotonic() < found.view_due:
+        time.sleep(0.01)
+    return found.node if found.node.away_for < RESTART_WITHIN else None
+
+
+async def show_life(settings: NodeSettings) -> None:
+    """Touch the lock file until cancelled: it tells a new process when the node last ran."""
+    path = EngineLock(settings.data_dir).path
+    while True:
+        with suppress(OSError):
+            await in_thread(lambda: os.utime(path))
+        await asyncio.sleep(_LIFE_EVERY)
 
 
 absent.register(_absent_node)

@@ -116,6 +116,7 @@ class Guest:
         self._starting = starting = asyncio.Event()
         running = asyncio.create_task(runner.run())
         waits = [asyncio.create_task(each.wait()) for each in (runner.started, ending) if each]
+        overhearing = asyncio.create_task(_overhear_once_tagged(runner))
         try:
             await asyncio.wait(waits, timeout=START_WITHIN, return_when=asyncio.FIRST_COMPLETED)
             self._starting = None
@@ -128,12 +129,22 @@ class Guest:
                 STREAMS.before_first = lambda: signals.overhear(STREAMS.end)
             yield
         finally:
-            runner.stop()
-            await cancel(*waits)
+            # Daphne has one process, which nothing recycles.
+            if ending is None and not serving.draining():
+                runner.recycle()
+            else:
+                runner.stop()
+            await cancel(overhearing, *waits)
             try:
                 await running
             except GossipError as error:
                 _log.error("node_failed", detail=str(error))
+
+
+async def _overhear_once_tagged(runner: Runner) -> None:
+    """Tell a stop from recycling. A site without tags keeps the very handlers of its server."""
+    await runner.tagged.wait()
+    signals.overhear(runner.note_stop_signal)
 
 
 def _drain_before_the_server_stops(seconds: float) -> None:

@@ -21,7 +21,8 @@ others stay clients. Shells, commands and WSGI processes run no `Runner`: they a
 (`gossip.host.client`).
 
 A start takes these steps. A stop first serves on for `GOSSIP_DRAIN_TIME`, unless this is a worker,
-and then undoes them from the last to the first; it may come at any step.
+and then undoes them from the last to the first; it may come at any step. A process that its server
+recycles first waits until another one has the tags (`gossip.runtime.tags`).
 
     1. Stand for election. If it loses, a worker stands by, and any other process serves as a
        client; both stand again, and carry the tags of the node meanwhile.
@@ -55,7 +56,7 @@ from gossip.rpc.remote import RemoteNode
 from gossip.runtime import following, serving
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import Unavailable
-from gossip.runtime.tags import TagTable
+from gossip.runtime.tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
@@ -105,15 +106,31 @@ class Runner:
         self._stopping = asyncio.Event()
         self._drain_for = 0.0
         self._pause = FIRST_PAUSE
+        self._tags: Carrier | SharedTags | None = None
+        self._recycled = False
+        self._for_good = False
+        self.tagged = asyncio.Event()
+        """Set once this process holds tags that were set at run time."""
         self.started = asyncio.Event()
         """Set once this process serves, or a guest has failed to start."""
 
     def stop(self, *, drain: bool = False) -> None:
         """Make `run` end. `drain`: first serve for `GOSSIP_DRAIN_TIME`, but say "not ready"."""
+        self.note_stop_signal()
         # No balancer asks a worker.
         if drain and self.started.is_set() and self._role is not Role.WORKER:
             self._drain_for = self._settings.drain_time / 1000
         self._asked_to_stop.set()
+
+    def recycle(self) -> None:
+        """Like `stop`, if the server ends this process by itself, as after so many requests."""
+        # With Redis, the tags outlast all web processes in a worker.
+        self._recycled = self._settings.redis_url is None
+        self._asked_to_stop.set()
+
+    def note_stop_signal(self) -> None:
+        """Make `recycle` wait for no other process, because the whole server may be stopping."""
+        self._for_good = True
 
     async def run(self) -> None:
         """Take part in the node until `stop`. Raises `GossipError` if that fails."""
@@ -126,6 +143,10 @@ class Runner:
             await _first(living, self._asked_to_stop.wait())
             if self._drain_for:
                 await _first(living, serving.drain(self._drain_for))
+            if self._recycled:
+                # The site has shut down, and may have closed what its jobs need.
+                await self._jobs.stop()
+                await _first(living, self._pass_tags_on())
         finally:
             await self._jobs.stop()
             self._stopping.set()
@@ -134,6 +155,15 @@ class Runner:
             living.cancel()
             raise NodeFailed(f"the node did not stop within {STOP_WITHIN:g} seconds")
         living.result()
+
+    async def _pass_tags_on(self) -> None:
+        """Go on as a process of the node for as long as its tags would end with this one."""
+        try:
+            async with asyncio.timeout(REPLACED_WITHIN):
+                while not (self._for_good or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # the holder changes
+                    await asyncio.sleep(0.05)
+        except TimeoutError:
+            _log.warning("tags_not_carried", detail="no other process of the node has started")
 
     async def _live(self) -> None:
         async with self._outer:
@@ -162,7 +192,7 @@ class Runner:
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
             following.report(tokens.problems)
-        carrier = Carrier(standby=self._role is Role.WORKER)
+        self._tags = carrier = Carrier(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             if settings.redis_url is not None and self._role is not Role.WORKER:
                 # With Redis, only workers stand for election.
@@ -212,13 +242,15 @@ class Runner:
             held.push_async_callback(engine.finish)
             held.callback(database.give_up)
             await self._wait(engine.prepare())
-            engine.tags.begin(database.epoch, tags)
+            engine.tags.begin(database.epoch, tags, self.tagged.set)
+            self._tags = engine.tags
             await held.enter_async_context(election.lead(engine, database.epoch))
             held.push_async_callback(self._leave, engine, election)
             await self._open_port()
             if follower is not None:
                 serving.unregister(follower)
             await engine.begin()
+            held.push_async_callback(cancel, asyncio.create_task(client.show_life(self._settings)))
             if any(self._published):
                 publishing = Tasks()
                 held.push_async_callback(publishing.stop)

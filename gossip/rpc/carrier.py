@@ -8,7 +8,7 @@ for nearly as long cannot know whether that has happened, so it drops its table 
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from time import monotonic
 from typing import Final, Protocol
@@ -56,8 +56,11 @@ class Upstream(Protocol):
 class Carrier:
     """The copy of the table in a process that does not run the engine."""
 
-    def __init__(self, *, standby: bool = False) -> None:
+    def __init__(self, on_tags: Callable[[], None], *, standby: bool = False) -> None:
+        """`on_tags` is called for each table that has tags."""
+        self._on_tags = on_tags
         self._standby = standby
+        self._released = False
         self._table = TagTable()
         self._awake = monotonic()
         self._connection: Connection | None = None
@@ -68,6 +71,14 @@ class Carrier:
         """The latest table of the engine; an empty one if this process may have missed a change."""
         self._check_stall()
         return self._table
+
+    def release(self) -> bool:
+        """Stop carrying, unless this may be the last copy. Returns whether it has stopped."""
+        relied_on = self._connection is None or self._table.orphaned
+        if not (relied_on and self._table.lasting().tags):
+            self._released = True
+            self._disconnect()
+        return self._released
 
     @asynccontextmanager
     async def carrying(self, upstream: Upstream) -> AsyncIterator[None]:
@@ -82,7 +93,7 @@ class Carrier:
             await cancel(*tasks)
 
     async def _follow(self, upstream: Upstream) -> None:
-        while True:
+        while not self._released:
             await upstream.wait_found(None)
             self._session = upstream.session
             try:
@@ -99,11 +110,13 @@ class Carrier:
         while True:
             table = msgspec.msgpack.decode(await connection.recv(decode=False), type=TagTable)
             self._check_stall()
-            if self._connection is not connection:
+            if self._connection is not connection or self._released:
                 return
             if table.revision[0] != self._table.revision[0]:
                 _log.info("carrying_tags", epoch=table.revision[0])
             self._table = table.shifted(monotonic())
+            if table.tags:
+                self._on_tags()
             await connection.send(b"")
 
     async def _tick(self, upstream: Upstream) -> None:

@@ -1,5 +1,6 @@
 """The entries that this process has read from the node, for as long as they are current."""
 
+from collections.abc import Iterable
 from time import time_ns
 from typing import Final
 
@@ -10,7 +11,6 @@ BYTES: Final = 8 * 1_048_576
 """Memory at which all entries are dropped: a guess, about 10,000 small ones."""
 _OVERHEAD: Final = 700
 """Bytes that an entry and its place here take without key and value."""
-_UNKNOWN: Final = False, None
 
 
 class ReadCache:
@@ -31,17 +31,24 @@ class ReadCache:
         self._size += _size(key, entry)
         self._entries[key] = count, entry is not None and entry.lasts(asked_at), entry
 
-    def peek(self, key: str) -> tuple[bool, Entry | None]:
-        """See `NodePort.peek`."""
-        if (kept := self._entries.get(key)) is None:
-            return _UNKNOWN
-        count, lasted, entry = kept
-        # If the clock has passed the expiry, either way, the node decides: it may be catching up.
-        if entry and entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != lasted:
-            return _UNKNOWN
-        if count != self.counters.count(key) or not self.counters.valid:
-            return _UNKNOWN
-        return True, entry if lasted else None
+    def peek(self, keys: Iterable[str]) -> dict[str, Entry] | None:
+        """See `NodePort.peek_many`."""
+        found: dict[str, Entry] = {}
+        # All before the first check: another thread may keep a later part of a batch meanwhile.
+        for key, kept in [(key, self._entries.get(key)) for key in keys]:
+            if kept is None:
+                return None
+            count, lasted, entry = kept
+            if count != self.counters.count(key):
+                return None
+            if entry is None:
+                continue
+            # If the clock has passed the expiry, either way, the node decides: it may be behind.
+            if entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != lasted:
+                return None
+            if lasted:
+                found[key] = entry
+        return found if self.counters.valid else None
 
 
 def _size(key: str, entry: Entry | None) -> int:

@@ -1,7 +1,7 @@
 """The node as a process uses it that does not run it."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing, suppress
 from math import inf
 from time import monotonic, monotonic_ns
@@ -63,6 +63,11 @@ class RemoteNode:
         now = instant()
         # The worker's clock may be ahead of ours.
         self._view, self._view_at = view, now.monotonic - max(0, now.wall - view.at) / 1000
+
+    @property
+    def away_for(self) -> float:
+        """Seconds since the node responded or left a view; infinity if it has done neither."""
+        return monotonic() - max(self._view_at, self.client.kept_at(RemotePort.vitals))
 
     async def close(self) -> None:
         """Close all connections."""
@@ -141,10 +146,12 @@ class RemoteNode:
             return entries
 
     def peek(self, key: str) -> tuple[bool, Entry | None]:
+        found = self.peek_many((key,))
+        return (False, None) if found is None else (True, found.get(key))
+
+    def peek_many(self, keys: Iterable[str]) -> dict[str, Entry] | None:
         session, cache = self._cache
-        if cache is None or session is not self.client.session:
-            return False, None
-        return cache.peek(key)
+        return None if cache is None or session is not self.client.session else cache.peek(keys)
 
     async def _get_and_keep(self, keys: list[str]) -> list[Entry | None]:
         if (cache := await self._read_cache()) is None:

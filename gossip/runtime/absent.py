@@ -14,5 +14,5 @@ def register(find: Callable[[], NodePort | None]) -> None:
 
 
 def port() -> NodePort | None:
-    """Return a port for reads; None if the project's settings name no node that has ever run."""
+    """Return a port for reads; None if the project's settings name no node that ran lately."""
     return _find()

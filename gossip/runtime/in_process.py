@@ -116,6 +116,16 @@ class InProcessPort:
         # In the middle of an event, an entry may be on its way from one map to another.
         return sure and sequence % 2 == 0 and sequence == self._driver.sequence, None
 
+    def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
+        found: dict[str, Entry] = {}
+        for key in keys:
+            certain, entry = self.peek(key)
+            if not certain:
+                return None
+            if entry is not None:
+                found[key] = entry
+        return found
+
     async def _wait_while(self, lasts: Callable[[], bool], within: float) -> None:
         ends = self._loop.time() + within
         # At a stop, the server will not wait for the answer.

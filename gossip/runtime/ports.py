@@ -210,6 +210,12 @@ class NodePort(Protocol):
         certain, ask `get`.
         """
 
+    def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
+        """Like `peek`: the entries that have a value; None unless all keys are certain.
+
+        A mixture with `get` could show only a part of a batch.
+        """
+
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         """Yield the entries, tombstones included, whose keys have this prefix and follow `after`.
 

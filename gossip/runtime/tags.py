@@ -4,12 +4,17 @@ Theory of operation. Nothing is stored. Every process that could outlive the eng
 the table (`gossip.rpc.carrier`), and a change returns only once all of them have confirmed it. The
 next engine begins with the copy of its own process. For its first seconds it also takes a later one
 that another process offers, except for the names that it has changed itself.
+
+A server may recycle all its processes at once, so each waits until it is not the last with the tags
+(`release`). An engine marks the table as `orphaned` and goes once a carrier has confirmed that. A
+carrier goes only while it is connected and its table has no such mark. So two never both rely on
+the other.
 """
 
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from math import ceil
+from math import ceil, inf
 from time import monotonic
 from typing import Final, Self
 
@@ -19,6 +24,8 @@ from gossip.core.events import TagRequested
 
 OFFERS_WITHIN: Final = 30.0
 """Seconds after its start in which an engine takes offers. Processes find it within three."""
+REPLACED_WITHIN: Final = 15.0
+"""Seconds in which a server replaces a process. gunicorn kills one that takes 30 to stop."""
 _MOST_CHANGED: Final = 1_000
 """Names that an engine remembers as changed. After more, it takes no offer."""
 
@@ -30,6 +37,8 @@ class TagTable(msgspec.Struct, frozen=True, array_like=True):
     """The epoch of the engine, and the number of its changes."""
     tags: dict[str, tuple[str, float | None]] = {}
     """For each name: the value, and its end in monotonic seconds, if it has one."""
+    orphaned: bool = False
+    """Whether the engine is about to stop, and relies on the carriers."""
 
     def shifted(self, seconds: float) -> Self:
         """Move all ends. A table travels with the time that is left, since clocks differ."""
@@ -66,10 +75,18 @@ class SharedTags:
         self._offers_end = 0.0
         self._copies: set[Copy] = set()
         self._progress = asyncio.Event()
+        self._other_left = -inf
+        """When another process of the node last went, in monotonic seconds."""
+        self._on_tags: Callable[[], None] = lambda: None
 
-    def begin(self, epoch: int, carried: TagTable) -> None:
-        """Begin with the table that this process has carried. Call it before the node starts."""
-        self.table = TagTable((epoch, 0))
+    def begin(
+        self, epoch: int, carried: TagTable, on_tags: Callable[[], None] = lambda: None
+    ) -> None:
+        """Begin with the table that this process has carried. Call it before the node starts.
+
+        `on_tags` is called for each table that has tags.
+        """
+        self.table, self._on_tags = TagTable((epoch, 0)), on_tags
         self._offers_end = monotonic() + OFFERS_WITHIN
         self.offer(carried)
 
@@ -78,7 +95,7 @@ class SharedTags:
         earlier = offered.revision[0] < self.table.revision[0]
         if not earlier or offered.revision <= self._inherited or monotonic() > self._offers_end:
             return
-        self._inherited = offered.revision
+        self._inherited, self._other_left = offered.revision, monotonic()
         # First, to make room.
         for name in sorted(self.table.tags.keys() - offered.tags.keys() - self._changed):
             self._inherit(TagRequested(name, None, None))
@@ -108,12 +125,23 @@ class SharedTags:
             yield copy
         finally:
             self._copies.remove(copy)
+            self._other_left = monotonic()
             self._progress.set()
 
     def confirm(self, copy: Copy, revision: tuple[int, int]) -> None:
         """Note that this copy has that revision."""
         copy.revision = revision
         self._progress.set()
+
+    def release(self) -> bool:
+        """Return whether this process may stop: another has the tags, or none is on its way."""
+        if not self.table.lasting().tags:
+            return True
+        if not self.table.orphaned:
+            self._publish(self.table.tags, orphaned=True)
+        if self._copies:
+            return any(copy.revision == self.table.revision for copy in self._copies)
+        return monotonic() > self._other_left + REPLACED_WITHIN
 
     def _inherit(self, change: TagRequested) -> None:
         if self._apply(change):
@@ -126,7 +154,12 @@ class SharedTags:
         else:
             ends = None if change.lifetime is None else monotonic() + change.lifetime / 1000
             tags[change.name] = change.value, ends
+        self._publish(tags, orphaned=self.table.orphaned)
+
+    def _publish(self, tags: dict[str, tuple[str, float | None]], *, orphaned: bool) -> None:
         epoch, number = self.table.revision
-        self.table = TagTable((epoch, number + 1), tags)
+        self.table = TagTable((epoch, number + 1), tags, orphaned)
+        if tags:
+            self._on_tags()
         for copy in self._copies:
             copy.outdated.set()

@@ -17,6 +17,7 @@ from gossip.runtime.ports import STEP
 from gossip.runtime.writers import Written
 from gossip.services import asking, listing
 from gossip.services.checks import LIMITS, checked_copies, checked_key, lifetime, value_text
+from gossip.services.data import checked_condition
 
 T = TypeVar("T")
 
@@ -178,14 +179,14 @@ def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
 
 
 def _checked_write(write: Write) -> KeyWrite:
-    key = checked_key(write.key)
+    key, only_if = checked_key(write.key), checked_condition(write.only_if)
     if write.delete == (write.value is not msgspec.UNSET):
         raise EntryFault("batch", "a write has either a value or `delete`")
     if not write.delete:
-        return KeyWrite(key, value_text(write.value), write.only_if, lifetime(write.ttl))
+        return KeyWrite(key, value_text(write.value), only_if, lifetime(write.ttl))
     if write.ttl is not None:
         raise EntryFault("ttl", "a delete has no ttl")
-    return KeyWrite(key, None, write.only_if, skip_absent=True)
+    return KeyWrite(key, None, only_if, skip_absent=True)
 
 
 def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Entry]:

@@ -48,7 +48,7 @@ async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
     It asks the node at most once for 500 keys or 1 MiB of values.
     """
     port, wanted = reading_port(), _texts(keys)
-    found = _peek_all(port, wanted)
+    found = port.peek_many(wanted)
     return await read(port, _get_all(port, wanted)) if found is None else found
 
 
@@ -56,7 +56,7 @@ def get_many(keys: Iterable[str]) -> dict[str, Entry]:
     """`aget_many` for threads."""
     port, wanted = reading_port(), _texts(keys)
     refuse_own_loop(port, "aget_many")
-    found = _peek_all(port, wanted)
+    found = port.peek_many(wanted)
     return wait("aget_many", lambda: _get_all(port, wanted), port=port) if found is None else found
 
 
@@ -196,18 +196,6 @@ def _texts(keys: Iterable[str]) -> list[str]:
     if isinstance(keys, str):
         raise EntryFault("key", "expected several keys, not one text")
     return list(dict.fromkeys(map(_text, keys)))
-
-
-def _peek_all(port: NodePort, keys: list[str]) -> dict[str, Entry] | None:
-    """Return None unless all are certain: a mixture could show only a part of a batch."""
-    found: dict[str, Entry] = {}
-    for key in keys:
-        certain, entry = port.peek(key)
-        if not certain:
-            return None
-        if entry is not None:
-            found[key] = entry
-    return found
 
 
 async def _get_all(port: NodePort, keys: list[str]) -> dict[str, Entry]:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from gossip import services
-from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present
+from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present, Write
 
 ANY: Any = None
 CONDITIONS: list[Any] = [
@@ -22,6 +22,9 @@ def test_what_is_no_condition_is_refused(node: None, only_if: Any) -> None:
         services.set("k", 2, only_if=only_if)
     with pytest.raises(EntryFault, match="only_if"):
         services.delete("k", only_if=only_if)
+    for write in Write("k", 2, only_if=only_if), Write("k", delete=True, only_if=only_if):
+        with pytest.raises(EntryFault, match="only_if"):
+            services.batch([write])
     assert services.get("k") == written
 
 

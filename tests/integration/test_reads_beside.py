@@ -2,6 +2,7 @@
 
 import os
 import signal
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -9,6 +10,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from gossip.host.client import RESTART_WITHIN
 from gossip.rpc.read_cache import BYTES
 from tests.integration.conftest import SETTINGS
 from tests.support.ports import free_port
@@ -228,6 +230,51 @@ def test_the_database_responds_while_the_node_is_away(
         assert recycled(reads) == [2, None, ["k"], ["k"]]
 
 
+def test_the_database_of_a_node_that_is_long_gone_is_not_read(
+    node: NodeProcess, reader: Shell
+) -> None:
+    node.stop()
+    os.utime(node.data_dir / "engine.lock", (time.time() - RESTART_WITHIN - 1,) * 2)
+    reads = "value('k')", "services.get_many(['k'])", "list(services.entries())"
+    with shell(node) as late:
+        assert all(late(read).startswith("NoEngine") for read in reads)
+    # This one has heard the node itself.
+    assert reader("value('k')") == 1
+    reader("from gossip.host import client\nclient.RESTART_WITHIN = 0\nNone")
+    eventually(lambda: all(str(reader(read)).startswith("NoEngine") for read in reads))
+
+
+@pytest.mark.full
+def test_a_running_node_renews_its_sign_of_life(node: NodeProcess) -> None:
+    node.bring_up()
+    lock = node.data_dir / "engine.lock"
+    os.utime(lock, (0, 0))
+    eventually(lambda: lock.stat().st_mtime > 0, within=60)
+
+
+@pytest.mark.full
+def test_a_new_process_far_from_the_worker_takes_its_view_for_a_sign_of_life() -> None:
+    with (
+        TemporaryDirectory() as directory,
+        ScaledNode(Path(directory, "node"), web=1, workers=1, settings=SETTINGS) as scaled,
+        shell(scaled.web[0]) as reader,
+    ):
+        scaled.clients[0].set("k", 1)
+        reader("from django.core.cache import caches\nNone")
+        eventually(lambda: reader("caches['node'].get('view') is not None") is True)
+        scaled.active.kill()
+        (scaled.data_dir / "engine.lock").unlink()
+        # Only the database of a server can be on another machine.
+        reader("from django.db import connection\nconnection.vendor = 'postgresql'\nNone")
+        eventually(lambda: reader("value('k')") == 1)
+
+
+def test_a_value_is_not_shared_between_reads(node: NodeProcess, reader: Shell) -> None:
+    node.client.set("k", [1])
+    keep(reader, "k", [1])
+    assert reader("value('k').append(2), value('k')") == [None, [1]]
+
+
 def test_nothing_is_read_or_created_where_no_node_has_run(node: NodeProcess) -> None:
     with shell(node) as reader:
         assert reader("value('k')").startswith("NoEngine")
@@ -280,6 +327,24 @@ def test_withheld_and_damaged_keys_are_read_as_the_node_has_them(
     assert reader("services.delete('k').deleted, value('k')") == [True, None]
     node.client.set("damaged", 2)
     assert reader("value('damaged')") == 2
+
+
+EXPIRED = """
+from gossip.services import Entry
+services.merge([Entry("k", services.get("k").version + 1, b"2", expires_at=1, timestamp=1)])
+"""
+
+
+@pytest.mark.full
+def test_an_expired_entry_ends_a_withheld_value(node: NodeProcess, reader: Shell) -> None:
+    node.stop()
+    assert reader(WITHHOLD) is None
+    node.bring_up()
+    keep(reader, "k", 1)
+    # The first event after a reader has come raises all counters.
+    node.client.set("other", 1)
+    keep(reader, "k", 1)
+    assert reader(f"{EXPIRED}value('k')") is None
 
 
 ATTACH = """

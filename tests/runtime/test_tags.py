@@ -40,6 +40,31 @@ def test_a_tag_that_ended_during_the_takeover_stays_away() -> None:
     assert begun(TagTable((4, 1), {"over": ("v", monotonic() - 1)})).table.tags == {}
 
 
+def test_an_engine_goes_once_a_carrier_knows_that_it_is_relied_on() -> None:
+    shared = begun(table((4, 1), "kept"))
+    assert not shared.release()
+    with shared.copy() as copy:
+        shared.confirm(copy, (5, 1))
+        assert not shared.release()
+        assert shared.table.orphaned
+        shared.confirm(copy, shared.table.revision)
+        assert shared.release()
+
+
+async def test_an_engine_waits_only_with_tags_and_for_a_process_that_left_lately(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert begun(table((4, 1))).release()
+    shared = begun(TagTable())
+    await shared.changed(TagRequested("alone", "v", None))
+    assert shared.release()
+    with shared.copy():
+        pass
+    assert not shared.release()
+    monkeypatch.setattr(tags, "REPLACED_WITHIN", -1.0)
+    assert shared.release()
+
+
 def test_a_late_offer_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tags, "OFFERS_WITHIN", -1.0)
     assert begun(table((4, 1), "late")).table.tags == {}

@@ -91,6 +91,9 @@ class FakePort:
     def peek(self, key: str) -> tuple[bool, Entry | None]:
         return False, None
 
+    def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
+        return None
+
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         return self._steps(
             [

@@ -65,12 +65,12 @@ class Shell:
 
 
 @contextmanager
-def shell(node: NodeProcess) -> Iterator[Shell]:
+def shell(node: NodeProcess, settings: str = "gossipnode.settings") -> Iterator[Shell]:
     """Run a program with the settings of this node during the block."""
     with subprocess.Popen(
         [sys.executable, "-c", _PROGRAM],
         cwd=ROOT,
-        env=node.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},
+        env=node.environment() | {"DJANGO_SETTINGS_MODULE": settings},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,

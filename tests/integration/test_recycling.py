@@ -1,0 +1,83 @@
+"""The tags of a site outlast a server that recycles all its processes at once, but not its stop."""
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from tests.support import site
+from tests.support.ports import free_port
+from tests.support.shell import shell
+from tests.support.site import Instance, Server
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+ENDING = '''
+import gc, os, pathlib, threading, time
+from gossip.host import runner
+from gossip.runtime import tags
+
+# On a loaded machine a worker takes long to start.
+runner.REPLACED_WITHIN = tags.REPLACED_WITHIN = 60
+
+def end_like_the_last_request():
+    """Do what a server does after its most requests, once the test names this process."""
+    pathlib.Path({directory!r}, f"{{os.getpid()}}.runs").touch()
+    while not pathlib.Path({directory!r}, f"{{os.getpid()}}.end").exists():
+        time.sleep(0.01)
+    for each in gc.get_objects():
+        if type(each).__name__ == "ASGIWorker":
+            each.alive = False
+        elif type(each).__module__ == "uvicorn.server" and type(each).__name__ == "Server":
+            each.should_exit = True
+
+threading.Thread(target=end_like_the_last_request, daemon=True).start()
+'''
+
+
+@pytest.fixture(params=[Server.GUNICORN, Server.UVICORN], ids=lambda server: server.name)
+def instance(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Instance]:
+    shop = site.copy(tmp_path / "site")
+    with (shop / "shop" / "asgi.py").open("a") as asgi:
+        asgi.write(ENDING.format(directory=str(tmp_path)))
+    made = Instance(free_port(), shop, request.param)
+    subprocess.run(
+        [sys.executable, "manage.py", "migrate"], cwd=shop, env=made.environment(), check=True
+    )
+    try:
+        made.bring_up()
+        yield made
+    finally:
+        if made.is_running:
+            made.stop(30)
+
+
+def workers(directory: Path) -> set[int]:
+    """Return the processes that serve the site now."""
+    running = set()
+    for file in directory.glob("*.runs"):
+        with suppress(ProcessLookupError):
+            os.kill(int(file.stem), 0)
+            running.add(int(file.stem))
+    return running
+
+
+def test_tags_outlast_recycling_and_do_not_delay_a_stop(instance: Instance, tmp_path: Path) -> None:
+    with shell(instance, "shop.settings") as run:
+        eventually(lambda: run("services.tag('role', 'shop')") is None)
+        for _ in range(2):
+            former = eventually(lambda: len(found := workers(tmp_path)) == 2 and found, within=60)
+            for pid in former:
+                (tmp_path / f"{pid}.end").touch()
+            eventually(lambda former=former: not former & workers(tmp_path), within=90)
+            eventually(lambda: run("connect() and services.tags()") == {"role": "shop"}, within=60)
+    began = time.monotonic()
+    instance.stop(60)
+    # gunicorn would kill a worker that waits after 30 seconds.
+    assert time.monotonic() - began < 25

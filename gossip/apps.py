@@ -25,13 +25,13 @@ class GossipConfig(AppConfig):
 
     def ready(self) -> None:
         checks.register_all()
-        serving.look_beside(_node_beside)
+        serving.set_fallback(_node_beside)
         if settings.GOSSIP.embedded:
             site.register()
 
 
-def _node_beside() -> serving.Serving | None:
+def _node_beside() -> serving.NodeHandle | None:
     # Imported here, because most commands never need it.
-    from gossip.host.client import node_beside
+    from gossip.host.client import connect_to_running
 
-    return node_beside()
+    return connect_to_running()

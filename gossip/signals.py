@@ -23,7 +23,7 @@ from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
-from gossip.services.listening import skips
+from gossip.services.listening import skip_expired
 
 entry_changed: Final = Signal()
 """A key was set or deleted, on this node or another. Arguments: `key`; `entry`, its entry now,
@@ -102,7 +102,7 @@ async def _send_heard(items: Iterable[Message | Gap | None]) -> None:
         if not isinstance(item, Message):
             await messages_missed.asend_robust(None, node_id=item and item.sender)
         # A query may expire while receivers work on earlier messages of its batch.
-        elif not skips(item):
+        elif not skip_expired(item):
             await message_received.asend_robust(None, message=item)
         # Receivers that never wait would otherwise hold the event loop for a whole burst.
         await asyncio.sleep(0)

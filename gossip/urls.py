@@ -8,7 +8,7 @@ A project may include them below a path of its own:
 from django.conf import settings
 from django.urls import include, path
 
-from gossip.api.urls import served
+from gossip.api.urls import unnamed_path
 from gossip.api.urls import urlpatterns as of_the_api
 from gossip.api.views.operation import AliveView
 
@@ -19,7 +19,7 @@ urlpatterns = [
 ]
 if not settings.GOSSIP.embedded:
     # The supervisors of legacy nodes ask here. A host project may have this path for itself.
-    urlpatterns.append(served("health", AliveView))
+    urlpatterns.append(unnamed_path("health", AliveView))
     # Likewise `/v1/`.
     urlpatterns.append(path("", include("gossip.consul.urls")))
 

@@ -12,9 +12,9 @@ from typing import Any, Final
 from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler, ASGIRequest
 
-from gossip.api.uploads import Budget, Upload
+from gossip.api.uploads import Upload, UploadBudget
 from gossip.host.lazy import Lazy
-from gossip.host.local import is_kept_out
+from gossip.host.local import is_refused_as_remote
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.loopback import is_loopback_address
 
@@ -36,7 +36,7 @@ class AdminBranch:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
         path = scope["path"]
-        admin = (path == PATH or path.startswith(f"{PATH}/")) and not is_kept_out(scope)
+        admin = (path == PATH or path.startswith(f"{PATH}/")) and not is_refused_as_remote(scope)
         await (self._admin if admin else self._application)(scope, receive, send)
 
 
@@ -75,7 +75,7 @@ class AdminHandler(ASGIHandler):
     def __init__(self) -> None:
         super().__init__()
         self._turns = asyncio.Semaphore(AT_ONCE)
-        self._budget = Budget(BODIES)
+        self._budget = UploadBudget(BODIES)
         self._answering: set[asyncio.Task[list[Message]]] = set()
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:

@@ -59,7 +59,7 @@ _OF_ONE_NODE: Final = frozenset(
 )
 
 
-class Process:
+class DemoProcess:
     """One process of the cluster; its log is beside its data."""
 
     def __init__(
@@ -124,7 +124,7 @@ class Process:
             self._running.wait()
 
 
-class Cluster:
+class DemoCluster:
     """All processes, on `port` and the ports that follow."""
 
     def __init__(self, port: int, directory: Path) -> None:
@@ -139,7 +139,7 @@ class Cluster:
         self.standby = self._process("worker-2", web[0], web[0], "--no-web")
 
     @property
-    def processes(self) -> list[Process]:
+    def processes(self) -> list[DemoProcess]:
         return [*self.nodes, *self.web, self.active, self.standby]
 
     def start(self) -> None:
@@ -170,7 +170,7 @@ class Cluster:
     def _scaled(self) -> Path:
         return self.directory / "node-3"
 
-    def _process(self, name: str, port: int, public: int, *options: str) -> Process:
+    def _process(self, name: str, port: int, public: int, *options: str) -> DemoProcess:
         """Return a process with this port; its node announces the port `public`."""
         settings = {
             "PORT": str(port),
@@ -182,7 +182,7 @@ class Cluster:
         if public == self.ports[NODES - 1]:
             settings["GOSSIP_DATA_DIR"] = str(self._scaled)
             settings["GOSSIP_REDIS_URL"] = socket_url(self._scaled)
-        return Process(name, options, settings, self.directory)
+        return DemoProcess(name, options, settings, self.directory)
 
 
 class Stopped(Exception):
@@ -212,7 +212,7 @@ def run(port: int) -> None:
     signals = Signals()
     _check_free(range(port, port + PORTS))
     with TemporaryDirectory(prefix="gossip-cluster-") as directory:
-        cluster = Cluster(port, Path(directory))
+        cluster = DemoCluster(port, Path(directory))
         try:
             _live(cluster, signals)
         except Stopped:
@@ -221,7 +221,7 @@ def run(port: int) -> None:
             cluster.stop()
 
 
-def _live(cluster: Cluster, signals: Signals) -> None:
+def _live(cluster: DemoCluster, signals: Signals) -> None:
     _say(f"starting {NODES} nodes, with logs in {cluster.directory}")
     cluster.start()
     give_up = time.monotonic() + START_WITHIN
@@ -238,7 +238,7 @@ def _live(cluster: Cluster, signals: Signals) -> None:
         signals.pause()
 
 
-def _welcome(cluster: Cluster) -> str:
+def _welcome(cluster: DemoCluster) -> str:
     one, *_, last = cluster.ports
     pages = "".join(
         f"  http://localhost:{port}/  node {min(number, NODES)}, pid {process.pid}\n"

@@ -22,7 +22,7 @@ from django.utils.html import format_html
 from gossip import services
 from gossip.admin import filters, search
 from gossip.admin.entry_form import EntryForm
-from gossip.admin.paging import MOST, IndexedChangeList, LargeTableAdmin, alias
+from gossip.admin.paging import MAX_ROWS, IndexedChangeList, LargeTableAdmin, alias
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment, preview, short_id
@@ -38,7 +38,7 @@ PREVIEW: Final = 80
 """Characters of a value that a list shows."""
 SHOWN: Final = 100
 """Characters of a key that a list shows; a key may have 512 bytes."""
-_BY_COLUMNS: Final = (filters.State, filters.Written, filters.Writer)
+_BY_COLUMNS: Final = (filters.StateFilter, filters.WrittenFilter, filters.WriterFilter)
 
 
 # It has the name of Django's own action, which would delete rows, and so replaces it.
@@ -84,13 +84,13 @@ def _ask_first(model_admin: "EntryAdmin", request: HttpRequest, keys: list[str])
 
 
 class EntryList(IndexedChangeList):
-    """The first `MOST` keys that match the search and the filters."""
+    """The first `MAX_ROWS` keys that match the search and the filters."""
 
     def get_results(self, request: HttpRequest) -> None:
         """Find the keys once, so that counting and paging read no others."""
         try:
-            prefixes = search.spellings(literal(self.query))
-        except search.TooManySpellings:
+            prefixes = search.case_variants(literal(self.query))
+        except search.TooManyCaseVariants:
             messages.warning(request, "Keys have too many spellings of this, so case counts.")
             prefixes = [literal(self.query)]
         chosen = request.GET.keys() & {each.parameter_name for each in _BY_COLUMNS}
@@ -98,7 +98,7 @@ class EntryList(IndexedChangeList):
             self.queryset if chosen else None,
             prefixes,
             literal(request.GET.get("key__gt", "")),
-            MOST,
+            MAX_ROWS,
             descending=self.get_ordering(request, self.queryset)[0] == "-key",
         )
         self.queryset = self.queryset.filter(key__in=keys)
@@ -110,7 +110,7 @@ class EntryAdmin(LargeTableAdmin):
 
     form = EntryForm
     list_per_page = 100
-    list_filter = (filters.Behind, *_BY_COLUMNS)
+    list_filter = (filters.AfterKeyFilter, *_BY_COLUMNS)
     lookups = tuple(each.parameter_name for each in list_filter)
     list_display = ("shown_key", "preview", "listed_version", "listed_time", "listed_end", "writer")
     list_display_links = ("shown_key",)
@@ -119,7 +119,7 @@ class EntryAdmin(LargeTableAdmin):
     ordering = ("key",)
     search_fields = ("key",)
     search_help_text = (
-        f"Keys that begin with this, in any case. A list ends after {MOST:,} keys; below its last"
+        f"Keys that begin with this, in any case. A list ends after {MAX_ROWS:,} keys; below its last"
         " page is a link to those behind."
     )
     actions = (delete_selected,)

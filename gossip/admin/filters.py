@@ -42,7 +42,7 @@ class _OneOf(admin.SimpleListFilter):
         return queryset.filter(option[1])
 
 
-class State(_OneOf):
+class StateFilter(_OneOf):
     """Entries by whether they have a value, and for how long."""
 
     title = parameter_name = "state"
@@ -57,7 +57,7 @@ class State(_OneOf):
         }
 
 
-class Written(_OneOf):
+class WrittenFilter(_OneOf):
     """Entries by their age, on the writer's clock."""
 
     title, parameter_name = "time of writing", "written"
@@ -72,14 +72,14 @@ class Written(_OneOf):
         return recent | {"earlier": ("Earlier", ~recent["week"][1])}
 
 
-class Seen(Written):
+class LastSeenFilter(WrittenFilter):
     """Peers by their last sign of life that was stored."""
 
     title, parameter_name = "last seen", "seen"
     column = "last_seen"
 
 
-class Writer(_OneOf):
+class WriterFilter(_OneOf):
     """Entries by the node that wrote them."""
 
     title = parameter_name = "writer"
@@ -90,7 +90,7 @@ class Writer(_OneOf):
         return {"here": ("This node", here), "others": ("Other nodes", ~here)}
 
 
-class Behind(admin.SimpleListFilter):
+class AfterKeyFilter(admin.SimpleListFilter):
     """Shows that a list begins behind a key, and leads back. The list itself applies it."""
 
     title, parameter_name = "position", "key__gt"

@@ -21,7 +21,7 @@ from gossip import services
 from gossip.core.errors import GossipError
 from gossip.core.stats import MemberView
 from gossip.dashboard import chronicle
-from gossip.dashboard.rows import called, member_row, shown_tags, tag_texts
+from gossip.dashboard.rows import display_name, member_row, shown_tags, tag_texts
 from gossip.dashboard.words import REFUSED
 from gossip.utils.escaping import literal
 
@@ -37,10 +37,12 @@ _STATUSES: Final[dict[str, Callable[[MemberView], bool]]] = {
     "lost": lambda view: view.status == "lost",
     "inactive": lambda view: view.status == "inactive",
 }
-_KINDS: Final[dict[str, Callable[[chronicle.Line], bool]]] = {"trouble": lambda line: line.trouble}
+_KINDS: Final[dict[str, Callable[[chronicle.HistoryLine], bool]]] = {
+    "trouble": lambda line: line.trouble
+}
 
 
-class Page(NamedTuple):
+class AdminPage(NamedTuple):
     """One admin page beside those of Django."""
 
     name: str
@@ -109,7 +111,7 @@ def forget(request: HttpRequest, site: AdminSite) -> HttpResponse:
             for view in services.members("all")
             if view.record.node_id in wanted or (not wanted and view.status == "lost")
         ]
-        members = [(view.record.node_id, called(view.record)) for view in chosen]
+        members = [(view.record.node_id, display_name(view.record)) for view in chosen]
         return {"members": members[:FORGET_AT_ONCE], "more": len(members[FORGET_AT_ONCE:])}
 
     return _render(request, site, FORGET, context)
@@ -141,13 +143,15 @@ def aside(request: HttpRequest, site: AdminSite) -> HttpResponse:
     return _render(request, site, ASIDE, dict)
 
 
-MEMBERS = Page("members", "Members", "now/members/", members, "gossip.view_peerrow")
-FORGET = Page(
+MEMBERS = AdminPage("members", "Members", "now/members/", members, "gossip.view_peerrow")
+FORGET = AdminPage(
     "forget", "Forget members", "now/members/forget/", forget, "gossip.delete_peerrow", False
 )
-REFUSED_INPUT = Page("refused", "Refused input", "now/refused/", refused, "gossip.view_noderow")
-HISTORY = Page("history", "What happened", "now/history/", history, "gossip.view_historyrow")
-ASIDE = Page("aside", "Deferred updates", "now/aside/", aside, "gossip.view_entryrow")
+REFUSED_INPUT = AdminPage(
+    "refused", "Refused input", "now/refused/", refused, "gossip.view_noderow"
+)
+HISTORY = AdminPage("history", "What happened", "now/history/", history, "gossip.view_historyrow")
+ASIDE = AdminPage("aside", "Deferred updates", "now/aside/", aside, "gossip.view_entryrow")
 PAGES: Final = (MEMBERS, FORGET, HISTORY, REFUSED_INPUT, ASIDE)
 
 
@@ -183,7 +187,7 @@ def _texts_of_member(view: MemberView) -> tuple[str, ...]:
 
 
 def _render(
-    request: HttpRequest, site: AdminSite, page: Page, context: Callable[[], dict[str, Any]]
+    request: HttpRequest, site: AdminSite, page: AdminPage, context: Callable[[], dict[str, Any]]
 ) -> HttpResponse:
     template, status, found = f"gossip/admin/{page.name}.html", 200, dict[str, Any]()
     try:

@@ -18,7 +18,7 @@ from django.template.response import TemplateResponse
 
 from gossip.utils.escaping import literal, visible
 
-MOST: Final = 1_000
+MAX_ROWS: Final = 1_000
 """Rows that the pages of one list reach. Others need a prefix or a first key, because the database
 reads all rows that an offset skips."""
 
@@ -35,15 +35,15 @@ def _aliased(row: Model) -> Model:
 
 
 class BoundedPaginator(Paginator):  # type: ignore[type-arg]  # not generic at run time
-    """Counts no further than `MOST`."""
+    """Counts no further than `MAX_ROWS`."""
 
     @cached_property
     def count(self) -> int:
         """How many rows the pages reach."""
         rows = self.object_list
         if isinstance(rows, QuerySet):
-            return rows.order_by()[:MOST].count()
-        return min(MOST, len(rows))
+            return rows.order_by()[:MAX_ROWS].count()
+        return min(MAX_ROWS, len(rows))
 
 
 class IndexedChangeList(ChangeList):
@@ -61,7 +61,7 @@ class IndexedChangeList(ChangeList):
         It is empty unless this is the last page of a full list in ascending order.
         """
         ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
-        full = self.paginator.count == MOST and self.page_num == self.paginator.num_pages
+        full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
         if not (full and ascending):
             return ""
         last = getattr(self.result_list[len(self.result_list) - 1], self.pk_attname)

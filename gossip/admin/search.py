@@ -25,11 +25,11 @@ _CASED: Final = 0x20000
 _UNINDEXED: Final = Func(F("key"), template="(%(expressions)s || '')", output_field=AnyText())
 
 
-class TooManySpellings(Exception):
+class TooManyCaseVariants(Exception):
     """The search gave up after `JUMPS` queries."""
 
 
-def spellings(prefix: str) -> list[str]:
+def case_variants(prefix: str) -> list[str]:
     """Return the beginnings of stored keys that equal the prefix but for case, in order."""
     if not prefix:
         return [""]
@@ -42,7 +42,7 @@ def spellings(prefix: str) -> list[str]:
         spelling, start = _compare(key, folded)
         if spelling is not None:
             found.append(spelling)
-    raise TooManySpellings
+    raise TooManyCaseVariants
 
 
 def _compare(key: str, folded: str) -> tuple[str | None, str | None]:

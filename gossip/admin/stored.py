@@ -8,8 +8,8 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern
 
 from gossip.admin import filters
-from gossip.admin.pages import FORGET, HISTORY, MEMBERS, REFUSED_INPUT, Page, contains
-from gossip.admin.paging import MOST, LargeTableAdmin
+from gossip.admin.pages import FORGET, HISTORY, MEMBERS, REFUSED_INPUT, AdminPage, contains
+from gossip.admin.paging import MAX_ROWS, LargeTableAdmin
 from gossip.admin.site import NodeAdminSite
 from gossip.dashboard.rows import moment
 from gossip.models import NodeRow, PeerRow
@@ -20,7 +20,7 @@ __all__ = ["NodeAdmin", "NodeRow", "PeerAdmin", "PeerRow"]
 class _ReadOnly(LargeTableAdmin):
     actions = None
     change_list_template = "gossip/admin/stored.html"
-    related_pages: tuple[Page, ...] = ()
+    related_pages: tuple[AdminPage, ...] = ()
     """The pages that show the same subject as it is now. The list has a button for each."""
 
     def get_urls(self) -> list[URLPattern]:
@@ -56,7 +56,7 @@ class PeerAdmin(_ReadOnly):
         *("node_id", "public_key", "gossip_endpoint", "api_endpoint", "region", "capabilities"),
         *("version", "incarnation", "seen", "row"),
     )
-    list_filter = (filters.Seen, "region")
+    list_filter = (filters.LastSeenFilter, "region")
     lookups = ("seen", "region")
     search_fields = ("node_id", "gossip_endpoint", "region")
     ordering = ("node_id",)
@@ -71,7 +71,7 @@ class PeerAdmin(_ReadOnly):
         texts = queryset.values_list(*self.search_fields)
         words = search_term.split()
         found = [its[0] for its in texts if all(contains(its, word) for word in words)]
-        return queryset.filter(node_id__in=found[:MOST]), False
+        return queryset.filter(node_id__in=found[:MAX_ROWS]), False
 
     @admin.display(description="last seen")
     def seen(self, row: PeerRow) -> str:

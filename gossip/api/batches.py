@@ -15,7 +15,7 @@ MAX_BATCH: Final = LIMITS.batch_bytes
 """Bytes of the body."""
 
 
-class Batch(msgspec.Struct, forbid_unknown_fields=True):
+class BatchBody(msgspec.Struct, forbid_unknown_fields=True):
     """The body, which has exactly one of these lists."""
 
     writes: list[msgspec.Raw] | None = None
@@ -24,7 +24,7 @@ class Batch(msgspec.Struct, forbid_unknown_fields=True):
     copies: parsers.CopiesField = msgspec.UNSET
 
 
-class _Write(parsers.Terms, forbid_unknown_fields=True, kw_only=True):
+class _Write(parsers.WriteOptions, forbid_unknown_fields=True, kw_only=True):
     key: str
     value: msgspec.Raw = msgspec.Raw()
     """Empty if there is none; `null` is a value."""
@@ -37,17 +37,17 @@ class _Keyed(msgspec.Struct):
 
 
 _MALFORMED: Final = (msgspec.DecodeError, UnicodeDecodeError)
-_decode_batch = msgspec.json.Decoder(Batch).decode
+_decode_batch = msgspec.json.Decoder(BatchBody).decode
 _decode_write = msgspec.json.Decoder(_Write).decode
 _decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 
-async def read(request: HttpRequest) -> Batch:
+async def read(request: HttpRequest) -> BatchBody:
     """Return the body, once it has its turn. Raises DRF's exceptions, and `WriteRefused`."""
     conditions.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
     text = parsers.body(request, MAX_BATCH)
-    await turns.take(len(text), services.WriteRefused)
-    batch = parsers.decoded(text, _decode_batch, Batch)
+    await turns.throttle(len(text), services.WriteRefused)
+    batch = parsers.decoded(text, _decode_batch, BatchBody)
     if (batch.writes is None) == (batch.entries is None):
         raise ParseError("Invalid request body: expected either `writes` or `entries`")
     return batch
@@ -60,7 +60,7 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
             wanted = _decode_write(text)
             only_if = conditions.at_version(wanted.if_version)
         except (*_MALFORMED, ParseError) as error:
-            problem = f"invalid `writes[{index}]`: {parsers.explained(error, _Write)}"
+            problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
             raise EntryFault("batch", problem, _key(text)) from None
         yield services.Write(
             wanted.key,

@@ -111,7 +111,7 @@ def comment(*, beats: bool = False) -> bytes:
     return text + event("heartbeat", {"stale": word or None}) if beats else text
 
 
-def come_again(refusal: Exception) -> bytes:
+def retry_stream(refusal: Exception) -> bytes:
     """Return a stream that ends at once: an `EventSource` gives up after any status but 200."""
     return b"retry: %d\n%b" % (RETRY, end("refused", str(refusal)))
 

@@ -16,7 +16,7 @@ from gossip.api import parsers
 
 MEDIA_TYPE: Final = "application/x-www-form-urlencoded"
 _CHARSETS: Final = ("utf-8", "iso-8859-1")
-_FIELDS: Final = frozenset(parsers.Write.__struct_encode_fields__)
+_FIELDS: Final = frozenset(parsers.WriteBody.__struct_encode_fields__)
 
 
 def is_form(request: HttpRequest) -> bool:
@@ -24,7 +24,7 @@ def is_form(request: HttpRequest) -> bool:
     return parsers.media_type(request) == MEDIA_TYPE
 
 
-def write(request: HttpRequest) -> parsers.Write:
+def write(request: HttpRequest) -> parsers.WriteBody:
     """Return the write, whose value is a text. Raises DRF's exceptions."""
     body = parsers.raw_body(request)
     if body.lstrip().startswith(b"{"):
@@ -38,7 +38,7 @@ def write(request: HttpRequest) -> parsers.Write:
     for name in ("key", "value"):
         if name not in fields:
             raise ParseError(f"Invalid form: the field `{name}` is missing")
-    return parsers.Write(
+    return parsers.WriteBody(
         key=fields["key"],
         value=msgspec.Raw(msgspec.json.encode(fields["value"])),
         ttl=parsers.number(fields, "ttl"),

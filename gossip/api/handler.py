@@ -26,12 +26,12 @@ from django.urls import resolve, set_script_prefix, set_urlconf
 
 from gossip.api.batches import MAX_BATCH
 from gossip.api.exceptions import RETRY_AFTER
-from gossip.api.middleware import Cors, HostCheck, LocalCheck, readable
+from gossip.api.middleware import Cors, HostCheck, LocalCheck, add_cors_headers
 from gossip.api.parsers import MAX_BODY
 from gossip.api.permissions import View, guard_of
 from gossip.api.requests import ApiRequest
 from gossip.api.responses import failure
-from gossip.api.uploads import Budget, Upload
+from gossip.api.uploads import Upload, UploadBudget
 from gossip.utils.asgi import Receive, Scope
 
 MIDDLEWARE = (LocalCheck, Cors, HostCheck)
@@ -58,7 +58,7 @@ class ApiHandler(ASGIHandler):
         """`urlconf` replaces `ROOT_URLCONF`."""
         super().__init__()
         self._urlconf = urlconf
-        self._budget = Budget(BODIES)
+        self._budget = UploadBudget(BODIES)
         self._resolve = lru_cache(PATHS)(partial(resolve, urlconf=urlconf or settings.ROOT_URLCONF))
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
@@ -128,7 +128,9 @@ class ApiHandler(ASGIHandler):
 
     def _readable(self, scope: Scope, response: HttpResponse) -> HttpResponseBase:
         """Add the CORS headers to a refusal that never reaches the middleware."""
-        return readable(self.request_class({**scope, "query_string": b""}, BytesIO()), response)
+        return add_cors_headers(
+            self.request_class({**scope, "query_string": b""}, BytesIO()), response
+        )
 
 
 def _stopping(scope: Scope) -> HttpResponse:

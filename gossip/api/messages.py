@@ -43,7 +43,7 @@ _decode_single = msgspec.json.Decoder(_Single).decode
 _decode_several = msgspec.json.Decoder(_Several).decode
 
 
-class Sending(NamedTuple):
+class SendBody(NamedTuple):
     """The body. The services check topics, values and their number."""
 
     messages: list[Outgoing]
@@ -51,7 +51,7 @@ class Sending(NamedTuple):
     """Seconds for the replies to the only message; None if it is no query."""
 
 
-async def read(request: HttpRequest) -> Sending:
+async def read(request: HttpRequest) -> SendBody:
     """Return the body. Raises DRF's exceptions, and `SendRefused`."""
     conditions.refuse(request, "A message takes no condition")
     for name in _Single.__struct_fields__:
@@ -59,13 +59,13 @@ async def read(request: HttpRequest) -> Sending:
         if name in request.GET:
             raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
     text = parsers.body(request, MAX_BATCH)
-    await turns.take(len(text), services.SendRefused)
+    await turns.throttle(len(text), services.SendRefused)
     if parsers.decoded(text, _decode_form).messages:
         several = parsers.decoded(text, _decode_several, _Several, _Message)
-        return Sending(list(map(_outgoing, several.messages)))
+        return SendBody(list(map(_outgoing, several.messages)))
     single = parsers.decoded(text, _decode_single, _Single)
     wait = None if isinstance(single.wait, msgspec.UnsetType) else single.wait
-    return Sending([_outgoing(single)], wait)
+    return SendBody([_outgoing(single)], wait)
 
 
 async def stream(

@@ -72,7 +72,7 @@ class HostCheck(_Middleware):
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         host = request.headers.get("Host")
-        if is_ours(host, settings.GOSSIP) or _reached_by_any_name(request):
+        if is_allowed_host(host, settings.GOSSIP) or _reached_by_any_name(request):
             return await self.get_response(request)
         return failure(400, f"Host '{host}' is not ours: name it in GOSSIP_ALLOWED_HOSTS")
 
@@ -90,11 +90,11 @@ class Cors(_Middleware):
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         if request.method == "OPTIONS" and "Access-Control-Request-Method" in request.headers:
-            return readable(request, empty(204, {}))
-        return readable(request, await self.get_response(request))
+            return add_cors_headers(request, empty(204, {}))
+        return add_cors_headers(request, await self.get_response(request))
 
 
-def readable(request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
+def add_cors_headers(request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
     """Add the headers with which pages of `GOSSIP_CORS_ORIGINS` may read the response."""
     origins: frozenset[str] = settings.GOSSIP.cors_origins
     if not origins:
@@ -114,7 +114,7 @@ def is_local(request: HttpRequest) -> bool:
     return is_loopback_address(address) and not is_forwarded(request.headers)
 
 
-def is_ours(host: str | None, node: NodeSettings) -> bool:
+def is_allowed_host(host: str | None, node: NodeSettings) -> bool:
     """Whether the node answers to this `Host`."""
     if host is None:
         # Probes that speak HTTP/1.0 may send none; every browser does.

@@ -9,7 +9,7 @@ from typing import Final
 from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
-from gossip.core.spelling import meant, suggestion
+from gossip.core.spelling import closest_match, suggestion
 
 ELSEWHERE: Final = {
     "ttl": "`PUT`, and a field in the body of `POST`",
@@ -42,5 +42,5 @@ def check(request: HttpRequest, known: Collection[str], *, of_data: bool) -> Non
             raise ParseError(f"{refusal}: it is one of {ELSEWHERE[name]}")
         if hint := suggestion(name, known):
             raise ParseError(refusal + hint)
-        if writes and (right := meant(name, _OF_WRITES)):
+        if writes and (right := closest_match(name, _OF_WRITES)):
             raise ParseError(f"{refusal}: `{right}` is one of {ELSEWHERE[right]}")

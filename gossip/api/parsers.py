@@ -41,7 +41,7 @@ _half_pair = re.compile(
 ).match
 
 
-class Terms(msgspec.Struct, kw_only=True):
+class WriteOptions(msgspec.Struct, kw_only=True):
     """The options of a write, in the query or in the body of a `POST`."""
 
     ttl: int | float | msgspec.UnsetType = msgspec.UNSET
@@ -54,10 +54,10 @@ class Terms(msgspec.Struct, kw_only=True):
     @property
     def lifetime(self) -> float | None:
         """The `ttl`, as the services expect it."""
-        return given(self.ttl)
+        return none_if_unset(self.ttl)
 
 
-class Write(Terms, forbid_unknown_fields=True, kw_only=True):
+class WriteBody(WriteOptions, forbid_unknown_fields=True, kw_only=True):
     """The body of `POST /gossip/data`. The value stays text, which the services check."""
 
     key: str
@@ -65,7 +65,7 @@ class Write(Terms, forbid_unknown_fields=True, kw_only=True):
     copies: CopiesField = msgspec.UNSET
 
 
-_decode_write = msgspec.json.Decoder(Write).decode
+_decode_write = msgspec.json.Decoder(WriteBody).decode
 _decode_text = msgspec.json.Decoder(str).decode
 
 
@@ -117,12 +117,12 @@ def body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
     return text
 
 
-def write(request: HttpRequest) -> Write:
+def write(request: HttpRequest) -> WriteBody:
     """Return the body of `POST /gossip/data`."""
     text = body(request)
     if depth_exceeds(text, LIMITS.depth + 1):
         raise ParseError(f"The value is nested deeper than {LIMITS.depth}")
-    return decoded(text, _decode_write, Write)
+    return decoded(text, _decode_write, WriteBody)
 
 
 def text(request: HttpRequest) -> str:
@@ -131,25 +131,25 @@ def text(request: HttpRequest) -> str:
 
 
 def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Struct]) -> T:
-    """Return what a decoder of msgspec makes of a body. `shapes` are those of `explained`."""
+    """Return what a decoder of msgspec makes of a body. `shapes` are those of `describe_error`."""
     try:
         return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ParseError(f"Invalid request body: {explained(error, *shapes)}") from None
+        raise ParseError(f"Invalid request body: {describe_error(error, *shapes)}") from None
     except RecursionError:
         raise ParseError(f"A value is nested deeper than {LIMITS.depth}") from None
 
 
-def explained(error: Exception, *shapes: type[msgspec.Struct]) -> str:
+def describe_error(error: Exception, *shapes: type[msgspec.Struct]) -> str:
     """Return a decoder's error as text, with the field of `shapes` that an unknown one meant."""
     found = _unknown_field(str(error))
     known = [name for shape in shapes for name in shape.__struct_encode_fields__]
     return f"{error}{suggestion(found[1], known) if found and found[1] not in known else ''}"
 
 
-def terms(request: HttpRequest) -> Terms:
+def write_options(request: HttpRequest) -> WriteOptions:
     """Return the options of a write in the query."""
-    return Terms(ttl=number(request.GET, "ttl"), if_version=number(request.GET, "ifVersion"))
+    return WriteOptions(ttl=number(request.GET, "ttl"), if_version=number(request.GET, "ifVersion"))
 
 
 def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
@@ -169,7 +169,7 @@ def copies(fields: Mapping[str, Any]) -> CopiesField:
     return int(text) if isinstance(text, str) and _is_count(text) else text
 
 
-def given(field: T | msgspec.UnsetType) -> T | None:
+def none_if_unset(field: T | msgspec.UnsetType) -> T | None:
     """Return None for a field that was left out, as the services expect it."""
     return None if isinstance(field, msgspec.UnsetType) else field
 

@@ -1,7 +1,7 @@
 """Who may do what over HTTP: the one check that every route passes.
 
-A route says what each of its methods needs, and `Guard` lets no other method through. It decides by
-the head of a request, so a refused body is never kept. The view then asks `demand` for each key,
+A route says what each of its methods needs, and `RouteGuard` lets no other method through. It decides by
+the head of a request, so a refused body is never kept. The view then asks `require_right` for each key,
 topic or tag that the request names, and leaves out of its lists what `rights_of` does not cover.
 
 Writing needs a token once the node has any. Without, only this machine may write, and only while
@@ -27,7 +27,7 @@ from django.http.response import HttpResponseBase
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip.api.exceptions import RETRY_AFTER, OutOfScope
-from gossip.api.middleware import NOT_LOCAL, is_local, is_ours
+from gossip.api.middleware import NOT_LOCAL, is_allowed_host, is_local
 from gossip.api.responses import empty, failure
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
@@ -44,7 +44,7 @@ page, and browsers would send it with requests from other sites."""
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
 
-class Need(StrEnum):
+class AccessLevel(StrEnum):
     """What a method of a route needs."""
 
     PROBE = auto()
@@ -61,15 +61,15 @@ class Need(StrEnum):
     TAGS = auto()
 
 
-_OPEN: Final = frozenset({Need.PROBE, Need.NOTHING})
-_UNSCOPED: Final = frozenset({Need.READ_ALL, Need.WRITE_ALL})
-_READS: Final = frozenset({Need.READ, Need.READ_ALL})
-_ONE_OF: Final[Mapping[Need, tuple[Right, ...]]] = {
-    Need.WRITE: ("write",),
+_OPEN: Final = frozenset({AccessLevel.PROBE, AccessLevel.NOTHING})
+_UNSCOPED: Final = frozenset({AccessLevel.READ_ALL, AccessLevel.WRITE_ALL})
+_READS: Final = frozenset({AccessLevel.READ, AccessLevel.READ_ALL})
+_ONE_OF: Final[Mapping[AccessLevel, tuple[Right, ...]]] = {
+    AccessLevel.WRITE: ("write",),
     # A listener may reply.
-    Need.SEND: ("send", "listen"),
-    Need.LISTEN: ("listen",),
-    Need.TAGS: ("tags",),
+    AccessLevel.SEND: ("send", "listen"),
+    AccessLevel.LISTEN: ("listen",),
+    AccessLevel.TAGS: ("tags",),
 }
 _ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
 _RIGHTS: Final = "gossip.rights"
@@ -78,10 +78,10 @@ _ADMITTED: Final = "gossip.admitted"
 """The key in `META` of the guard that has let the request through, and its settings."""
 
 
-class Guard:
+class RouteGuard:
     """Checks the requests of one route."""
 
-    def __init__(self, needs: Mapping[str, Need], headers: Mapping[str, str]) -> None:
+    def __init__(self, needs: Mapping[str, AccessLevel], headers: Mapping[str, str]) -> None:
         """`needs` by method; `HEAD` needs what `GET` does. `headers` are for refusals."""
         self._needs = {**needs, "HEAD": needs["GET"]} if "GET" in needs else needs
         self._headers = {"Cache-Control": "no-cache", **headers}
@@ -98,7 +98,7 @@ class Guard:
 
     def _check(self, request: HttpRequest, node: NodeSettings) -> HttpResponse | None:
         need = self._needs.get(request.method or "")
-        if node.local_http and need is not Need.PROBE and not is_local(request):
+        if node.local_http and need is not AccessLevel.PROBE and not is_local(request):
             return self._refuse(request, 403, NOT_LOCAL)
         if need is None:
             allowed = {"Allow": ", ".join(sorted(self._needs, key=_ORDER.index))}
@@ -125,11 +125,11 @@ class Guard:
 
 def guarded(
     view: Callable[..., Any],
-    needs: Mapping[str, Need],
+    needs: Mapping[str, AccessLevel],
     headers: Mapping[str, str] | None = None,
-    guard_class: type[Guard] = Guard,
+    guard_class: type[RouteGuard] = RouteGuard,
 ) -> View:
-    """Return the view behind a `Guard`, which `guard_of` finds."""
+    """Return the view behind a `RouteGuard`, which `guard_of` finds."""
     guard = guard_class(needs, headers or {})
 
     @wraps(view)
@@ -143,7 +143,7 @@ def guarded(
     return checked
 
 
-def guard_of(view: Callable[..., Any]) -> Guard | None:
+def guard_of(view: Callable[..., Any]) -> RouteGuard | None:
     """Return the guard of a view; None if it does not say what it needs."""
     return getattr(view, "guard", None)
 
@@ -154,7 +154,7 @@ def rights_of(request: HttpRequest) -> Rights:
     return rights
 
 
-def demand(request: HttpRequest, right: Right, subject: str) -> None:
+def require_right(request: HttpRequest, right: Right, subject: str) -> None:
     """Raise `OutOfScope` unless the request has this right for this key, topic or tag."""
     rights = rights_of(request)
     if not rights.allows(right, subject):
@@ -163,18 +163,18 @@ def demand(request: HttpRequest, right: Right, subject: str) -> None:
         raise OutOfScope(f"Token '{rights.name}' lacks the right `{right}` for '{shown}'", key)
 
 
-def demand_all(request: HttpRequest) -> None:
+def require_unscoped(request: HttpRequest) -> None:
     """Raise `OutOfScope` if the token of the request has a scope."""
     _unscoped(rights_of(request))
 
 
-def _admit(request: HttpRequest, need: Need, node: NodeSettings) -> Rights:
+def _admit(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Rights:
     if need in _OPEN:
         return UNLIMITED
     if need in _READS:
         rights = _reader(request, node)
     else:
-        rights = _listener(request, node) if need is Need.LISTEN else _writer(request, node)
+        rights = _listener(request, node) if need is AccessLevel.LISTEN else _writer(request, node)
     if need in _UNSCOPED:
         _unscoped(rights)
     if need in _ONE_OF and not any(map(rights.has, _ONE_OF[need])):
@@ -246,7 +246,7 @@ def _admit_without_token(request: HttpRequest, node: NodeSettings) -> None:
         )
     if not is_loopback_address(request.META.get("REMOTE_ADDR", "")):
         raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
-    if not is_ours(request.headers.get("Host"), node):
+    if not is_allowed_host(request.headers.get("Host"), node):
         # `HostCheck` has refused this already, unless a project has middleware of its own.
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
     if is_forwarded(request.headers):

@@ -25,7 +25,7 @@ T = TypeVar("T")
 _encode = msgspec.json.Encoder().encode
 
 
-class Begun(Generic[T]):
+class Prefetched(Generic[T]):
     """An iterator whose first item was taken in advance, so that an error there gets a status."""
 
     def __init__(self, first: T, rest: AsyncIterator[T]) -> None:
@@ -83,14 +83,14 @@ def empty(status: int, headers: Mapping[str, str]) -> HttpResponse:
     return response
 
 
-async def begin(slices: AsyncIterator[list[Entry]]) -> Begun[list[Entry]]:
+async def prefetch(slices: AsyncIterator[list[Entry]]) -> Prefetched[list[Entry]]:
     """Take the first step of a listing, and raise what it raises."""
     first: list[Entry] = await anext(slices, [])
-    return Begun(first, slices)
+    return Prefetched(first, slices)
 
 
 def stream(
-    head: bytes, slices: Begun[list[Entry]], member: Callable[[Entry], bytes], tail: bytes
+    head: bytes, slices: Prefetched[list[Entry]], member: Callable[[Entry], bytes], tail: bytes
 ) -> StreamingHttpResponse:
     """Stream `head`, the members of an object and `tail`."""
     return chunked(_members(head, slices, member, tail), CONTENT_TYPE)

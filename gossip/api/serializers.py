@@ -42,7 +42,7 @@ FORMATS: Final = ("json", "prometheus")
 T = TypeVar("T")
 
 
-class QuerySerializer(serializers.Serializer[Any]):
+class QueryParamsSerializer(serializers.Serializer[Any]):
     """The parameters of a query. An error message continues the name of its parameter."""
 
     def read(self, request: Request) -> dict[str, Any]:
@@ -56,17 +56,17 @@ class QuerySerializer(serializers.Serializer[Any]):
         return found
 
 
-class PageQuerySerializer(QuerySerializer):
+class PageQuerySerializer(QueryParamsSerializer):
     prefix = TextParameter(help_text="Only keys that begin with this")
     after = TextParameter(help_text="Only keys behind this one: the last of the previous page")
     limit = PositiveParameter(help_text="At most this many keys")
 
 
-class ExportQuerySerializer(QuerySerializer):
+class ExportQuerySerializer(QueryParamsSerializer):
     prefix = TextParameter(help_text="Only keys that begin with this")
 
 
-class StreamQuerySerializer(QuerySerializer):
+class StreamQuerySerializer(QueryParamsSerializer):
     heartbeat = PositiveParameter(
         default=int(HEARTBEAT),
         help_text=f"Seconds of silence before a comment is sent, and never over {HEARTBEAT:.0f}",
@@ -108,7 +108,7 @@ class EventsQuerySerializer(StreamQuerySerializer):
             raise serializers.ValidationError(message) from None
 
 
-class PeersQuerySerializer(QuerySerializer):
+class PeersQuerySerializer(QueryParamsSerializer):
     status = serializers.ChoiceField(
         (*MEMBER_STATUSES, "all", "absent"),
         required=False,
@@ -129,7 +129,7 @@ class PeersQuerySerializer(QuerySerializer):
     )
 
 
-class HistoryQuerySerializer(QuerySerializer):
+class HistoryQuerySerializer(QueryParamsSerializer):
     kind = TextParameter(help_text="Only records of this kind; `sample` for minute averages")
     before = PositiveParameter(help_text="Only records older than the one with this number")
     limit = PositiveParameter(default=PAGE, help_text=f"At most this many, and never over {MOST:,}")
@@ -242,7 +242,7 @@ class RecordSerializer(ObjectSerializer[Record]):
         return {name: value for name, value in data.items() if name not in unused}
 
 
-class Counters(NamedTuple):
+class StatsSource(NamedTuple):
     """What `StatsSerializer` renders."""
 
     overview: Overview
@@ -250,7 +250,7 @@ class Counters(NamedTuple):
     watchers: WatchCounts
 
 
-class StatsSerializer(ObjectSerializer[Counters]):
+class StatsSerializer(ObjectSerializer[StatsSource]):
     """The seven counters of legacy nodes, then our own."""
 
     totalPeers = CountField(source="peers.total")
@@ -299,13 +299,13 @@ class StatsSerializer(ObjectSerializer[Counters]):
     )
     gaps = CountField(source="overview.stats.gaps", help_text="Possible losses of such messages")
 
-    def answer_timeout(self, counters: Counters) -> int:
+    def answer_timeout(self, counters: StatsSource) -> int:
         return round(counters.overview.answer_timeout * 1000)
 
-    def set_aside(self, _counters: Counters) -> int:
+    def set_aside(self, _counters: StatsSource) -> int:
         return 0
 
-    def by_reason(self, counters: Counters) -> dict[str, int]:
+    def by_reason(self, counters: StatsSource) -> dict[str, int]:
         return dict(sorted(counters.overview.stats.refused.items()))
 
 

@@ -12,13 +12,13 @@ from gossip.services import SendRefused, WriteRefused
 
 SMALL: Final = 16_384
 """Bytes of a body that needs no turn: milliseconds of work at worst."""
-PATIENCE: Final = 3.0
+THROTTLE_TIMEOUT: Final = 3.0
 """Seconds that a request waits for its turn: well below the time-outs of clients."""
 
 _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
 
 
-async def take(size: int, refusal: type[SendRefused | WriteRefused]) -> None:
+async def throttle(size: int, refusal: type[SendRefused | WriteRefused]) -> None:
     """Wait until the caller may work on a body of this size, up to its next `await`.
 
     The next caller waits as long again as that work took. Raises `refusal`.
@@ -28,7 +28,7 @@ async def take(size: int, refusal: type[SendRefused | WriteRefused]) -> None:
     loop = asyncio.get_running_loop()
     lock = _locks.setdefault(loop, asyncio.Lock())
     try:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(THROTTLE_TIMEOUT):
             await lock.acquire()
     except TimeoutError:
         detail = "too many large requests wait: nothing was written or sent, try again later"

@@ -24,7 +24,7 @@ LINGER_BYTES: Final = 16 * 1_048_576
 
 
 @dataclass
-class Budget:
+class UploadBudget:
     """The bytes that are left for the bodies of all requests of a handler."""
 
     left: int
@@ -33,7 +33,7 @@ class Budget:
 class Upload:
     """The body of one request. It takes its share of the budget until the block ends."""
 
-    def __init__(self, scope: Scope, receive: Receive, most: int, budget: Budget) -> None:
+    def __init__(self, scope: Scope, receive: Receive, most: int, budget: UploadBudget) -> None:
         self._receive = receive
         self._most = most
         self._budget = budget

@@ -4,7 +4,7 @@ from typing import Final
 
 from django.urls import URLPattern, re_path
 
-from gossip.api.permissions import Need, guarded
+from gossip.api.permissions import AccessLevel, guarded
 from gossip.api.views import bulk, cluster, data, docs, events, messages, operation, tags
 from gossip.api.views.base import NodeView, outside_transactions
 
@@ -45,11 +45,11 @@ def _pattern(route: str) -> str:
     return rf"^{route}/?\Z"
 
 
-def served(route: str, view: type[NodeView]) -> URLPattern:
+def unnamed_path(route: str, view: type[NodeView]) -> URLPattern:
     """Return a pattern without a name, which could replace the same name in a host project."""
-    options = Need.PROBE if Need.PROBE in view.needs.values() else Need.READ
+    options = AccessLevel.PROBE if AccessLevel.PROBE in view.needs.values() else AccessLevel.READ
     checked = guarded(view.as_view(), {"OPTIONS": options, **view.needs})
     return re_path(_pattern(route), outside_transactions(checked))
 
 
-urlpatterns = [served(route, view) for route, view in VIEWS.items()]
+urlpatterns = [unnamed_path(route, view) for route, view in VIEWS.items()]

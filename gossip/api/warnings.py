@@ -13,14 +13,16 @@ MOST: Final = 100
 
 
 class Unconfirmed(WriteUnconfirmed):
-    """A write with too few copies. It is made, so its response has the `field` of `about` too."""
+    """A write with too few copies. It is made, so its response has the `field` of `warnings_field` too."""
 
     def __init__(self, error: WriteUnconfirmed, field: dict[str, Any]) -> None:
         super().__init__(error.copies, str(error))
         self.field = field
 
 
-def about(values: Iterable[tuple[str | None, msgspec.Raw, bytes | None]]) -> dict[str, Any]:
+def warnings_field(
+    values: Iterable[tuple[str | None, msgspec.Raw, bytes | None]],
+) -> dict[str, Any]:
     """Return the field, or no field if nothing was changed.
 
     Each item has a key, or None for a message; the value as it was sent, which the services have

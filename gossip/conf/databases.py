@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from gossip.conf.database_url import OPTIONS, Database
 from gossip.core.errors import ConfigurationError
-from gossip.stores.location import ELSEWHERE_FILE, SQLITE_FILE, elsewhere
+from gossip.stores.location import ELSEWHERE_FILE, SQLITE_FILE, external_database
 from gossip.stores.sqlite import Connection
 
 SESSION: Final = " ".join(
@@ -57,7 +57,7 @@ def _refuse_lost_url(data_dir: Path, environ: Mapping[str, str]) -> None:
             f"DATABASE_URL is not set, and {rest} is, as where a shell read a URL with `&`: write"
             f" DATABASE_URL='…' in single quotes, or unset {rest}"
         )
-    if server := elsewhere(data_dir):
+    if server := external_database(data_dir):
         raise ConfigurationError(
             f"the state of this node is in {server}, and DATABASE_URL is not set: set it, in single"
             f" quotes where a shell reads it; or remove {data_dir / ELSEWHERE_FILE} to go back to"

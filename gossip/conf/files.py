@@ -10,13 +10,13 @@ from gossip.utils.texts import Undecodable, utf8
 
 T = TypeVar("T")
 
-EVERY: Final = 2.0
+POLL_INTERVAL: Final = 2.0
 """Seconds between two looks at a file. A change counts when the second look finds it too."""
 LONGEST: Final = 16 * 1024 * 1024
 """Maximum bytes of a file: enough for all members, with the longest ids and short comments."""
 
 
-class FollowedFile(Generic[T]):
+class WatchedFile(Generic[T]):
     """A file whose last usable content counts."""
 
     def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
@@ -29,7 +29,7 @@ class FollowedFile(Generic[T]):
         self.content = self._content()
         self.problem = ""
 
-    def look(self) -> bool:
+    def poll(self) -> bool:
         """Read the file if it has changed; return whether its content has."""
         before, self._seen = self._seen, _stamp(self._path)
         if self._seen != before or (before == self._read and not self.problem):
@@ -47,11 +47,11 @@ class FollowedFile(Generic[T]):
     def _content(self) -> T:
         try:
             return self._parse(_text(self._path))
-        except Unusable as unusable:
+        except UnusableFile as unusable:
             raise ConfigurationError(f"{self._name}: {unusable}") from None
 
 
-class Unusable(Exception):
+class UnusableFile(Exception):
     """Why a file cannot be used, without quoting it."""
 
 
@@ -68,14 +68,14 @@ def _text(path: Path) -> str:
     try:
         # Reading a pipe may block for ever, and finds nothing the second time.
         if not S_ISREG(path.stat().st_mode):
-            raise Unusable("it is not a regular file")
+            raise UnusableFile("it is not a regular file")
         with path.open("rb") as file:
             data = file.read(LONGEST + 1)
     except OSError as error:
-        raise Unusable(f"it cannot be read ({error.strerror})") from None
+        raise UnusableFile(f"it cannot be read ({error.strerror})") from None
     if len(data) > LONGEST:
-        raise Unusable(f"it has more than {LONGEST:,} bytes")
+        raise UnusableFile(f"it has more than {LONGEST:,} bytes")
     try:
         return utf8(data).decode()
     except Undecodable as error:
-        raise Unusable(str(error)) from None
+        raise UnusableFile(str(error)) from None

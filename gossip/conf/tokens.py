@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, Literal, TypeAlias, get_args
 
-from gossip.conf.files import EVERY, FollowedFile, Unusable
+from gossip.conf.files import POLL_INTERVAL, UnusableFile, WatchedFile
 from gossip.conf.settings import NodeSettings
 from gossip.core.errors import EntryFault
 from gossip.core.members.tags import checked_name
@@ -101,7 +101,7 @@ class TokensFile:
     def __init__(self, path: Path, unscoped: frozenset[str]) -> None:
         """Read the file. Raises `ConfigurationError`."""
         taken = frozenset(_digest(token.encode()) for token in unscoped)
-        self._file = FollowedFile("GOSSIP_TOKENS_FILE", path, partial(_parse, taken))
+        self._file = WatchedFile("GOSSIP_TOKENS_FILE", path, partial(_parse, taken))
         self._by_digest = self._file.content
         self._looking = threading.Lock()
 
@@ -115,10 +115,10 @@ class TokensFile:
         # A script that hashes a variable which is not set must not let everybody in.
         return self._by_digest.get(_digest(token)) if token else None
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Take a change of the file over, once two looks in a row have found it. Blocks."""
         with self._looking:
-            if not self._file.look():
+            if not self._file.poll():
                 return
             old, new = self._by_digest, self._file.content
             # Streams hold on to the old objects.
@@ -132,8 +132,8 @@ class TokensFile:
     def follow(self) -> None:
         """Look at the file until the process ends."""
         while True:
-            time.sleep(EVERY)
-            self.look()
+            time.sleep(POLL_INTERVAL)
+            self.poll()
 
 
 _followed: dict[Path, TokensFile] = {}
@@ -176,7 +176,9 @@ def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
         tables = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         end = f"line {len(text.splitlines())}, the last"
-        raise Unusable(f"it is not TOML: {str(error).replace('end of document', end)}") from None
+        raise UnusableFile(
+            f"it is not TOML: {str(error).replace('end of document', end)}"
+        ) from None
     found: dict[str, Rights] = {}
     for name, table in tables.items():
         try:
@@ -184,7 +186,7 @@ def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
             if digest in found or digest in taken:
                 raise _Fault("another table or a variable has the same token", "sha256")  # noqa: TRY301
         except _Fault as fault:
-            raise Unusable(f"line {_line_of(text, name, fault.field)}: {fault}") from None
+            raise UnusableFile(f"line {_line_of(text, name, fault.field)}: {fault}") from None
         found[digest] = rights
     return found
 

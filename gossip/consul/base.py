@@ -10,7 +10,7 @@ from rest_framework.exceptions import APIException, ParseError
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api.permissions import Need, rights_of
+from gossip.api.permissions import AccessLevel, rights_of
 from gossip.api.responses import PIECE, chunked, empty, json_text
 from gossip.api.views.base import NodeView
 from gossip.consul import blocking
@@ -24,7 +24,7 @@ _SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m":
 _SPAN: Final = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,18}})?)({'|'.join(_SECONDS)})"
 
 
-class Unsupported(APIException):
+class UnsupportedFeature(APIException):
     """Not 404, which clients take for an absent key or session."""
 
     status_code = 501
@@ -44,26 +44,29 @@ class ConsulView(NodeView):
         known = {"dc", *self.parameters.get(method, ()), *(_OF_QUERIES if method == "GET" else ())}
         for name, values in request.GET.lists():
             if name in {"acquire", "release"}:
-                raise Unsupported("sessions and locks")
+                raise UnsupportedFeature("sessions and locks")
             if name not in known:
-                raise Unsupported(f"the option {name[:64]!r} in this request")
+                raise UnsupportedFeature(f"the option {name[:64]!r} in this request")
             if len(values) > 1 and name != "tag":
                 raise ParseError(f"`{name}` is given twice")
         if request.GET.get("dc", "") not in {"", DATACENTER}:
-            raise Unsupported(f"other datacenters than {DATACENTER}")
+            raise UnsupportedFeature(f"other datacenters than {DATACENTER}")
         if any(request.headers.get(f"X-Consul-{name}") for name in ("Namespace", "Partition")):
-            raise Unsupported("namespaces and partitions")
+            raise UnsupportedFeature("namespaces and partitions")
 
 
 class UnsupportedView(ConsulView):
     """All other paths."""
 
-    needs: ClassVar = {"GET": Need.READ, **dict.fromkeys(("PUT", "POST", "DELETE"), Need.WRITE)}
+    needs: ClassVar = {
+        "GET": AccessLevel.READ,
+        **dict.fromkeys(("PUT", "POST", "DELETE"), AccessLevel.WRITE),
+    }
 
     def initial(self, request: Request, *_args: Any, **_kwargs: Any) -> None:
         if "/v1/session/" in request.path:
-            raise Unsupported("sessions and locks")
-        raise Unsupported(f"{request.method} {request.path[:200]!r}")
+            raise UnsupportedFeature("sessions and locks")
+        raise UnsupportedFeature(f"{request.method} {request.path[:200]!r}")
 
     async def get(self, _request: Request) -> HttpResponseBase:
         raise AssertionError("`initial` has refused the request")
@@ -74,7 +77,7 @@ class UnsupportedView(ConsulView):
 class QueryView(ConsulView):
     """A view whose `GET` may be a blocking query."""
 
-    needs: ClassVar[Mapping[str, Need]] = {"GET": Need.READ}
+    needs: ClassVar[Mapping[str, AccessLevel]] = {"GET": AccessLevel.READ}
 
     def body(self) -> AsyncIterator[bytes]:
         """Yield the body in parts, or no part for a 404. Equal data give equal bytes everywhere."""
@@ -88,10 +91,12 @@ class QueryView(ConsulView):
         index, wait = integer(request, "index") or 0, _wait(request.GET.get("wait", ""))
         options = tuple((n, *v) for n, v in sorted(request.GET.lists()) if n not in _OF_QUERIES)
         # One token has one object, which lives as long as its requests.
-        query = blocking.Query((request.path, options, id(rights_of(request))), self.body)
+        query = blocking.BlockingQuery((request.path, options, id(rights_of(request))), self.body)
         if index:
             if not hasattr(request, "scope"):
-                raise Unsupported("blocking queries under WSGI, where each would hold a worker")
+                raise UnsupportedFeature(
+                    "blocking queries under WSGI, where each would hold a worker"
+                )
             async with self.watch() as watch:
                 result = await query.wait(request, watch, index, wait)
         else:

@@ -83,7 +83,7 @@ class _SharedRead:
 _reads: Final = WeakValueDictionary[Hashable, _SharedRead]()
 
 
-class Query:
+class BlockingQuery:
     """Reads a body. Queries with an equal `identity` must have equal bodies."""
 
     def __init__(self, identity: Hashable, body: Callable[[], AsyncIterator[bytes]]) -> None:
@@ -136,14 +136,14 @@ class Query:
         try:
             async for part in self._body():
                 result.add(part)
-            refuse_doubt()
+            require_complete()
         except Unavailable as error:
             # Shared too: otherwise each query in turn would wait for the node to catch up.
             return str(error)
         return result
 
 
-def refuse_doubt() -> None:
+def require_complete() -> None:
     """Raise `Unavailable` if what the node just said may lack keys or members.
 
     Consul's clients do not know `Gossip-Stale`, and a proxy would drop its routes. A node in the

@@ -18,7 +18,7 @@ import msgspec
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.consul.base import DATACENTER, QueryView, Unsupported
+from gossip.consul.base import DATACENTER, QueryView, UnsupportedFeature
 from gossip.services import ChangeKind, MemberView
 from gossip.services.cluster import mark
 
@@ -127,7 +127,7 @@ class ServiceView(CatalogView):
         ]
 
 
-class HealthView(CatalogView):
+class ServiceHealthView(CatalogView):
     parameters: ClassVar = {"GET": {"tag", "passing"}}
 
     def render(self) -> object:
@@ -158,7 +158,7 @@ class MembersView(CatalogView):
     def render(self) -> object:
         # `consul members` asks for all.
         if self.request.GET.get("segment", "") not in {"", "_all"}:
-            raise Unsupported("network segments")
+            raise UnsupportedFeature("network segments")
         return [_agent(member) for member in self.members()]
 
 

@@ -12,10 +12,10 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import conditions, parsers, scopes
-from gossip.api.permissions import Need, demand, rights_of
+from gossip.api.permissions import AccessLevel, require_right, rights_of
 from gossip.api.responses import json_text
-from gossip.consul.base import QueryView, Unsupported, integer
-from gossip.consul.blocking import refuse_doubt
+from gossip.consul.base import QueryView, UnsupportedFeature, integer
+from gossip.consul.blocking import require_complete
 from gossip.services import Absent, All, AtVersion, ChangeKind, Condition, Entry, Present
 
 RAW: Final = {
@@ -27,10 +27,14 @@ RAW: Final = {
 _KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})
 
 
-class KeyView(QueryView):
+class KvView(QueryView):
     """One key, or with `recurse` or `keys` all that begin with it."""
 
-    needs: ClassVar = {"GET": Need.READ, "PUT": Need.WRITE, "DELETE": Need.WRITE}
+    needs: ClassVar = {
+        "GET": AccessLevel.READ,
+        "PUT": AccessLevel.WRITE,
+        "DELETE": AccessLevel.WRITE,
+    }
     parameters: ClassVar = {
         "GET": {"recurse", "keys", "separator", "raw"},
         "PUT": {"cas", "flags"},
@@ -47,7 +51,7 @@ class KeyView(QueryView):
     async def get(self, request: Request, **path: str) -> HttpResponseBase:
         self.lists_keys = "recurse" in request.GET or "keys" in request.GET
         if not self.lists_keys:
-            demand(request, "read", services.checked_key(self.key))
+            require_right(request, "read", services.checked_key(self.key))
         response = await super().get(request, **path)
         if "raw" in request.GET and not self.lists_keys and response.status_code == 200:
             for name, value in RAW.items():
@@ -55,20 +59,20 @@ class KeyView(QueryView):
         return response
 
     async def put(self, request: Request, **_path: str) -> HttpResponseBase:
-        demand(request, "write", self.key)
+        require_right(request, "write", self.key)
         if integer(request, "flags"):
-            raise Unsupported("flags other than 0, which locks use too")
+            raise UnsupportedFeature("flags other than 0, which locks use too")
         if "Transfer-Encoding" in request.headers and not hasattr(request, "scope"):
             # Django would read an empty body.
-            raise Unsupported("a body without Content-Length under WSGI")
+            raise UnsupportedFeature("a body without Content-Length under WSGI")
         try:
             text = parsers.raw_body(request).decode()
         except UnicodeDecodeError:
-            raise Unsupported("values that are not UTF-8") from None
+            raise UnsupportedFeature("values that are not UTF-8") from None
         return await _written(services.aset(self.key, text, only_if=_condition(request)))
 
     async def delete(self, request: Request, **_path: str) -> HttpResponseBase:
-        demand(request, "write", self.key)
+        require_right(request, "write", self.key)
         only_if = _condition(request)
         if "recurse" not in request.GET:
             key = services.checked_key(self.key)
@@ -78,7 +82,7 @@ class KeyView(QueryView):
         else:
             raise ParseError("`recurse` and `cas` exclude each other")
         # Keys that the node has yet to get are not deleted.
-        refuse_doubt()
+        require_complete()
         return response
 
     def watch(self) -> AbstractAsyncContextManager[services.Watch]:

@@ -5,16 +5,16 @@ from typing import Final
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, re_path
 
-from gossip.api.permissions import Guard, guarded
+from gossip.api.permissions import RouteGuard, guarded
 from gossip.api.views.base import outside_transactions
 from gossip.consul import base, catalog, kv
 
 VIEWS: Final[dict[str, type[base.ConsulView]]] = {
-    r"kv/(?P<key>[\s\S]*)": kv.KeyView,
+    r"kv/(?P<key>[\s\S]*)": kv.KvView,
     "catalog/services": catalog.ServicesView,
     "catalog/service/(?P<name>[^/]+)": catalog.ServiceView,
     "catalog/nodes": catalog.NodesView,
-    "health/service/(?P<name>[^/]+)": catalog.HealthView,
+    "health/service/(?P<name>[^/]+)": catalog.ServiceHealthView,
     "health/state/(?P<state>any|passing|warning|critical)": catalog.ChecksView,
     "agent/members": catalog.MembersView,
     "agent/self": catalog.SelfView,
@@ -23,7 +23,7 @@ VIEWS: Final[dict[str, type[base.ConsulView]]] = {
 }
 
 
-class ConsulGuard(Guard):
+class ConsulGuard(RouteGuard):
     """Takes `X-Consul-Token` for a bearer token. As in Consul, it overrides `Authorization`."""
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:

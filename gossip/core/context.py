@@ -11,18 +11,18 @@ from gossip.core.config import Config
 from gossip.core.effects import (
     CloseLink,
     Effect,
-    More,
     Notice,
     NoticeKind,
+    ScheduleResume,
     Send,
     SetTimer,
-    StoreStanding,
+    StoreSyncStatus,
 )
 from gossip.core.events import Instant
 from gossip.core.links import Link, Links
 from gossip.core.members.record import CONFIRMS, NATIVE, PeerRecord
 from gossip.core.posts import CAPABILITY
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.core.stats import Stats
 from gossip.core.wire.encoding import Encoder
 
@@ -42,7 +42,7 @@ class CloseCode:
     ENOUGH = 4430
 
 
-def following(due: float, period: float, now: float, periods: int = 1) -> float:
+def next_due(due: float, period: float, now: float, periods: int = 1) -> float:
     """Return when a timer that was due at `due` is due again: a whole number of periods later.
 
     That is at least half a period from now. So timers that were set together keep firing together,
@@ -78,7 +78,7 @@ class Context:
         """Our own record; `OwnRow` completes and signs it."""
         self.updates = 0
         """Number of updates applied: local, remote and stored ones."""
-        self.standing = Standing()
+        self.sync_status = SyncStatus()
         """As the store has it, or will soon."""
         self.catching_up = False
         """Whether this node must decide nothing by the keys that it lacks."""
@@ -136,10 +136,10 @@ class Context:
             action()
 
     def work(self, task: Iterator[None]) -> None:
-        """Do long work in slices, each up to a `yield`: the first now, the others after `More`."""
+        """Do long work in slices, each up to a `yield`: the first now, the others after `ScheduleResume`."""
         if next(task, "over") != "over":
             self._tasks.append(task)
-            self._effects.append(More())
+            self._effects.append(ScheduleResume())
 
     def resume(self) -> None:
         """Do the next slice of the task that has waited for longest."""
@@ -147,7 +147,7 @@ class Context:
             self.work(self._tasks.popleft())
         if self._tasks:
             # Others may wait, even if this one is over.
-            self._effects.append(More())
+            self._effects.append(ScheduleResume())
 
     @property
     def busy(self) -> bool:
@@ -156,10 +156,10 @@ class Context:
 
     def remember(self, **changes: Any) -> None:
         """Change fields of the standing, and store it if that is news."""
-        standing = msgspec.structs.replace(self.standing, **changes)
-        if standing != self.standing:
-            self.standing = standing
-            self._effects.append(StoreStanding(standing))
+        sync_status = msgspec.structs.replace(self.sync_status, **changes)
+        if sync_status != self.sync_status:
+            self.sync_status = sync_status
+            self._effects.append(StoreSyncStatus(sync_status))
 
     def notice(self, kind: NoticeKind, subject: str, detail: str = "", name: str = "") -> None:
         """Tell the operator."""

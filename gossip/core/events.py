@@ -14,7 +14,7 @@ from gossip.core.members.rules import Rules
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 
 LinkId = NewType("LinkId", int)
 """One connection, dialed or accepted. The caller assigns increasing numbers, each only once."""
@@ -57,7 +57,7 @@ class Started(Event, frozen=True):
     """Persisted before this event, and greater than at any earlier start of this node."""
     peers: tuple[PeerRecord, ...] = ()
     """Members that an earlier run stored."""
-    standing: Standing = Standing()
+    sync_status: SyncStatus = SyncStatus()
     damaged: tuple[str, ...] = ()
     """Keys whose stored rows were damaged, and that have no sound entry yet."""
 
@@ -188,11 +188,11 @@ class TagRequested(Event, frozen=True):
     """Milliseconds until the tag ends; None: it lasts as long as the process."""
 
 
-class StandingStored(Event, frozen=True):
+class SyncStatusStored(Event, frozen=True):
     """This standing is durable, and so are all entries that were to be stored before it."""
 
-    standing: Standing
-    """The very object of the `StoreStanding`: equal ones may be under way."""
+    sync_status: SyncStatus
+    """The very object of the `StoreSyncStatus`: equal ones may be under way."""
 
 
 class ForgetRequested(Event, frozen=True):

@@ -4,16 +4,16 @@ from collections.abc import Mapping
 
 from gossip.core.context import Context
 from gossip.core.links import Link
-from gossip.core.members.graph import Graph
-from gossip.core.members.missing import Missing
-from gossip.core.members.probes import Probes
-from gossip.core.members.table import Table
-from gossip.core.posts.posts import Posts
-from gossip.core.replica.copies import CopyRequests, Keeper
+from gossip.core.members.graph import Topology
+from gossip.core.members.missing import MissingMembers
+from gossip.core.members.probes import FailureDetector
+from gossip.core.members.table import MemberTable
+from gossip.core.posts.posts import UserMessages
+from gossip.core.replica.copies import CopyRequests, CopyResponder
 from gossip.core.replica.handover import Handover
-from gossip.core.replica.repair import Repair
+from gossip.core.replica.repair import AntiEntropy
 from gossip.core.wire import messages
-from gossip.core.wire.messages import Body, Message, Round
+from gossip.core.wire.messages import Body, Envelope, Round
 
 
 class Exchanges:
@@ -22,16 +22,16 @@ class Exchanges:
     def __init__(
         self,
         context: Context,
-        table: Table,
-        sets: Mapping[str, Repair],
+        table: MemberTable,
+        sets: Mapping[str, AntiEntropy],
         *,
         handover: Handover,
         copies: CopyRequests,
-        keeper: Keeper,
-        posts: Posts,
-        probes: Probes,
-        graph: Graph,
-        missing: Missing,
+        keeper: CopyResponder,
+        posts: UserMessages,
+        probes: FailureDetector,
+        graph: Topology,
+        missing: MissingMembers,
     ) -> None:
         self._context = context
         self._table = table
@@ -44,7 +44,7 @@ class Exchanges:
         self._graph = graph
         self._missing = missing
 
-    def receive(self, link: Link, message: Message, body: Body) -> None:  # noqa: C901  # one short case for each exchange
+    def receive(self, link: Link, message: Envelope, body: Body) -> None:  # noqa: C901  # one short case for each exchange
         """Handle an exchange of a native node. A peer that has not joined gets no answer."""
         if not link.joined or not link.native:
             self._context.refuse("not-joined")
@@ -56,31 +56,31 @@ class Exchanges:
             case Round():
                 self._round_came(link, body)
             case messages.Keep():
-                self._keeper.asked(link, body)
+                self._keeper.on_request(link, body)
             case messages.Kept():
-                self._copies.answered(link, body)
+                self._copies.on_response(link, body)
             case messages.RootExchange(root, leaving=True):
-                self._handover.asked(link, root)
+                self._handover.on_request(link, root)
             case messages.Pulled():
                 self._handover.pulled(link, body)
             case messages.RootExchange(root, answer):
-                repair.told(link, root, answer=answer)
+                repair.on_root(link, root, answer=answer)
             case messages.PageRequest() | messages.SketchRequest():
-                repair.asked(link, body)
-            case messages.Page() | messages.Cells():
-                repair.answered(link, body)
+                repair.on_request(link, body)
+            case messages.EntryPage() | messages.Cells():
+                repair.on_response(link, body)
             case messages.Ping() as ping:
                 self._probes.pinged(link, ping)
             case messages.Ack() as ack:
                 self._acked(link, ack)
             case messages.LinkRequest():
-                self._graph.asked(link)
+                self._graph.on_request(link)
             case messages.LinkList(links):
-                self._graph.told(link, links)
+                self._graph.on_response(link, links)
             case messages.MissingRequest():
-                self._missing.asked(link, body)
+                self._missing.on_request(link, body)
             case messages.MissingList():
-                self._missing.told(link, body)
+                self._missing.on_response(link, body)
             case _:
                 self._context.refuse("exchange")
 
@@ -94,4 +94,4 @@ class Exchanges:
         self._table.beat(link, told.timestamp)
         for about, root in ("data", told.root), ("members", told.mroot):
             if root is not None:
-                self._sets[about].round_came(link, root, told.timestamp)
+                self._sets[about].on_round(link, root, told.timestamp)

@@ -8,12 +8,12 @@ from gossip.core.effects import NoticeKind
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import FrameReceived
 from gossip.core.links import Link
-from gossip.core.members.contacts import Contacts
-from gossip.core.members.gate import Gate
-from gossip.core.members.slow import SlowLines
-from gossip.core.members.table import Table
+from gossip.core.members.contacts import Reconnector
+from gossip.core.members.gate import AdmissionControl
+from gossip.core.members.slow import SlowLinks
+from gossip.core.members.table import MemberTable
 from gossip.core.wire.decoding import decode
-from gossip.core.wire.messages import Heartbeat, Join, Leave, Message
+from gossip.core.wire.messages import Envelope, Heartbeat, Join, Leave
 
 
 class Frames:
@@ -22,11 +22,11 @@ class Frames:
     def __init__(
         self,
         context: Context,
-        table: Table,
-        gate: Gate,
-        contacts: Contacts,
-        slow: SlowLines,
-        deliver: Callable[[Link, Message, bytes], None],
+        table: MemberTable,
+        gate: AdmissionControl,
+        contacts: Reconnector,
+        slow: SlowLinks,
+        deliver: Callable[[Link, Envelope, bytes], None],
     ) -> None:
         self._context = context
         self._table = table
@@ -55,7 +55,7 @@ class Frames:
             if (message := self._decode(link, frame, len(data))) is not None:
                 self._deliver(link, message, frame)
         except FrameFault as fault:
-            if self._gate.is_shut(link):
+            if self._gate.awaits_proof(link):
                 self._gate.refuse(link, f"it sent a frame that is wrong: {fault.reason}")
             elif isinstance(fault, EnvelopeFault) and not link.native:
                 # A legacy node relays the malformed frames of others in good faith.
@@ -63,12 +63,12 @@ class Frames:
             else:
                 self._context.fault(link, fault.reason)
 
-    def _decode(self, link: Link, data: bytes, size: int) -> Message | None:
+    def _decode(self, link: Link, data: bytes, size: int) -> Envelope | None:
         """Check and decode a frame that came as `size` bytes. None: dropped without a fault."""
         context, limits = self._context, self._context.config.limits
         # A legacy node that we dialed sends its whole state before we know what it is.
         legacy = not link.native and (link.joined or link.dialed is not None)
-        shut = self._gate.is_shut(link)
+        shut = self._gate.awaits_proof(link)
         if shut:
             most = limits.frame_of_stranger
         else:
@@ -76,14 +76,14 @@ class Frames:
         if size > most:
             raise FrameFault("size")
         message = decode(data, limits)
-        if shut and not self._gate.hears(message):
+        if shut and not self._gate.accepts_before_proof(message):
             context.refuse("not-admitted")
             return None
         if context.encoder.is_own(message.id):
             context.stats.duplicates += 1
             if isinstance(message.body, Join) and link.peer is None:
                 # We sent this `join` when we dialed, so the other end is this node itself.
-                self._contacts.met_ourselves(link, message.id)
+                self._contacts.on_self_dial(link, message.id)
             return None
         self._heard(link)
         self._slow.received(link, len(data))
@@ -98,10 +98,10 @@ class Frames:
     def _heard(self, link: Link) -> None:
         link.received = self._context.now.monotonic
         if link.joined and (member := self._table.get(link.peer or "")) is not None:
-            self._table.spoke(member)
+            self._table.on_frame(member)
 
 
-def _is_hearsay(link: Link, message: Message) -> bool:
+def _is_hearsay(link: Link, message: Envelope) -> bool:
     """Whether this is a forwarded copy that we ignore. The original may follow, and must count."""
     body = message.body
     ends_here = isinstance(body, Leave) or (isinstance(body, Heartbeat) and not message.ttl)

@@ -20,7 +20,7 @@ CLOCK_READINGS = 60
 """Ticks for which a reading of the peer's clock counts: too few for clocks to drift apart."""
 
 
-class Pace(msgspec.Struct):
+class Throughput(msgspec.Struct):
     """How fast the answers to our requests came. Sizes are bytes, times seconds."""
 
     size: int = 0
@@ -48,10 +48,10 @@ class Pace(msgspec.Struct):
         return min(most, max(LEAST_ROOM, fits))
 
 
-class Line(msgspec.Struct, kw_only=True):
+class LinkTiming(msgspec.Struct, kw_only=True):
     """The line under one link. Instants are monotonic seconds."""
 
-    pace: Pace = msgspec.field(default_factory=Pace)
+    pace: Throughput = msgspec.field(default_factory=Throughput)
     round_trip: float = 0.0
     """Seconds that the answer to a probe takes on average; 0 before the first."""
     relayed_at: float = -inf
@@ -60,7 +60,7 @@ class Line(msgspec.Struct, kw_only=True):
     """The peer announces its long frames. Those of earlier releases do not."""
     announced: int = 0
     """Bytes of the next frame, if the peer has announced it."""
-    answers_by: dict[str, float] = {}
+    response_deadline: dict[str, float] = {}
     """By set: until when an answer may be under way that the peer does not announce."""
     waited_at: float = -inf
     """When frames of the peer last kept us waiting."""

@@ -7,7 +7,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from gossip.core.events import Instant, LinkId
-from gossip.core.line import Line
+from gossip.core.line import LinkTiming
 from gossip.core.replica.roots import Root
 from gossip.core.wire.ciphers import Cipher
 
@@ -18,7 +18,7 @@ Encryption: TypeAlias = Literal["keys", "tls", "none"]
 """What hides the frames of a link: the keys of its handshake, only TLS, or nothing."""
 
 
-class Proven(msgspec.Struct, frozen=True):
+class PeerCredentials(msgspec.Struct, frozen=True):
     """What the other end of a link proved."""
 
     node_id: str
@@ -71,7 +71,7 @@ class Link(msgspec.Struct, kw_only=True):
     """Node id of the other end, once it is known."""
     native: bool = False
     """The peer signs its record."""
-    proven: Proven | None = None
+    proven: PeerCredentials | None = None
     send_cipher: Cipher | None = None
     """Encrypts all that follows our proof."""
     receive_cipher: Cipher | None = None
@@ -106,7 +106,7 @@ class Link(msgspec.Struct, kw_only=True):
     """We pinged the peer with our heartbeat, and its next answer counts as its own."""
     doubted: float = -inf
     """Monotonic seconds when a probe last went unanswered."""
-    line: Line = msgspec.field(default_factory=Line)
+    line: LinkTiming = msgspec.field(default_factory=LinkTiming)
     faults: int = 0
     duplicate_of: LinkId | None = None
     """The link that replaces this one as soon as it carries a frame."""
@@ -200,7 +200,7 @@ class Links:
             self._linked = {each for each in self._by_peer if self.to(each)}
         return peer in self._linked
 
-    def heard_at(self, peer: str) -> float:
+    def last_received_at(self, peer: str) -> float:
         """Monotonic seconds of the last frame on a link to this peer; `-inf` without a link."""
         return max((link.received for link in self.to(peer)), default=-inf)
 
@@ -208,7 +208,7 @@ class Links:
         """Whether there is a link to this peer, even a closing one."""
         return peer in self._by_peer
 
-    def proven(self, peer: str) -> Proven | None:
+    def proven(self, peer: str) -> PeerCredentials | None:
         """What this peer proved on one of its links, if anything."""
         return next((link.proven for link in self.to(peer) if link.proven is not None), None)
 

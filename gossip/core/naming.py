@@ -10,7 +10,7 @@ NAMED = 3
 """Things that a reason names; the rest is counted."""
 
 
-def some(things: Collection[T], name: Callable[[T], str] = repr) -> str:
+def abbreviate(things: Collection[T], name: Callable[[T], str] = repr) -> str:
     """The names of the first things, and how many more there are.
 
     By default names have quotes, because a key may have commas and control characters.

@@ -25,7 +25,7 @@ _SHORT: Final = 3
 _subscript = re.compile(r"[\[.:]").split
 
 
-def meant(name: str, known: Collection[str]) -> str | None:
+def closest_match(name: str, known: Collection[str]) -> str | None:
     """Return the known name that this one resembles, if any.
 
     It may differ in case, `_` and `-`, by a subscript (`tag[]`), a plural or one typo, or be a
@@ -39,7 +39,7 @@ def meant(name: str, known: Collection[str]) -> str | None:
 
 def suggestion(name: str, known: Collection[str]) -> str:
     """Return the end of a message about an unknown name; empty if it resembles no known one."""
-    right = meant(name, known)
+    right = closest_match(name, known)
     return f": did you mean `{right}`{_UNITS.get(right, '')}?" if right else ""
 
 

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from django.template.defaultfilters import pluralize
 
 from gossip.dashboard.rows import duration, iso, moment, short_id
-from gossip.dashboard.words import reason_word
+from gossip.dashboard.words import explain_reason
 from gossip.services import Record
 from gossip.utils.escaping import in_line
 
@@ -34,13 +34,13 @@ _OF_THIS_NODE: Final[dict[str, Callable[[Record], tuple[str, str]]]] = {
     "stopped": lambda _: ("This node stopped", ""),
     "paused": lambda it: (f"This process stood still for {duration(int(it.detail))}", ""),
     "met": lambda it: (f"This node met {_counted(it, 'other')}", ""),
-    "trouble": lambda it: (reason_word(it.subject).title, it.detail),
-    "trouble_over": lambda it: (f"Over: {reason_word(it.subject).title}", ""),
+    "trouble": lambda it: (explain_reason(it.subject).title, it.detail),
+    "trouble_over": lambda it: (f"Over: {explain_reason(it.subject).title}", ""),
     "writes_refused": lambda it: (f"Refused: {_counted(it, 'write')}", it.subject),
 }
 
 
-class Line(NamedTuple):
+class HistoryLine(NamedTuple):
     number: int
     at: str
     """ISO 8601."""
@@ -54,10 +54,10 @@ def _counted(record: Record, what: str) -> str:
     return f"{int(record.detail):,} {what}{pluralize(int(record.detail))}"
 
 
-def line(record: Record) -> Line:
+def line(record: Record) -> HistoryLine:
     text, detail = map(in_line, _told(record))
     trouble = record.kind in TROUBLE or bool(record.kind == "started" and record.detail)
-    return Line(record.number, iso(record.at), moment(record.at), text, detail, trouble)
+    return HistoryLine(record.number, iso(record.at), moment(record.at), text, detail, trouble)
 
 
 def _told(record: Record) -> tuple[str, str]:

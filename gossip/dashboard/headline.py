@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import called
-from gossip.dashboard.words import LOST, SUSPECTED, Word, reason_word, status_word
+from gossip.dashboard.rows import display_name
+from gossip.dashboard.words import LOST, SUSPECTED, Explanation, explain_reason, explain_status
 from gossip.services import Health
 
 FIRST = (
@@ -27,7 +27,7 @@ class Headline(NamedTuple):
     text: str
     since: int | None
     """When it began, in milliseconds; completes the sentence."""
-    word: Word
+    word: Explanation
     """What it means, and what to do."""
     tone: str
     """`good`, `warn` or `alone`."""
@@ -47,7 +47,7 @@ def headline(health: Health, members: list[MemberView], began: Mapping[str, int]
         return _silent(silent)
     if others := sorted(reasons - {"lost"}):
         return _named(others[0], began)
-    status = status_word(health.status)
+    status = explain_status(health.status)
     if health.status == "isolated":
         return Headline("No other node is connected", None, status, "alone")
     active = health.peers.active
@@ -56,14 +56,14 @@ def headline(health: Health, members: list[MemberView], began: Mapping[str, int]
 
 
 def _named(reason: str, began: Mapping[str, int]) -> Headline:
-    word = reason_word(reason)
+    word = explain_reason(reason)
     return Headline(word.title, began.get(reason), word, "warn")
 
 
 def _silent(silent: list[MemberView]) -> Headline:
     silent = sorted(silent, key=lambda view: view.silent_since or 0)
     word = LOST if any(view.status == "lost" for view in silent) else SUSPECTED
-    since, names = silent[0].silent_since, [called(view.record) for view in silent]
+    since, names = silent[0].silent_since, [display_name(view.record) for view in silent]
     if len(names) == 1:
         return Headline(f"{names[0]} has not answered", since, word, "warn")
     who = " and ".join(names) if len(names) <= NAMED else f"{len(names):,} members"

@@ -8,7 +8,7 @@ from gossip.core.members.degree import ALL
 from gossip.core.members.graph import DRAWN
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import called
+from gossip.dashboard.rows import display_name
 
 LABELLED: Final = 16
 """Most nodes whose names fit; in a larger picture, a name appears under the pointer."""
@@ -24,7 +24,7 @@ class Dot(NamedTuple):
     """The `text-anchor` of its name."""
 
 
-class Line(NamedTuple):
+class TopologyEdge(NamedTuple):
     x1: int
     y1: int
     x2: int
@@ -34,7 +34,7 @@ class Line(NamedTuple):
 
 class Picture(NamedTuple):
     dots: list[Dot]
-    lines: list[Line]
+    lines: list[TopologyEdge]
     gaps: list[str]
     """Pairs of nodes that should be linked, and are not."""
     labelled: bool
@@ -49,22 +49,22 @@ def picture(me: PeerRecord, everybody: list[MemberView]) -> Picture | None:
     active = {view.record.node_id: view for view in others if view.status == "active"}
     links = {me.node_id: {node_id for node_id, view in active.items() if view.linked}}
     links |= {node_id: set(view.neighbours) for node_id, view in active.items() if view.neighbours}
-    names = {me.node_id: called(me)}
-    names |= {view.record.node_id: called(view.record) for view in others}
+    names = {me.node_id: display_name(me)}
+    names |= {view.record.node_id: display_name(view.record) for view in others}
     statuses = {view.record.node_id: view.status for view in others}
     dots = {
         node_id: _dot(names[node_id], statuses.get(node_id, "here"), place / len(names))
         for place, node_id in enumerate(sorted(names, key=lambda each: names[each].lower()))
     }
     answering = {me.node_id, *active}
-    lines, gaps = list[Line](), list[str]()
+    lines, gaps = list[TopologyEdge](), list[str]()
     for one, other in combinations((each for each in dots if each in answering), 2):
         linked = other in links.get(one, ()) or one in links.get(other, ())
         # A link can only be missing if both nodes report their links.
         known = one in links and other in links
         missing = known and not linked and len(others) <= ALL
         if linked or missing:
-            lines.append(Line(*dots[one][2:4], *dots[other][2:4], missing))
+            lines.append(TopologyEdge(*dots[one][2:4], *dots[other][2:4], missing))
         if missing:
             gaps.append(f"{names[one]} and {names[other]}")
     return Picture(list(dots.values()), lines, gaps, len(names) <= LABELLED)

@@ -9,7 +9,14 @@ from django.http import QueryDict
 from gossip import services
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import EntryRow, MemberRow, called, entry_row, member_row, tag_texts
+from gossip.dashboard.rows import (
+    EntryTableRow,
+    MemberTableRow,
+    display_name,
+    entry_row,
+    member_row,
+    tag_texts,
+)
 from gossip.utils.escaping import literal
 
 ROWS: Final = 25
@@ -31,7 +38,7 @@ _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
 SORTS: Final = tuple(_ORDERS)
 
 
-class Query(NamedTuple):
+class PageParams(NamedTuple):
     """The query parameters of the page; invalid ones count as not given."""
 
     prefix: str = ""
@@ -46,29 +53,29 @@ class Query(NamedTuple):
     def link(self, **changes: str | int) -> str:
         """Return the query string of this page with these changes."""
         wanted = self._asdict() | changes
-        default = Query()._asdict()
+        default = PageParams()._asdict()
         return "?" + urlencode({name: v for name, v in wanted.items() if v != default[name]})
 
 
-class Members(NamedTuple):
-    rows: list[MemberRow]
+class MembersPage(NamedTuple):
+    rows: list[MemberTableRow]
     found: int
     first: int
     last: int
     pages: int
 
 
-class Data(NamedTuple):
-    rows: list[EntryRow]
+class DataPage(NamedTuple):
+    rows: list[EntryTableRow]
     next_after: str
     """The key behind which the next page begins; empty on the last page."""
     refusal: str = ""
     """Why the node lists nothing now."""
 
 
-def parse(given: QueryDict) -> Query:
+def parse(given: QueryDict) -> PageParams:
     status, sort = given.get("status", "all"), given.get("sort", "trouble")
-    return Query(
+    return PageParams(
         prefix=given.get("prefix", "")[:PREFIX],
         after=given.get("after", "")[:TEXT],
         member=given.get("member", "")[:TEXT],
@@ -79,18 +86,18 @@ def parse(given: QueryDict) -> Query:
     )
 
 
-def members(query: Query, everybody: list[MemberView], now: int) -> Members:
+def members(query: PageParams, everybody: list[MemberView], now: int) -> MembersPage:
     """Return one page of the members whose name, id, address or one tag contains the text."""
     found = [view for view in everybody if _matches(view, query)]
-    found.sort(key=lambda view: called(view.record).lower())
+    found.sort(key=lambda view: display_name(view.record).lower())
     found.sort(key=_ORDERS[query.sort])  # type: ignore[arg-type]  # each order compares with itself
     pages = max(1, -(-len(found) // ROWS))
     first = ROWS * (min(query.page, pages) - 1)
     rows = [member_row(view, now) for view in found[first : first + ROWS]]
-    return Members(rows, len(found), min(first + 1, len(found)), first + len(rows), pages)
+    return MembersPage(rows, len(found), min(first + 1, len(found)), first + len(rows), pages)
 
 
-async def data(query: Query, now: int) -> Data:
+async def data(query: PageParams, now: int) -> DataPage:
     """Return one page of the data; other tasks run meanwhile."""
     prefix = literal(query.prefix)[:TEXT]
     steps = services.aslices(prefix=prefix, after=query.after, limit=ROWS + 1)
@@ -99,10 +106,10 @@ async def data(query: Query, now: int) -> Data:
         found += step
     more = len(found) > ROWS
     rows = [entry_row(entry, now) for entry in found[:ROWS]]
-    return Data(rows, found[ROWS - 1].key if more else "")
+    return DataPage(rows, found[ROWS - 1].key if more else "")
 
 
-def _matches(view: MemberView, query: Query) -> bool:
+def _matches(view: MemberView, query: PageParams) -> bool:
     if query.status not in {"all", view.status}:
         return False
     text = literal(query.member).casefold()

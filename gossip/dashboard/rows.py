@@ -23,10 +23,10 @@ _DATA = {None: "", True: "same as here", False: "differs"}
 _LINK = {None: "", "keys": "encrypted", "tls": "TLS", "none": "not encrypted"}
 
 
-class MemberRow(NamedTuple):
+class MemberTableRow(NamedTuple):
     node_id: str
     name: str
-    """See `called`."""
+    """See `display_name`."""
     status: str
     since: str
     """ISO 8601: its last sign of life."""
@@ -43,7 +43,7 @@ class MemberRow(NamedTuple):
     """How our link to it is encrypted; empty without a link."""
 
 
-class EntryRow(NamedTuple):
+class EntryTableRow(NamedTuple):
     key: str
     preview: str
     value: str
@@ -56,14 +56,14 @@ class EntryRow(NamedTuple):
     """Seconds until it expires; 0 if it does not."""
 
 
-def member_row(view: MemberView, now: int) -> MemberRow:
+def member_row(view: MemberView, now: int) -> MemberTableRow:
     """`now` is the node's wall clock in milliseconds."""
     record = view.record
     address = record.api_endpoint or record.gossip_endpoint or ""
     since = last_sign(view)
-    return MemberRow(
+    return MemberTableRow(
         node_id=record.node_id,
-        name=called(record),
+        name=display_name(record),
         status=view.status,
         since=iso(since),
         ago=ago(now - since),
@@ -92,7 +92,7 @@ def last_sign(view: MemberView) -> int:
     return min(filter(None, (view.record.last_seen, view.silent_since)), default=0)
 
 
-def entry_row(entry: Entry, now: int) -> EntryRow:
+def entry_row(entry: Entry, now: int) -> EntryTableRow:
     """`entry` has a value; `now` is the wall clock in milliseconds."""
     text = entry.value or b""
     whole = len(text) <= SHOWN
@@ -100,7 +100,7 @@ def entry_row(entry: Entry, now: int) -> EntryRow:
     if whole and len(shown) > 2 * SHOWN:
         # Deep nesting can make it thirty times as long.
         shown = text
-    return EntryRow(
+    return EntryTableRow(
         key=visible(entry.key),
         preview=preview(text, PREVIEW),
         value=in_text(shown.decode(errors="ignore")),
@@ -124,7 +124,7 @@ def path_of(key: str) -> str:
     return f"gossip/data{slash}{quote(key, safe='')}"
 
 
-def called(record: PeerRecord) -> str:
+def display_name(record: PeerRecord) -> str:
     """Return the name of a node, else its host and port, else its shortened id."""
     return short_id(record.node_id) if record.called == record.node_id else visible(record.called)
 

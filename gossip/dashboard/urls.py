@@ -2,13 +2,15 @@
 
 from django.urls import path
 
-from gossip.api.permissions import Need, guarded
+from gossip.api.permissions import AccessLevel, guarded
 from gossip.api.views.base import outside_transactions
 from gossip.dashboard import views
 
-_status = guarded(views.status, {"GET": Need.READ_ALL, "OPTIONS": Need.NOTHING}, views.HEADERS)
-_help = guarded(views.explained, {"GET": Need.READ}, views.HEADERS)
-_icon = guarded(views.icon, {"GET": Need.NOTHING})
+_status = guarded(
+    views.status, {"GET": AccessLevel.READ_ALL, "OPTIONS": AccessLevel.NOTHING}, views.HEADERS
+)
+_help = guarded(views.explained, {"GET": AccessLevel.READ}, views.HEADERS)
+_icon = guarded(views.icon, {"GET": AccessLevel.NOTHING})
 
 urlpatterns = [
     path("", outside_transactions(_status)),

@@ -17,7 +17,7 @@ from gossip.core.stats import MemberView, Overview
 from gossip.dashboard import chronicle, figures, queries, words
 from gossip.dashboard.headline import headline
 from gossip.dashboard.picture import picture
-from gossip.dashboard.rows import called, clock, duration, iso, moment, shown_tags, size
+from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags, size
 from gossip.services import SAMPLE, Health, Record
 
 _OURS: Final = own_sources()
@@ -97,7 +97,7 @@ def _page(
     return HttpResponse(content, status=status, headers=HEADERS | length | (headers or {}))
 
 
-class Past(NamedTuple):
+class HistoryPage(NamedTuple):
     """What happened, newest first."""
 
     records: list[Record]
@@ -114,17 +114,19 @@ class Past(NamedTuple):
         return {trouble.subject: trouble.at for trouble in lasting}
 
 
-_Reading = tuple[queries.Query, Health, list[MemberView], queries.Data, Past | None, int]
+_Reading = tuple[
+    queries.PageParams, Health, list[MemberView], queries.DataPage, HistoryPage | None, int
+]
 
 
-async def _read(query: queries.Query) -> _Reading:
+async def _read(query: queries.PageParams) -> _Reading:
     health, everybody = await services.ahealth(), await services.amembers("all")
     data, past = await _data(query, health.overview), None
     # Only the process that runs the node knows the history. The page shows the rest without it.
     with suppress(TimeoutError, services.NoEngine, services.Unavailable):
         async with asyncio.timeout(WITHIN):
             await services.ask_for_links()
-            past = Past(
+            past = HistoryPage(
                 await services.ahistory(before=query.before or None, limit=queries.ROWS + 1),
                 await services.ahistory(SAMPLE, limit=figures.MINUTES),
                 await services.ahistory("trouble", limit=TROUBLES),
@@ -133,23 +135,23 @@ async def _read(query: queries.Query) -> _Reading:
     return query, health, everybody, data, past, services.watch_counts().watching
 
 
-async def _data(query: queries.Query, now: Overview) -> queries.Data:
+async def _data(query: queries.PageParams, now: Overview) -> queries.DataPage:
     """Return one page of the data, or why there is none: the rest of the page matters more."""
     # The listing would wait for seconds before it says the same.
     if any(reason.startswith(("catching-up", "refused")) for reason in now.reasons):
-        return queries.Data([], "", "this node is catching up")
+        return queries.DataPage([], "", "this node is catching up")
     try:
         return await queries.data(query, now.me.last_seen)
     except services.Unavailable as refusal:
-        return queries.Data([], "", str(refusal))
+        return queries.DataPage([], "", str(refusal))
 
 
 def _context(
-    query: queries.Query,
+    query: queries.PageParams,
     health: Health,
     everybody: list[MemberView],
-    data: queries.Data,
-    past: Past | None,
+    data: queries.DataPage,
+    past: HistoryPage | None,
     watching: int,
 ) -> dict[str, Any]:
     now = health.overview.me.last_seen
@@ -166,7 +168,7 @@ def _context(
         "health": health,
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
-        "reasons": [(reason, words.reason_word(reason)) for reason in health.overview.reasons],
+        "reasons": [(reason, words.explain_reason(reason)) for reason in health.overview.reasons],
         "silent": sum(view.silent_since is not None for view in everybody),
         "picture": picture(health.overview.me, everybody),
         "members": members,
@@ -194,7 +196,7 @@ def _node(health: Health, now: int) -> dict[str, Any]:
     overview = health.overview
     return {
         "me": overview.me,
-        "called": called(overview.me),
+        "called": display_name(overview.me),
         "tags": shown_tags(overview.me),
         "clock": clock(now),
         "started": iso(overview.started),

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 
-class Word(NamedTuple):
+class Explanation(NamedTuple):
     """The explanation of one state."""
 
     name: str
@@ -14,18 +14,18 @@ class Word(NamedTuple):
 
 
 STATUSES = (
-    Word(
+    Explanation(
         "healthy",
         "Healthy",
         "This node is connected to others and does its work.",
     ),
-    Word(
+    Explanation(
         "degraded",
         "Degraded",
         "This node works, but not all is well.",
         "Each thing that is wrong is named here, with what to do.",
     ),
-    Word(
+    Explanation(
         "isolated",
         "Alone",
         "No other node is connected. Reads and writes work here, and reach nobody else.",
@@ -34,13 +34,13 @@ STATUSES = (
     ),
 )
 
-SUSPECTED = Word(
+SUSPECTED = Explanation(
     "suspected",
     "Members do not answer",
     "A member fell silent. It has a minute to say that it lives; then it counts as lost.",
     "If you did not restart it, look at its machine, its process and its network.",
 )
-LOST = Word(
+LOST = Explanation(
     "lost",
     "Members are lost",
     "A lost member fell silent and did not come back. It may have stopped, or it may be cut off and"
@@ -48,28 +48,28 @@ LOST = Word(
     "Look at its machine, and start it again. If it will not return, forget it: with"
     " `gossipnode forget`, or in the administration, under Members.",
 )
-OTHER = Word(
+OTHER = Explanation(
     "other",
     "Something else",
     "This node reports something that this page has no words for.",
     "The log of the node says more.",
 )
 REASONS = (
-    Word(
+    Explanation(
         "admission",
         "Some members prove nothing",
         "With GOSSIP_ADMISSION=accept, nodes take part that have not proved that they belong here.",
         "Give each of them the cluster's keys. Once nobody is named here any more, leave"
         " GOSSIP_ADMISSION out, and only members get in.",
     ),
-    Word(
+    Explanation(
         "admission-files",
         "Who may take part cannot be read",
         "The file of the cluster's keys or of its members has changed and cannot be used. What it"
         " held before stays in force until the next start, which would fail.",
         "Mend the file that is named here. This node reads it again by itself.",
     ),
-    Word(
+    Explanation(
         "behind",
         "This node could not catch up",
         "This node could not fetch all of the cluster's data. It serves what it has and keeps"
@@ -77,13 +77,13 @@ REASONS = (
         "Bring back or mend the peer that has the data. If that peer is gone for good, restart this"
         " node.",
     ),
-    Word(
+    Explanation(
         "bootstrap",
         "Nobody to join",
         "None of the nodes in GOSSIP_BOOTSTRAP_PEERS lets this one join.",
         "Check that they run and that their addresses are right. This node goes on trying.",
     ),
-    Word(
+    Explanation(
         "catching-up",
         "This node is catching up",
         "This node fetches the cluster's data, because it is new or was away for long. It takes"
@@ -91,13 +91,13 @@ REASONS = (
         " and /readyz get 503.",
         "Wait until /readyz answers 200, and keep the other nodes running until then.",
     ),
-    Word(
+    Explanation(
         "clock",
         "Clocks differ",
         "The clock of this node differs from those of the others. Far off, it takes no writes.",
         "Synchronise the clocks of the machines, with NTP for example.",
     ),
-    Word(
+    Explanation(
         "damaged",
         "Stored keys are damaged",
         "The stored rows of these keys failed their check. Each answers 503 here until a peer"
@@ -105,7 +105,7 @@ REASONS = (
         "Check the disk. If no peer has a key, write it again with `gossipnode set`, or delete it"
         " with `gossipnode delete`.",
     ),
-    Word(
+    Explanation(
         "differs",
         "The data differs from that of peers",
         "The data of this node has differed from that of the named peers for minutes, so clients"
@@ -113,7 +113,7 @@ REASONS = (
         "Look at the refused input here (`refused` in /gossip/stats), and at the health and the"
         " refused input of those peers.",
     ),
-    Word(
+    Explanation(
         "fetch",
         "The state of a peer cannot be fetched",
         "A deployed TypeScript node holds data that this node cannot read. What is written there"
@@ -121,7 +121,7 @@ REASONS = (
         "Look whether this machine reaches the HTTP address of that node, whether that node"
         " announces one that works from here, and how large its state is.",
     ),
-    Word(
+    Explanation(
         "future",
         "Versions from the future",
         "The versions of these keys are more than GOSSIP_MAX_CLOCK_SKEW ahead of this node's clock."
@@ -129,20 +129,20 @@ REASONS = (
         " network the side with more writes wins.",
         "Set the clock that was wrong. Then delete each key and use another name for it.",
     ),
-    Word(
+    Explanation(
         "identity",
         "Another node has this id",
         "Another node claims to be this one, perhaps from a copied data directory.",
         "Stop one of the two, and give it a data directory and a NODE_ID of its own.",
     ),
-    Word(
+    Explanation(
         "journal",
         "The store takes no writes",
         "What is written cannot be made durable, so writes are refused. Reads go on.",
         "Look for a full, broken or frozen disk, or for missing permissions, where GOSSIP_DATA_DIR"
         " is; with DATABASE_URL, look whether the database server answers.",
     ),
-    Word(
+    Explanation(
         "legacy-state",
         "The state is too large for legacy nodes",
         "The state takes more than GOSSIP_LEGACY_MAX_STATE_BYTES. A legacy node has no quota and"
@@ -153,13 +153,13 @@ REASONS = (
         " count too, since a legacy node forgets none.",
     ),
     LOST,
-    Word(
+    Explanation(
         "offline",
         "This node shows a backup",
         "The node was started with --offline: it shows what a directory holds, takes no writes and"
         " speaks to no other node.",
     ),
-    Word(
+    Explanation(
         "provisional",
         "This node waits for its cluster",
         "This node is new, and a bootstrap peer that may have the data is silent. It serves reads"
@@ -168,7 +168,7 @@ REASONS = (
         "Start the named nodes. To begin a new cluster here, start this node without"
         " GOSSIP_BOOTSTRAP_PEERS.",
     ),
-    Word(
+    Explanation(
         "quota",
         "The state is near or at its quota",
         "The state takes 80 % of GOSSIP_MAX_STATE_BYTES or more. At the quota, writes that grow the"
@@ -178,7 +178,7 @@ REASONS = (
         " GOSSIP_MAX_STATE_BYTES on all nodes if they have the memory. Remembered deletes have"
         " half of the quota beside it, and go after GOSSIP_TOMBSTONE_GRACE.",
     ),
-    Word(
+    Explanation(
         "refused",
         "This node cannot join its cluster",
         "This node is new, and it and a bootstrap peer refuse each other. A cluster is there, so"
@@ -186,7 +186,7 @@ REASONS = (
         "Give it the keys and the name of that cluster, and an id of its own. The logs of both"
         " nodes name the cause.",
     ),
-    Word(
+    Explanation(
         "slow",
         "Members take messages too slowly",
         "The named members do not take messages as fast as this node sends them. They get them"
@@ -194,46 +194,46 @@ REASONS = (
         "Look at their network and their load, or at those of this node if all peers are named. Or"
         " send less to all members.",
     ),
-    Word(
+    Explanation(
         "standby",
         "No standby",
         "This node is several processes, and the one that stood by to go on with it is gone.",
         "Start another worker. Until then the node stops with the one that runs it.",
     ),
-    Word(
+    Explanation(
         "starting",
         "The node is starting",
         "It dials the members that it knows, for two seconds at most.",
         "Wait.",
     ),
-    Word(
+    Explanation(
         "stopping",
         "The node is stopping",
         "It says goodbye to the others and takes no more writes.",
         "Nothing to do, if somebody meant it to stop.",
     ),
-    Word(
+    Explanation(
         "tokens-file",
         "The file of tokens cannot be read",
         "The file of tokens has changed and cannot be used. What it held before stays in force"
         " until the next start, which would fail.",
         "Mend the line that is named here. This node reads the file again by itself.",
     ),
-    Word(
+    Explanation(
         "unencrypted",
         "Some links are not encrypted",
         "Whoever is on the way to these members can read and change what this node exchanges with"
         " them. Its other links are encrypted.",
         "Upgrade these members and give them the cluster's keys, or connect them by TLS.",
     ),
-    Word(
+    Explanation(
         "unreachable",
         "Members out of reach",
         "Others are connected to members that this node cannot connect to.",
         "Look for a firewall between them and this machine, and whether each announces an address"
         " of its own in GOSSIP_PUBLIC_URL.",
     ),
-    Word(
+    Explanation(
         "withheld",
         "Old keys are withheld",
         "This node was away for longer than deletes are remembered, and has old keys that the"
@@ -241,7 +241,7 @@ REASONS = (
         " key shows it here, but listings do not. The log names them all.",
         "No other node has these keys. Write one again to keep it, or delete it.",
     ),
-    Word(
+    Explanation(
         "worker",
         "No worker runs the node",
         "This node is several processes, and the one that runs it is silent. Writes are refused,"
@@ -252,11 +252,11 @@ REASONS = (
 )
 
 
-def status_word(name: str) -> Word:
+def explain_status(name: str) -> Explanation:
     return next(word for word in STATUSES if word.name == name)
 
 
-def reason_word(reason: str) -> Word:
+def explain_reason(reason: str) -> Explanation:
     """Return the explanation of a reason, which begins with the name of its kind."""
     name = reason.partition(":")[0]
     return next((word for word in REASONS if word.name == name), OTHER)

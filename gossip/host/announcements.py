@@ -23,7 +23,7 @@ RETRY: Final = 1.0
 """Seconds before the next try to listen, after the layer failed."""
 
 
-async def tell(layer: RedisPubSubChannelLayer) -> None:
+async def announce(layer: RedisPubSubChannelLayer) -> None:
     """Announce that the lease has changed, if Redis answers at once."""
     with suppress(RedisError, OSError):
         async with asyncio.timeout(TELL_WITHIN):

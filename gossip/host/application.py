@@ -52,12 +52,12 @@ class NodeApplication:
             await _lifespan(receive, send)
         elif scope["type"] == "websocket":
             await self._websocket(scope, receive, send)
-        elif serving.runs_itself() or serving.running() is not None:
+        elif serving.has_own_node() or serving.running() is not None:
             await self._http(scope, receive, _closing(scope, send) if serving.draining() else send)
         else:
             await _explain(send)
 
-    async def live_until(self, ending: asyncio.Event) -> int:
+    async def run_until(self, ending: asyncio.Event) -> int:
         """Run the node under Daphne, which has no lifespan. Returns the exit code."""
         log_warnings()
         runner = Runner(settings.GOSSIP, Role.SERVER)
@@ -124,7 +124,7 @@ async def _stop_before_the_server(
     if line := _failure(running):
         unblocked().write(f"{line}\n")
     if not shutdown.done():
-        signals.pass_on(caught)
+        signals.forward_signal(caught)
     await shutdown
 
 

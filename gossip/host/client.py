@@ -40,7 +40,7 @@ _VIEW_WITHIN: Final = 0.5
 """Seconds that a new connection waits for the view in Redis, if it has no other sign of life."""
 
 
-def patience(settings: NodeSettings) -> float:
+def startup_timeout(settings: NodeSettings) -> float:
     """Return the seconds that a web process waits for the node before it takes requests.
 
     The holder of the lock is there, and may load a million entries. A worker may not be.
@@ -74,7 +74,7 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
 async def _by_redis(settings: NodeSettings, url: str, alias: str | None) -> RemoteNode:
     # Imported here, because other nodes need no client of Redis.
     from gossip.host import announcements
-    from gossip.stores.lease import worker_place
+    from gossip.stores.lease import worker_address
     from gossip.stores.redis_client import RedisUnavailable, open_redis
 
     last: Address | None = None
@@ -82,7 +82,7 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None) -> Remo
     async def find() -> Address | None:
         nonlocal last
         try:
-            found = await worker_place(redis, settings.redis_prefix)
+            found = await worker_address(redis, settings.redis_prefix)
         except RedisUnavailable:
             # No standby takes over without Redis, so the worker is where it was.
             if address := last or local_address(settings.data_dir):
@@ -98,8 +98,8 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None) -> Remo
     redis = await node.held.enter_async_context(open_redis(url))
     layer = await node.held.enter_async_context(open_layer(settings))
     for work in (
-        announcements.listen(layer, node.client.look_now),
-        view_cache.follow(settings, node),
+        announcements.listen(layer, node.client.reconnect_now),
+        view_cache.poll_snapshots(settings, node),
     ):
         node.held.push_async_callback(cancel, asyncio.create_task(work))
     return node
@@ -120,17 +120,17 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
     foreign = _identity(settings) != _identity(django_settings.GOSSIP)
     if settings.redis_url is None and not foreign:
         beside = _beside()
-        beside.run(beside.node.client.wait_found(within))
-        if not serving.runs_itself() and serving.running() not in (None, beside.node):
+        beside.run(beside.node.client.wait_connected(within))
+        if not serving.has_own_node() and serving.running() not in (None, beside.node):
             raise RuntimeError("this process is attached to another node already")
         yield
         return
-    if foreign and serving.runs_itself():
+    if foreign and serving.has_own_node():
         raise RuntimeError("this process runs a node already, so it cannot attach to another")
     connection = _Connection(settings, foreign=foreign)
     node = connection.node
     try:
-        connection.run(node.client.wait_found(within))
+        connection.run(node.client.wait_connected(within))
         serving.register(node)
         yield
     finally:
@@ -172,7 +172,7 @@ _found: _Connection | None = None
 _finding = threading.Lock()
 
 
-def node_beside() -> serving.Serving | None:
+def connect_to_running() -> serving.NodeHandle | None:
     """Return the node that another process runs with the project's settings, if any."""
     if is_tested():
         return None
@@ -223,7 +223,7 @@ def _beside() -> _Connection:
         if _found is None:
             _found = _Connection(django_settings.GOSSIP)
             # The app's own function imports this module at each call: a fifth of a read.
-            serving.look_beside(node_beside)
+            serving.set_fallback(connect_to_running)
         return _found
 
 

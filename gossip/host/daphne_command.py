@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, MutableMapping, Sequence
 from typing import Any, Final
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.ending import end_soon
+from gossip.host.ending import force_exit_soon
 
 LAST_ANSWERS: Final = 0.2
 """Seconds between the end of the node and that of the server."""
@@ -76,7 +76,7 @@ def with_reactor(live: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
             if not ending.is_set():
                 # Daphne cancels all applications at once; let them send their last answers.
                 reactor.callLater(LAST_ANSWERS, reactor.stop)
-                reactor.addSystemEventTrigger("after", "shutdown", end_soon, code or 0)
+                reactor.addSystemEventTrigger("after", "shutdown", force_exit_soon, code or 0)
 
     # Not `callWhenRunning`, which calls before the event loop runs.
     reactor.callLater(0, start)

@@ -16,9 +16,9 @@ from gossip.rpc.local import serve_locally
 from gossip.rpc.server import RpcServer
 from gossip.runtime.engine import Engine
 from gossip.stores.directory import prepare_directory
-from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock, Holder
+from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock, LockHolder
 
-POLL: Final = 0.25
+POLL_INTERVAL: Final = 0.25
 """Seconds between two tries of a process that has lost."""
 
 
@@ -46,7 +46,7 @@ class Election(Protocol):
     def has_successor(self) -> bool:
         """Whether another process will go on with the node as soon as this one ends."""
 
-    async def stand(self) -> bool:
+    async def campaign(self) -> bool:
         """Try to win. Raises `ConfigurationError` if the winner is of another node."""
 
     async def wait_won(self) -> None:
@@ -86,7 +86,7 @@ class _LockElection:
         self._role = role
         self._lock = lock
 
-    async def stand(self) -> bool:
+    async def campaign(self) -> bool:
         taken = self._try()
         if taken is not None and taken.holder is not None and not self._is_ours(taken.holder):
             raise taken
@@ -94,7 +94,7 @@ class _LockElection:
 
     async def wait_won(self) -> None:
         while self._try() is not None:  # noqa: ASYNC110  # a blocking `flock` cannot be cancelled
-            await asyncio.sleep(POLL)
+            await asyncio.sleep(POLL_INTERVAL)
 
     def _try(self) -> DirectoryTaken | None:
         port = NO_PORT if self._role is Role.WORKER else self._settings.port
@@ -104,7 +104,7 @@ class _LockElection:
             return taken
         return None
 
-    def _is_ours(self, holder: Holder) -> bool:
+    def _is_ours(self, holder: LockHolder) -> bool:
         """Whether the winner is a process of our node, and we are no accidental second node."""
         if holder.shared:
             # The node has workers with Redis, and `GOSSIP_REDIS_URL` is missing here.
@@ -119,5 +119,8 @@ class _LockElection:
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002
         server, settings = RpcServer(engine.hub, engine.port, shared=engine), self._settings
-        async with serve_locally(server, settings.data_dir), view_cache.keeping(settings, engine):
+        async with (
+            serve_locally(server, settings.data_dir),
+            view_cache.publish_snapshots(settings, engine),
+        ):
             yield

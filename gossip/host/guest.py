@@ -35,17 +35,17 @@ _log = get_logger()
 
 def embed(site: Application) -> Application:
     """Return the site's application, extended by the node and the links of its peers."""
-    guest = Guest(site)
+    guest = EmbeddedApplication(site)
     developing = runserver_command.is_running(sys.argv) and apps.is_installed("daphne")
     if not (developing or is_tested()):
         # `runserver` has shown them with its system checks.
         log_warnings()
     if developing or daphne_command.is_running():
-        daphne_command.with_reactor(guest.live_until)
+        daphne_command.with_reactor(guest.run_until)
     return guest
 
 
-class Guest:
+class EmbeddedApplication:
     """The ASGI application of a site with a node."""
 
     def __init__(self, site: Application) -> None:
@@ -66,7 +66,7 @@ class Guest:
             IN_REQUEST.set(scope["type"] == "http")
             await self._site(scope, receive, send)
 
-    async def live_until(self, ending: asyncio.Event) -> None:
+    async def run_until(self, ending: asyncio.Event) -> None:
         """Run the node under Daphne, which has no lifespan."""
         async with self._node(ending):
             await ending.wait()
@@ -126,7 +126,7 @@ class Guest:
             elif ending is None:
                 # Daphne cancels its requests; others wait for them. A site that serves no events
                 # keeps the very handlers of its server.
-                STREAMS.before_first = lambda: signals.overhear(STREAMS.end)
+                STREAMS.before_first = lambda: signals.chain_stop_handler(STREAMS.end)
             yield
         finally:
             # Daphne has one process, which nothing recycles.
@@ -144,7 +144,7 @@ class Guest:
 async def _overhear_once_tagged(runner: Runner) -> None:
     """Tell a stop from recycling. A site without tags keeps the very handlers of its server."""
     await runner.tagged.wait()
-    signals.overhear(runner.note_stop_signal)
+    signals.chain_stop_handler(runner.note_stop_signal)
 
 
 def _drain_before_the_server_stops(seconds: float) -> None:
@@ -155,6 +155,6 @@ def _drain_before_the_server_stops(seconds: float) -> None:
         await serving.drain(seconds)
         STREAMS.end()
         restore()
-        signals.pass_on(number)
+        signals.forward_signal(number)
 
     restore = signals.on_stop(lambda number: draining.append(asyncio.create_task(drain(number))))

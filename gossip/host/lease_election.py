@@ -21,7 +21,7 @@ from redis.asyncio import Redis
 from gossip.conf import NodeSettings
 from gossip.host import announcements, view_cache
 from gossip.host.backends import open_layer
-from gossip.host.election import POLL, Election
+from gossip.host.election import POLL_INTERVAL, Election
 from gossip.host.lease_guard import LeaseGuard
 from gossip.host.standby import StandbyMonitor
 from gossip.rpc.addresses import worker_hosts
@@ -91,7 +91,7 @@ class LeaseElection:
         # Without a lease nobody can take over now; a later worker finds the members in the store.
         return self._lease.held and self._lease.has_standby
 
-    async def stand(self) -> bool:
+    async def campaign(self) -> bool:
         if won := await self._is_ours(self._lease.acquire()):
             self._won()
         return won
@@ -102,7 +102,7 @@ class LeaseElection:
         try:
             while not await self._is_ours(self._lease.try_acquire()):
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(POLL):
+                    async with asyncio.timeout(POLL_INTERVAL):
                         await changed.wait()
                 changed.clear()
         finally:
@@ -115,7 +115,7 @@ class LeaseElection:
 
     async def _keep(self) -> None:
         while True:
-            await asyncio.sleep(POLL)
+            await asyncio.sleep(POLL_INTERVAL)
             await self._is_ours(self._lease.acquire())
 
     async def _is_ours(self, asking: Awaitable[bool]) -> bool:
@@ -174,7 +174,7 @@ class LeaseElection:
             await cancel(*self._keeping)
             async with (
                 serve_locally(local, settings.data_dir),
-                view_cache.keeping(settings, engine, lambda: guard.late),
+                view_cache.publish_snapshots(settings, engine, lambda: guard.late),
             ):
                 yield
         finally:
@@ -189,7 +189,7 @@ class LeaseElection:
         await self._tell()
 
     async def _tell(self) -> None:
-        await announcements.tell(self._layer)
+        await announcements.announce(self._layer)
 
 
 async def _epoch_holds(epoch: int, alias: str) -> bool:
@@ -199,7 +199,7 @@ async def _epoch_holds(epoch: int, alias: str) -> bool:
             return await in_thread(lambda: _stored_epoch(alias)) == epoch
         except DatabaseFailure as error:
             _log.warning("epoch_unknown", detail=str(error))
-            await asyncio.sleep(POLL)
+            await asyncio.sleep(POLL_INTERVAL)
 
 
 def _stored_epoch(alias: str) -> int | None:

@@ -32,7 +32,7 @@ async def _tell_nobody() -> None:
 
 
 class LeaseGuard:
-    """Implements `gossip.runtime.ports.Guard`.
+    """Implements `gossip.runtime.ports.OwnershipGuard`.
 
     `outage` is the lease's, and may have begun before the takeover. `epoch_holds` asks the
     database, and waits until it knows. `tell` is called as soon as the lease has our place.

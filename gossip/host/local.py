@@ -6,7 +6,7 @@ from gossip.utils.asgi import Scope
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 
-def is_kept_out(scope: Scope) -> bool:
+def is_refused_as_remote(scope: Scope) -> bool:
     """Whether the request must go on to the API, which answers the probes and refuses all else."""
     if not settings.GOSSIP.local_http:
         return False

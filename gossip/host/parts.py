@@ -18,17 +18,17 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
-from gossip.runtime.engine import Engine, Parts
+from gossip.core.replica.standing import SyncStatus
+from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.history import Record
 from gossip.runtime.ports import Committed, Failed
-from gossip.stores.admission import AdmissionFiles, concerns
+from gossip.stores.admission import AdmissionFiles, startup_warnings
 from gossip.stores.files import keep_private
 from gossip.stores.identity import KEY_FILE, resolve
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import (
-    Life,
-    begin_life,
+    Epoch,
+    begin_epoch,
     load_damaged,
     load_history,
     load_peers,
@@ -43,7 +43,7 @@ from gossip.stores.location import (
 )
 from gossip.stores.migrating import prepare_database
 from gossip.stores.sqlite import files_of
-from gossip.stores.trouble import unusable
+from gossip.stores.trouble import database_error
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver
@@ -58,7 +58,7 @@ CONTEND_FOR: Final = 60.0
 _RETRY: Final = 0.25
 
 
-class Builder:
+class EngineBuilder:
     """Builds the engine of these settings. Both steps block, and raise `ConfigurationError`."""
 
     def __init__(self, settings: NodeSettings) -> None:
@@ -67,7 +67,7 @@ class Builder:
         self._files = AdmissionFiles(settings)
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
 
-    def build(self, last_epoch: int) -> tuple[Engine, "Database"]:
+    def build(self, last_epoch: int) -> tuple[Engine, "DatabaseState"]:
         """Migrate the tables and assemble the engine. Only the winner of the election may."""
         settings, files = self._settings, self._files
         prepare_tables(settings)
@@ -75,25 +75,25 @@ class Builder:
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
         # The files may have changed while this process stood by.
         files.latest()
-        for concern in concerns(settings, identity, files.rules):
+        for concern in startup_warnings(settings, identity, files.rules):
             _log.warning("admission", detail=concern)
         config = settings.core(identity.node_id, identity.public_key, identity.key, files.rules)
-        database = Database(
+        database = DatabaseState(
             config,
             alias=settings.database_alias,
             after_epoch=last_epoch,
             patience=0.0 if settings.redis_url is None else CONTEND_FOR,
         )
         resolver = Resolver(allow=settings.dial_allow, deny=settings.dial_deny)
-        parts = Parts(
+        parts = EngineComponents(
             config=config,
             # Secure randomness, because the challenges for peers must be new and unpredictable.
             node=Node(config, SystemRandom()),
-            past=database,
+            stored_state=database,
             journal=database.journal,
             dialer=WebsocketDialer(resolver, self._tls),
             fetcher=HttpFetcher(resolver, self._tls),
-            shows=settings.offline,
+            offline_dir=settings.offline,
             rules=files if settings.cluster_keys_file or settings.members_file else None,
             copies=settings.copies,
         )
@@ -116,7 +116,7 @@ def prepare_tables(settings: NodeSettings) -> None:
         try:
             make_first_user(*settings.superuser)
         except DatabaseFailure as error:
-            raise unusable(alias, error) from error
+            raise database_error(alias, error) from error
 
 
 def _keep_files_private(settings: NodeSettings) -> None:
@@ -128,8 +128,8 @@ def _keep_files_private(settings: NodeSettings) -> None:
         keep_private(*files_of(settings.data_dir / SQLITE_FILE))
 
 
-class Database:
-    """The node's state in Django's database: a `gossip.runtime.engine.Past`, and the journal."""
+class DatabaseState:
+    """The node's state in Django's database: a `gossip.runtime.engine.StoredState`, and the journal."""
 
     def __init__(
         self, config: Config, *, alias: str, after_epoch: int = 0, patience: float = 0.0
@@ -143,20 +143,20 @@ class Database:
         self._alias = alias
         self._after_epoch = after_epoch
         self._node_id = config.node_id
-        self._life: Life | None = None
+        self._life: Epoch | None = None
 
     @property
     def epoch(self) -> int:
-        """The epoch of this start, once `begin_life` has taken it."""
+        """The epoch of this start, once `begin_epoch` has taken it."""
         return self._begun.epoch
 
     @property
-    def _begun(self) -> Life:
+    def _begun(self) -> Epoch:
         if self._life is None:
             raise RuntimeError("no life has begun")
         return self._life
 
-    def begin_life(self, wall: int) -> int:
+    def begin_epoch(self, wall: int) -> int:
         """Take the node over, once no other process is in the middle of a transaction.
 
         A process that was paused there keeps SQLite locked until it continues or is killed. We do
@@ -165,7 +165,7 @@ class Database:
         ends = monotonic() + self._patience
         while self._life is None:
             try:
-                self._life = begin_life(
+                self._life = begin_epoch(
                     self._node_id, wall, after_epoch=self._after_epoch, alias=self._alias
                 )
             except ConfigurationError as error:
@@ -182,8 +182,8 @@ class Database:
     def entries(self) -> Iterator[tuple[Entry, ...]]:
         return restore_entries(alias=self._alias)
 
-    def standing(self) -> Standing:
-        return self._begun.standing
+    def sync_status(self) -> SyncStatus:
+        return self._begun.sync_status
 
     def damaged(self) -> tuple[str, ...]:
         return load_damaged(alias=self._alias)

@@ -49,9 +49,9 @@ from gossip.conf.tokens import tokens_file
 from gossip.core.errors import GossipError
 from gossip.host import client, descriptors, memory, signals
 from gossip.host.election import Election, Role, election_of
-from gossip.host.parts import Builder
+from gossip.host.parts import EngineBuilder
 from gossip.layer import publisher
-from gossip.rpc.carrier import Carrier
+from gossip.rpc.carrier import TagFollower
 from gossip.rpc.remote import RemoteNode
 from gossip.runtime import following, serving
 from gossip.runtime.engine import Engine
@@ -106,7 +106,7 @@ class Runner:
         self._stopping = asyncio.Event()
         self._drain_for = 0.0
         self._pause = FIRST_PAUSE
-        self._tags: Carrier | SharedTags | None = None
+        self._tags: TagFollower | SharedTags | None = None
         self._recycled = False
         self._for_good = False
         self.tagged = asyncio.Event()
@@ -191,22 +191,22 @@ class Runner:
         if settings.tokens_file and (
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
-            following.report(tokens.problems)
-        self._tags = carrier = Carrier(self.tagged.set, standby=self._role is Role.WORKER)
+            following.register_problems(tokens.problems)
+        self._tags = carrier = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             if settings.redis_url is not None and self._role is not Role.WORKER:
                 # With Redis, only workers stand for election.
                 await self._follow(held, until_won, carrier)
                 await self._wait(asyncio.Event().wait())
             # First, so that a standby with wrong settings fails now, and not when it is needed.
-            builder = await self._wait(in_thread(lambda: Builder(settings)))
+            builder = await self._wait(in_thread(lambda: EngineBuilder(settings)))
             election = await held.enter_async_context(election_of(settings, self._role))
             follower = None
-            if not await self._wait(election.stand()):
+            if not await self._wait(election.campaign()):
                 if self._role is Role.WORKER:
                     node = await self._wait(client.connect(settings))
                     until_won.push_async_callback(node.close)
-                    await until_won.enter_async_context(carrier.carrying(node.client))
+                    await until_won.enter_async_context(carrier.following(node.client))
                     _log.info("standing_by")
                 else:
                     _log.info("forwarding", detail="another process runs the node")
@@ -217,15 +217,15 @@ class Runner:
             await self._lead(election, builder, follower, tags)
 
     async def _follow(
-        self, held: AsyncExitStack, until_won: AsyncExitStack, carrier: Carrier
+        self, held: AsyncExitStack, until_won: AsyncExitStack, carrier: TagFollower
     ) -> RemoteNode:
         """Serve as a client of the process that runs the node, or without one."""
         node = await self._wait(client.connect(self._settings))
         held.callback(serving.unregister, node)
         held.push_async_callback(node.close)
-        await until_won.enter_async_context(carrier.carrying(node.client))
+        await until_won.enter_async_context(carrier.following(node.client))
         try:
-            await self._wait(node.client.wait_found(client.patience(self._settings)))
+            await self._wait(node.client.wait_connected(client.startup_timeout(self._settings)))
         except Unavailable as error:
             _log.warning("worker_missing", detail=str(error))
         await self._open_port()
@@ -234,7 +234,11 @@ class Runner:
         return node
 
     async def _lead(
-        self, election: Election, builder: Builder, follower: RemoteNode | None, tags: TagTable
+        self,
+        election: Election,
+        builder: EngineBuilder,
+        follower: RemoteNode | None,
+        tags: TagTable,
     ) -> None:
         """Run the engine. Requests go to the database through `follower` until it is loaded."""
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))

@@ -39,7 +39,7 @@ def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
     return restore
 
 
-def overhear(stop: Callable[[], None]) -> None:
+def chain_stop_handler(stop: Callable[[], None]) -> None:
     """Call `stop` in the running event loop when the server handles SIGTERM or SIGINT.
 
     The server gets the signal at once, as without us.
@@ -58,6 +58,6 @@ def overhear(stop: Callable[[], None]) -> None:
             signal.signal(each, partial(handle, former))
 
 
-def pass_on(number: signal.Signals) -> None:
+def forward_signal(number: signal.Signals) -> None:
     """Give a server the stop signal that we held back. It may not know SIGHUP."""
     signal.raise_signal(signal.SIGTERM if number is signal.SIGHUP else number)

@@ -4,7 +4,7 @@ import asyncio
 from time import monotonic
 from typing import Final
 
-from gossip.utils.rare_warnings import RareWarnings
+from gossip.utils.rare_warnings import ThrottledWarnings
 
 LINKS: Final = 0.4
 """The part of the sockets that may be WebSockets. The rest is left to clients, whatever peers do.
@@ -50,7 +50,7 @@ class Sockets:
         self._blocked: dict[Socket, None] = {}
         """The sockets whose answer waits for the client, longest first."""
         self._buffer = memoryview(bytearray(LONGEST_READ))
-        self._warnings = RareWarnings()
+        self._warnings = ThrottledWarnings()
 
     def admit(self, socket: Socket) -> bool:
         """Count a new socket; return False if there is no room for it."""

@@ -8,7 +8,7 @@ from gossip.runtime.timers import instant
 from gossip.stores.lease import Lease
 from gossip.utils.log import get_logger
 
-PATIENCE: Final = 2
+STANDBY_TIMEOUT_TERMS: Final = 2
 """Terms of the lease without a sign of a standby after which it counts as lost."""
 
 _log = get_logger()
@@ -38,7 +38,10 @@ class StandbyMonitor:
             if self._since is None:
                 self._since = now
                 _log.info("standby_found")
-        elif self._since and now - (self._seen or 0) > PATIENCE * self._lease.term * 1000:
+        elif (
+            self._since
+            and now - (self._seen or 0) > STANDBY_TIMEOUT_TERMS * self._lease.term * 1000
+        ):
             self._since = None
             _log.warning("standby_lost")
         return self._since

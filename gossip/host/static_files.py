@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from django.conf import settings
 
 from gossip.host.lazy import Lazy
-from gossip.host.local import is_kept_out
+from gossip.host.local import is_refused_as_remote
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 
 if TYPE_CHECKING:
@@ -38,7 +38,9 @@ class StaticFiles:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
-        if not (self._prefix and scope["path"].startswith(self._prefix)) or is_kept_out(scope):
+        if not (self._prefix and scope["path"].startswith(self._prefix)) or is_refused_as_remote(
+            scope
+        ):
             await self._application(scope, receive, send)
             return
         await self._serve(scope, receive, send)

@@ -21,7 +21,7 @@ _EVENTS: Final = b"Content-Type", b"text/event-stream"
 _TOO_MANY_LINKS: Final = json.dumps({"success": False, "message": "Too many WebSockets"}).encode()
 
 
-class Guard:
+class RequestGuard:
     """Wraps the application of a server whose connections are `HttpProtocol`s."""
 
     def __init__(self, application: Application) -> None:
@@ -58,7 +58,7 @@ class Guard:
             self._started += 1
         await self._application(scope, receive, respond)
         # After an exception, uvicorn closes the connection.
-        connection.answered()
+        connection.on_response_sent()
 
     def _end_turn(self) -> None:
         for _ in range(self._started):

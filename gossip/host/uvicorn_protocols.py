@@ -21,7 +21,7 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
 from gossip.host.sockets import Socket, Sockets
-from gossip.runtime.reading import SharedReads
+from gossip.runtime.reading import BudgetedReads
 
 REQUEST_TIMEOUT: Final = 30.0
 """Seconds to send a whole request, or a handshake. Further bytes do not extend them."""
@@ -126,7 +126,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         if self._serving:
             self._feed()
 
-    def answered(self) -> None:
+    def on_response_sent(self) -> None:
         """Go on to the next request. The application calls this when it has ended."""
         self._answering = False
         if self._transport.is_closing():
@@ -222,7 +222,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         super().on_message_complete()
 
 
-class WebSocketProtocol(SharedReads, WebSocketsSansIOProtocol, asyncio.BufferedProtocol):
+class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.BufferedProtocol):
     """What an `HttpProtocol` becomes by an upgrade."""
 
     def __init__(self, **options: Any) -> None:

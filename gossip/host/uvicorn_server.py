@@ -15,9 +15,9 @@ import uvicorn
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.host.descriptors import BACKLOG, SOCKETS, accepted_sockets
-from gossip.host.ending import end
+from gossip.host.ending import force_exit
 from gossip.host.sockets import Sockets
-from gossip.host.uvicorn_guard import Guard
+from gossip.host.uvicorn_guard import RequestGuard
 from gossip.host.uvicorn_protocols import HttpProtocol, WebSocketProtocol
 from gossip.runtime.tasks import report_failure
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT, message_limit
@@ -43,7 +43,7 @@ def run(main: Coroutine[Any, Any, int]) -> NoReturn:
     """
     with asyncio.Runner() as runner:
         # Before the runner closes: it joins its threads, and one may wait for a database.
-        end(runner.run(main))
+        force_exit(runner.run(main))
 
 
 @asynccontextmanager
@@ -69,7 +69,7 @@ def _config(application: Application, settings: NodeSettings) -> uvicorn.Config:
     tls = server_context(certificate, settings.tls_key_file) if certificate else None
     http: Any = partial(HttpProtocol, Sockets(accepted_sockets(SOCKETS)), tls)
     return uvicorn.Config(
-        Guard(application),
+        RequestGuard(application),
         http=http,
         backlog=BACKLOG,
         timeout_keep_alive=IDLE_TIMEOUT,

@@ -26,17 +26,17 @@ KEY: Final = "view"
 """One key, so that a reader never gets the parts of two views."""
 LIFETIME: Final = 86_400
 """Seconds after which the view of a node that is gone leaves the cache."""
-LOOK: Final = 1.0
+POLL_INTERVAL: Final = 1.0
 """Seconds between two looks for a change; all changes between them cost one write."""
 REFRESH: Final = 10.0
 """Seconds after which the view is written without a change: the cache may have lost it."""
 REST: Final = 100
-"""The pause after a view is this many times the processor time that it took, within `LOOK` and
+"""The pause after a view is this many times the processor time that it took, within `POLL_INTERVAL` and
 `REFRESH`: a large cluster costs a hundredth of the event loop."""
 
 
 @asynccontextmanager
-async def keeping(
+async def publish_snapshots(
     settings: NodeSettings, engine: Engine, in_doubt: Callable[[], bool] = lambda: False
 ) -> AsyncIterator[None]:
     """Keep the view of this engine in the cache during the block.
@@ -57,10 +57,10 @@ async def keeping(
 
 async def _keep(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]) -> None:
     written: object = None
-    due, pause = 0.0, LOOK
+    due, pause = 0.0, POLL_INTERVAL
     while True:
         await asyncio.sleep(pause)
-        pause = LOOK
+        pause = POLL_INTERVAL
         # The last view shows the node as it ran, not as it closed its links.
         if serving.running() is not engine or "stopping" in engine.reasons or in_doubt():
             continue
@@ -69,7 +69,7 @@ async def _keep(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]) -
         if marks == written and began < due:
             continue
         plain = await view.take(engine.port)
-        pause = min(max(LOOK, REST * (thread_time() - used)), REFRESH)
+        pause = min(max(POLL_INTERVAL, REST * (thread_time() - used)), REFRESH)
         if await cache.write(plain):
             written, due = marks, began + REFRESH
 
@@ -83,13 +83,13 @@ def _marks(now: Overview) -> object:
     return now.stats.gossip_rounds, now.listed, now.active, now.suspected, links, now.reasons
 
 
-async def follow(settings: NodeSettings, node: RemoteNode) -> None:
+async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
     """Give the node the view from the cache while no worker answers, until cancelled."""
     cache = _Cache(settings)
     while True:
         if not node.client.connected and (found := await cache.read()) is not None:
             node.remember(found)
-        await asyncio.sleep(LOOK)
+        await asyncio.sleep(POLL_INTERVAL)
 
 
 class _Cache:
@@ -105,9 +105,9 @@ class _Cache:
         """Store a view, and return whether that worked."""
         return await self._use(lambda backend: backend.set(KEY, plain, LIFETIME))
 
-    async def read(self) -> view.View | None:
+    async def read(self) -> view.ClusterSnapshot | None:
         """Return the view; None if there is none, or no new one."""
-        found: list[view.View] = []
+        found: list[view.ClusterSnapshot] = []
 
         def get(backend: BaseCache) -> None:
             if (plain := backend.get(KEY)) is not None and plain != self._plain:

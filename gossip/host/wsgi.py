@@ -54,7 +54,7 @@ def start_signals() -> None:
     pid = os.getpid()
     if (sender := _senders.get(pid)) is None:
         # A process with a node of its own sends them already.
-        if is_tested() or serving.runs_itself():
+        if is_tested() or serving.has_own_node():
             return
         new = _Sender()
         # Atomic: of several first requests, one starts the thread.

@@ -43,7 +43,7 @@ def group_name(message_type: str, node_id: str) -> str:
     return f"{message_type}.{sha256(node_id.encode()).hexdigest()[:32]}"
 
 
-async def wait_until_asked() -> None:
+async def wait_until_used() -> None:
     """Return once this process has asked for a group. Until then no consumer here is in one."""
     await asyncio.wrap_future(_asked)
 

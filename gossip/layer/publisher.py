@@ -21,7 +21,7 @@ from channels.layers import InMemoryChannelLayer, get_channel_layer
 
 from gossip import services
 from gossip.core.errors import GossipError
-from gossip.layer.groups import ENTRIES, MEMBERS, MESSAGES, group_name, wait_until_asked
+from gossip.layer.groups import ENTRIES, MEMBERS, MESSAGES, group_name, wait_until_used
 from gossip.layer.messages import Item, message_of
 from gossip.rpc.outage import Outage
 from gossip.services import Subscription, WatchEnded
@@ -61,7 +61,7 @@ async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] =
 
     Run it in the event loop of the server: the queues of that layer wake nobody in another.
     """
-    await wait_until_asked()
+    await wait_until_used()
     layer = get_channel_layer()
     if isinstance(layer, InMemoryChannelLayer):
         await publish(layer, prefixes, topics)

@@ -23,7 +23,7 @@ _WITHIN: Final = 10.0
 _ANYWHERE: Final = {"0.0.0.0", "::", ""}  # noqa: S104  # addresses that are bound, not one to bind
 
 
-class Holder(NamedTuple):
+class KeyHolder(NamedTuple):
     """One member, and the names of its keys."""
 
     keys: Sequence[str]
@@ -46,20 +46,20 @@ def holders() -> Iterator[str]:
         yield "\t".join(map(in_line, (keys, holder.status, holder.node_id, holder.name or "-")))
 
 
-def _order(holder: Holder) -> tuple[tuple[str, ...], str]:
+def _order(holder: KeyHolder) -> tuple[tuple[str, ...], str]:
     return tuple(holder.keys), holder.name
 
 
-def _of_this_node() -> list[Holder]:
+def _of_this_node() -> list[KeyHolder]:
     everybody = [
         (services.overview().me, "active"),
         *((view.record, view.status) for view in services.members("all")),
         *((view.record, ABSENT) for view in services.members(ABSENT)),
     ]
-    return [Holder(it.cluster_keys, status, it.node_id, it.name) for it, status in everybody]
+    return [KeyHolder(it.cluster_keys, status, it.node_id, it.name) for it, status in everybody]
 
 
-def _at_the_port(missing: GossipError) -> list[Holder]:
+def _at_the_port(missing: GossipError) -> list[KeyHolder]:
     try:
         listed, absent = _ask("all"), _ask(ABSENT)
     except (OSError, HTTPException, ValueError):
@@ -69,7 +69,7 @@ def _at_the_port(missing: GossipError) -> list[Holder]:
     # A node of an earlier release refuses the second question.
     peers = [*listed["peers"], *(peer | {"status": ABSENT} for peer in absent.get("peers", ()))]
     return [
-        Holder(peer.get("clusterKeys", []), peer["status"], peer["nodeId"], peer.get("name", ""))
+        KeyHolder(peer.get("clusterKeys", []), peer["status"], peer["nodeId"], peer.get("name", ""))
         for peer in peers
     ]
 

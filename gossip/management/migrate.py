@@ -8,7 +8,7 @@ from typing import Any
 from django.conf import settings
 from django.core.management.commands import migrate
 
-from gossip.stores.migrating import all_or_nothing
+from gossip.stores.migrating import atomic_migrations
 
 
 class Command(migrate.Command):
@@ -20,5 +20,5 @@ class Command(migrate.Command):
         if only_reads or options["database"] != settings.GOSSIP.database_alias:
             super().handle(*args, **options)
             return
-        with all_or_nothing(options["database"]):
+        with atomic_migrations(options["database"]):
             super().handle(*args, **options | {"fake_initial": True})

@@ -29,7 +29,7 @@ from gossip.runtime.counters import Location
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import NodePort, Unavailable, Unsure
 from gossip.runtime.senders import SendRefused
-from gossip.runtime.watch import Change, Interest, WatchEnded, WatchRefused
+from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 
 CALLS: Final = "/calls"
 STREAM: Final = "/stream"
@@ -46,7 +46,7 @@ WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
 """The methods that may have changed something if their answer is lost."""
 
 
-class Batch(msgspec.Struct, frozen=True, array_like=True):
+class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
     """Changes for a watcher. The first batch has none: it says that the watch has begun."""
 
     start: str
@@ -59,9 +59,9 @@ class RemotePort(NodePort, Protocol):
     """What other processes may call."""
 
     async def counters(self) -> Location | None:
-        """See `gossip.runtime.counters.Counters.location`."""
+        """See `gossip.runtime.counters.ChangeCounters.location`."""
 
-    def changes(self, interest: Interest, after: str | None) -> AsyncIterator[Batch]:
+    def changes(self, interest: ChangeFilter, after: str | None) -> AsyncIterator[ChangeBatch]:
         """`NodePort.watch` as a stream."""
 
     def messages(self, topics: Topics) -> AsyncIterator[list[Message | Gap]]:
@@ -75,7 +75,7 @@ Method: TypeAlias = Callable[Concatenate[RemotePort, P], Coroutine[Any, Any, T]]
 Stream: TypeAlias = Callable[Concatenate[RemotePort, P], AsyncIterator[T]]
 
 
-class Call(msgspec.Struct, frozen=True, array_like=True):
+class RpcRequest(msgspec.Struct, frozen=True, array_like=True):
     """A call; its number, chosen by the caller, returns with the answer."""
 
     number: int
@@ -83,7 +83,7 @@ class Call(msgspec.Struct, frozen=True, array_like=True):
     arguments: msgspec.Raw
 
 
-class Fault(msgspec.Struct, frozen=True, array_like=True):
+class RpcFault(msgspec.Struct, frozen=True, array_like=True):
     """An error that a method raised."""
 
     kind: str
@@ -91,12 +91,12 @@ class Fault(msgspec.Struct, frozen=True, array_like=True):
     attributes: dict[str, str | int]
 
 
-class Answer(msgspec.Struct, frozen=True, array_like=True):
+class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
     """The result of the call with this number, or the next item of a stream; None ends it."""
 
     number: int
     result: msgspec.Raw
-    fault: Fault | None = None
+    fault: RpcFault | None = None
     stale: str | None = None
     """`NodePort.stale` at the time of this answer, so that nobody needs a call for it."""
     partial: bool = False
@@ -120,10 +120,10 @@ def _decoded(kind: type, value: Any) -> Any:
 
 
 encode: Final = msgspec.msgpack.Encoder().encode
-decode_call: Final = msgspec.msgpack.Decoder(Call).decode
-decode_calls: Final = msgspec.msgpack.Decoder(list[Call]).decode
-decode_answer: Final = msgspec.msgpack.Decoder(Answer).decode
-decode_answers: Final = msgspec.msgpack.Decoder(list[Answer]).decode
+decode_request: Final = msgspec.msgpack.Decoder(RpcRequest).decode
+decode_requests: Final = msgspec.msgpack.Decoder(list[RpcRequest]).decode
+decode_response: Final = msgspec.msgpack.Decoder(RpcResponse).decode
+decode_responses: Final = msgspec.msgpack.Decoder(list[RpcResponse]).decode
 
 
 @cache
@@ -140,25 +140,27 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
     )
 
 
-def call(number: int, method: Callable[..., object], arguments: tuple[object, ...]) -> Call:
+def call(number: int, method: Callable[..., object], arguments: tuple[object, ...]) -> RpcRequest:
     """Return the message that calls a method of `RemotePort`."""
-    return Call(number, method.__name__, msgspec.Raw(encode(arguments)))
+    return RpcRequest(number, method.__name__, msgspec.Raw(encode(arguments)))
 
 
-def arguments_of(asked: Call) -> tuple[Any, ...]:
+def arguments_of(asked: RpcRequest) -> tuple[Any, ...]:
     found: tuple[Any, ...] = _decoders(asked.method)[0].decode(asked.arguments)
     return found
 
 
-def returned(number: int, result: Any, stale: str | None = None, partial: bool = False) -> Answer:
+def result_response(
+    number: int, result: Any, stale: str | None = None, partial: bool = False
+) -> RpcResponse:
     """Return the answer that carries this result."""
-    return Answer(number, msgspec.Raw(encode(result)), None, stale, partial)
+    return RpcResponse(number, msgspec.Raw(encode(result)), None, stale, partial)
 
 
-def refused(number: int, error: GossipError, stale: str | None = None) -> Answer:
+def error_response(number: int, error: GossipError, stale: str | None = None) -> RpcResponse:
     """Return the answer that makes the calling process raise this error."""
-    fault = Fault(type(error).__name__, str(error), vars(error))
-    return Answer(number, msgspec.Raw(encode(None)), fault, stale)
+    fault = RpcFault(type(error).__name__, str(error), vars(error))
+    return RpcResponse(number, msgspec.Raw(encode(None)), fault, stale)
 
 
 def result_of(method: Callable[..., object], result: msgspec.Raw) -> Any:
@@ -166,7 +168,7 @@ def result_of(method: Callable[..., object], result: msgspec.Raw) -> Any:
     return _decoders(method.__name__)[1].decode(result)
 
 
-def raised(fault: Fault) -> GossipError:
+def to_exception(fault: RpcFault) -> GossipError:
     """Return the error to raise here for one that was raised there."""
     kind = _ERRORS.get(fault.kind, Unavailable)
     error = kind.__new__(kind, fault.text)

@@ -19,7 +19,7 @@ from websockets.exceptions import ConnectionClosed
 from websockets.protocol import State
 
 from gossip.rpc import calls
-from gossip.rpc.patience import patience
+from gossip.rpc.patience import lag_tolerant_timeout
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tags import SharedTags, TagTable
 from gossip.runtime.tasks import cancel
@@ -36,7 +36,7 @@ _RETRY: Final = 0.25
 _log = get_logger()
 
 
-class Offer(msgspec.Struct, frozen=True, array_like=True):
+class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
     """The first message of a carrier."""
 
     table: TagTable
@@ -49,11 +49,11 @@ class Upstream(Protocol):
 
     @property
     def session(self) -> object | None: ...
-    async def wait_found(self, within: float | None) -> None: ...
+    async def wait_connected(self, within: float | None) -> None: ...
     async def connect(self, path: str) -> Connection: ...
 
 
-class Carrier:
+class TagFollower:
     """The copy of the table in a process that does not run the engine."""
 
     def __init__(self, on_tags: Callable[[], None], *, standby: bool = False) -> None:
@@ -81,7 +81,7 @@ class Carrier:
         return self._released
 
     @asynccontextmanager
-    async def carrying(self, upstream: Upstream) -> AsyncIterator[None]:
+    async def following(self, upstream: Upstream) -> AsyncIterator[None]:
         """Follow the table of whichever process runs the engine, during this block."""
         tasks = (
             asyncio.create_task(self._follow(upstream)),
@@ -94,7 +94,7 @@ class Carrier:
 
     async def _follow(self, upstream: Upstream) -> None:
         while not self._released:
-            await upstream.wait_found(None)
+            await upstream.wait_connected(None)
             self._session = upstream.session
             try:
                 with suppress(Unavailable, ConnectionClosed, msgspec.DecodeError):
@@ -104,7 +104,7 @@ class Carrier:
             await asyncio.sleep(_RETRY)
 
     async def _copy(self, connection: Connection) -> None:
-        offer = Offer(self.table.shifted(-monotonic()), self._standby)
+        offer = FollowerHello(self.table.shifted(-monotonic()), self._standby)
         self._connection = connection
         await connection.send(calls.encode(offer))
         while True:
@@ -139,7 +139,7 @@ class Carrier:
             connection.transport.abort()
 
 
-async def supply(connection: Connection, tags: SharedTags, offer: Offer) -> None:
+async def serve_follower(connection: Connection, tags: SharedTags, offer: FollowerHello) -> None:
     """Take the offer of a carrier, and keep its copy current until it is gone or silent."""
     tags.offer(offer.table.shifted(monotonic()))
     with tags.copy() as copy, suppress(TimeoutError):
@@ -149,7 +149,7 @@ async def supply(connection: Connection, tags: SharedTags, offer: Offer) -> None
             while True:
                 copy.outdated.clear()
                 table = tags.table
-                async with patience(CONFIRM_WITHIN):
+                async with lag_tolerant_timeout(CONFIRM_WITHIN):
                     await connection.send(calls.encode(table.shifted(-monotonic())))
                     await connection.recv()
                 tags.confirm(copy, table.revision)

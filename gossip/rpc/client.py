@@ -17,8 +17,8 @@ from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.rpc import calls
 from gossip.rpc.calls import Method, P, RemotePort, Stream, T
 from gossip.rpc.outage import Outage
-from gossip.rpc.outbox import Outbox
-from gossip.rpc.patience import patience
+from gossip.rpc.outbox import SendBuffer
+from gossip.rpc.patience import lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
 from gossip.runtime.driver import SETTLE_WITHIN
 from gossip.runtime.ports import Unavailable
@@ -38,7 +38,7 @@ LOOK: Final = 0.1
 """Seconds between two looks for the node, while none is found."""
 BEAT: Final = 1.0
 """Seconds between two checks of a node that was found."""
-SILENT: Final = 2.5
+RESPONSE_TIMEOUT: Final = 2.5
 """Seconds without an answer after which the node does not count any more: it may be paused."""
 KEPT: Final = {RemotePort.vitals: 0.0, RemotePort.overview: 0.0, RemotePort.members: 10.0}
 """Methods whose last results stand in for the node while it does not answer, and the seconds for
@@ -101,7 +101,7 @@ class RpcClient:
         await self._look()
         self._following = self._tasks.start(self._follow())
 
-    def look_now(self) -> None:
+    def reconnect_now(self) -> None:
         """Look for the node at once, because another process may run it now.
 
         Breaks off the present look, which may wait for the former process.
@@ -109,7 +109,7 @@ class RpcClient:
         if self._following is not None:
             self._following = self._tasks.start(self._follow(self._following))
 
-    async def wait_found(self, within: float | None) -> None:
+    async def wait_connected(self, within: float | None) -> None:
         """Return once the node answers. Raises `Unavailable`."""
         try:
             async with asyncio.timeout(within):
@@ -136,8 +136,8 @@ class RpcClient:
         try:
             await connection.send(calls.encode(calls.call(0, method, arguments)))
             while True:
-                async with patience(within):
-                    answer = calls.decode_answer(await connection.recv(decode=False))
+                async with lag_tolerant_timeout(within):
+                    answer = calls.decode_response(await connection.recv(decode=False))
                 if method is RemotePort.entries:
                     self.partial = answer.partial
                 if (item := calls.result_of(method, self._result(answer))) is None:
@@ -171,17 +171,17 @@ class RpcClient:
         """Return the monotonic time of the result of `last`; minus infinity if there is none."""
         return self._kept.get(method, (-inf, None))[0]
 
-    def _result(self, answer: calls.Answer) -> msgspec.Raw:
+    def _result(self, answer: calls.RpcResponse) -> msgspec.Raw:
         """Note the mark of an answer, and return its result or raise its error."""
         self.stale = answer.stale
         if answer.fault is not None:
-            raise calls.raised(answer.fault)
+            raise calls.to_exception(answer.fault)
         return answer.result
 
     async def _connected(self) -> "_Session":
         """Return the connection for calls; wait for a new one if it was lost just now."""
         if not self.connected:
-            await self.wait_found(self._heard + TAKEOVER - monotonic())
+            await self.wait_connected(self._heard + TAKEOVER - monotonic())
         if self._session is None:
             raise Unavailable(self.trouble)
         return self._session
@@ -222,7 +222,7 @@ class RpcClient:
     async def _check(self, session: "_Session") -> None:
         """Learn how the node is. If it does not say, let nobody else wait for it."""
         try:
-            async with patience(SILENT):
+            async with lag_tolerant_timeout(RESPONSE_TIMEOUT):
                 for method, lasts in KEPT.items():
                     if monotonic() - self.kept_at(method) >= lasts and not self._waits(method):
                         asked_at = monotonic()
@@ -276,16 +276,16 @@ class _Session:
     ) -> None:
         self._connection = connection
         self._lost = lost
-        self._outbox = Outbox(connection, tasks)
+        self._outbox = SendBuffer(connection, tasks)
         self._numbers = count(1)
-        self._asked: dict[int, tuple[str, asyncio.Future[calls.Answer]]] = {}
+        self._asked: dict[int, tuple[str, asyncio.Future[calls.RpcResponse]]] = {}
         self._reading = asyncio.create_task(self._read(), name="answers")
 
     async def ask(
         self, method: Callable[..., object], arguments: tuple[object, ...]
-    ) -> calls.Answer:
+    ) -> calls.RpcResponse:
         number = next(self._numbers)
-        answer: asyncio.Future[calls.Answer] = asyncio.get_running_loop().create_future()
+        answer: asyncio.Future[calls.RpcResponse] = asyncio.get_running_loop().create_future()
         self._asked[number] = method.__name__, answer
         try:
             self._outbox.put(calls.call(number, method, arguments))
@@ -315,7 +315,7 @@ class _Session:
     async def _read(self) -> None:
         try:
             while True:
-                for answer in calls.decode_answers(await self._connection.recv(decode=False)):
+                for answer in calls.decode_responses(await self._connection.recv(decode=False)):
                     _, waiting = self._asked.get(answer.number, (None, None))
                     if waiting is not None and not waiting.done():
                         waiting.set_result(answer)
@@ -347,7 +347,7 @@ async def _opened(place: Address, path: str) -> ClientConnection:
         "user_agent_header": None,
     }
     try:
-        async with patience(CONNECT_WITHIN):
+        async with lag_tolerant_timeout(CONNECT_WITHIN):
             if place.path:
                 return await unix_connect(place.path, f"ws://node{path}", **options)
             host = f"[{place.host}]" if ":" in place.host else place.host

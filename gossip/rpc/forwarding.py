@@ -100,7 +100,7 @@ class ForwardedLink:
     async def carry(self, path: str) -> None:
         """Connect to this path of the node, and send its frames until one end closes."""
         try:
-            await self._upstream.wait_found(WAITS)
+            await self._upstream.wait_connected(WAITS)
             self._connection = connection = await self._upstream.connect(path)
         except Unavailable:
             await self._wire.close(TRY_AGAIN_LATER, "the node is not there")

@@ -17,7 +17,7 @@ GROUP_BYTES: Final = 4_194_304
 """Bytes that end a group. With one more batch it is still far below what the server accepts."""
 
 
-class Outbox:
+class SendBuffer:
     """Sends the messages of one turn of the event loop together, because a group costs hardly more
     than one message. So the answers to writes of the same commit travel together.
     """
@@ -27,7 +27,7 @@ class Outbox:
         self._tasks = tasks
         self._waiting: deque[msgspec.Raw] = deque()
 
-    def put(self, message: calls.Call | calls.Answer) -> None:
+    def put(self, message: calls.RpcRequest | calls.RpcResponse) -> None:
         """Send a message soon. If the connection breaks, its reader notices.
 
         Raises what `calls.encode` raises, such as `UnicodeEncodeError` for half a surrogate pair.

@@ -10,7 +10,7 @@ _TICK: Final = 0.05
 
 
 @asynccontextmanager
-async def patience(seconds: float | None) -> AsyncIterator[None]:
+async def lag_tolerant_timeout(seconds: float | None) -> AsyncIterator[None]:
     """Like `asyncio.timeout`, but one turn of the loop counts for at most 50 ms.
 
     An answer needs several turns until its caller has it. Under a burst of requests these take

@@ -14,12 +14,12 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
 from gossip.rpc.calls import WORKER, Method, P, RemotePort, T
-from gossip.rpc.client import NO_WORKER, SILENT, RpcClient
+from gossip.rpc.client import NO_WORKER, RESPONSE_TIMEOUT, RpcClient
 from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.read_cache import ReadCache
 from gossip.rpc.server import Address
 from gossip.rpc.stored import StoredEntries
-from gossip.rpc.view import View
+from gossip.rpc.view import ClusterSnapshot
 from gossip.rpc.watches import RemoteListeners, RemoteWatches
 from gossip.runtime.counters import CounterReader
 from gossip.runtime.history import Record
@@ -28,13 +28,13 @@ from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
-from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.writers import Written
 
 
 class RemoteNode:
-    """Implements `gossip.runtime.serving.Serving` and `gossip.runtime.ports.NodePort`.
+    """Implements `gossip.runtime.serving.NodeHandle` and `gossip.runtime.ports.NodePort`.
 
     Create it in the event loop that uses it. `find` is that of `RpcClient`; `alias` names the
     node's database, which has every acknowledged write. While the node does not answer, entries
@@ -54,11 +54,11 @@ class RemoteNode:
         self._listeners = RemoteListeners(self.client)
         self._cache: tuple[object, ReadCache | None] = None, None
         """A session, and what its engine has responded, if that can share its counters."""
-        self._view: View | None = None
+        self._view: ClusterSnapshot | None = None
         self._view_at = -inf
         """When the worker took `_view`, by the monotonic clock of this process."""
 
-    def remember(self, view: View) -> None:
+    def remember(self, view: ClusterSnapshot) -> None:
         """Take a view from the cache. It stays when the cache loses it."""
         now = instant()
         # The worker's clock may be ahead of ours.
@@ -189,7 +189,7 @@ class RemoteNode:
         """See `NodePort.entries`. If the node is lost on the way, the database has the rest."""
         try:
             self._must_answer()
-            within = SILENT if self.ready else SILENT + CATCH_UP_WITHIN
+            within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
             listing = self.client.stream(within, RemotePort.entries, prefix, after)
             async with aclosing(listing):
                 async for step in listing:
@@ -276,7 +276,7 @@ class RemoteNode:
             raise Unavailable(NO_WORKER)
 
     async def watch(
-        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
+        self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
         return await self._watches.watch(interest, after, reader)
 

@@ -20,15 +20,15 @@ from websockets.http11 import Request, Response
 from gossip.core.errors import ConfigurationError, GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.rpc import calls, carrier
-from gossip.rpc.outbox import Outbox
-from gossip.runtime.counters import Counters, Location
+from gossip.rpc.outbox import SendBuffer
+from gossip.runtime.counters import ChangeCounters, Location
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable
 from gossip.runtime.tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel
-from gossip.runtime.watch import Change, Interest
+from gossip.runtime.watch import Change, ChangeFilter
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
-from gossip.transport.client import SocketWire, carry
+from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.log import get_logger
 
 STOP_WITHIN: Final = 0.5
@@ -53,7 +53,7 @@ class Shared(Protocol):
     """What an engine shares with other processes beside its port."""
 
     @property
-    def counters(self) -> Counters: ...
+    def counters(self) -> ChangeCounters: ...
     @property
     def tags(self) -> SharedTags: ...
 
@@ -167,15 +167,15 @@ class RpcServer:
 
     async def _answer_calls(self, connection: ServerConnection) -> None:
         self._connected += 1
-        answers = Outbox(connection, self._answers)
+        answers = SendBuffer(connection, self._answers)
         try:
             while True:
-                group = calls.decode_calls(await connection.recv(decode=False))
+                group = calls.decode_requests(await connection.recv(decode=False))
                 try:
                     await self._check()
                 except Unavailable as error:
                     for asked in group:
-                        answers.put(calls.refused(asked.number, error, calls.WORKER))
+                        answers.put(calls.error_response(asked.number, error, calls.WORKER))
                     continue
                 # Every process calls once a second, so this needs no timer.
                 self._extend()
@@ -191,18 +191,20 @@ class RpcServer:
         finally:
             self._connected -= 1
 
-    async def _answer(self, answers: Outbox, asked: calls.Call) -> None:
+    async def _answer(self, answers: SendBuffer, asked: calls.RpcRequest) -> None:
         try:
             ours = asked.method == "counters"
             method = self._counters if ours else getattr(self._port, asked.method)
             result = await method(*calls.arguments_of(asked))
-            answer = calls.returned(asked.number, result, self._port.stale)
+            answer = calls.result_response(asked.number, result, self._port.stale)
         except GossipError as error:
-            answer = calls.refused(asked.number, error, self._port.stale)
+            answer = calls.error_response(asked.number, error, self._port.stale)
         except Exception as error:  # noqa: BLE001  # a bug: the caller must not wait for ever
             _log.error("request_failed", exc_info=error)
             failure = WriteUnanswered if asked.method in calls.WRITING else Unavailable
-            answer = calls.refused(asked.number, failure("the node failed to answer"), calls.WORKER)
+            answer = calls.error_response(
+                asked.number, failure("the node failed to answer"), calls.WORKER
+            )
         answers.put(answer)
 
     async def _counters(self) -> Location | None:
@@ -215,19 +217,21 @@ class RpcServer:
     # Tags
 
     async def _supply_tags(self, tags: SharedTags, connection: ServerConnection) -> None:
-        offer = msgspec.msgpack.decode(await connection.recv(decode=False), type=carrier.Offer)
+        offer = msgspec.msgpack.decode(
+            await connection.recv(decode=False), type=carrier.FollowerHello
+        )
         self._standbys += offer.standby
         try:
             with suppress(Unavailable):
                 await self._check()
-                await carrier.supply(connection, tags, offer)
+                await carrier.serve_follower(connection, tags, offer)
         finally:
             self._standbys -= offer.standby
 
     # Streams
 
     async def _answer_stream(self, connection: ServerConnection) -> None:
-        asked = calls.decode_call(await connection.recv(decode=False))
+        asked = calls.decode_request(await connection.recv(decode=False))
         items = self._streams[asked.method](*calls.arguments_of(asked))
         sending = asyncio.create_task(
             self._send(connection, items, listing=asked.method == "entries")
@@ -252,12 +256,12 @@ class RpcServer:
                     # Once, because it looks at every withheld key.
                     omits = listing and port.partial
                     while item is not None:
-                        answer = calls.returned(0, item, port.stale, omits)
+                        answer = calls.result_response(0, item, port.stale, omits)
                         await connection.send(calls.encode(answer))
                         item = await anext(items, None)
-                end = calls.returned(0, None, port.stale, omits)
+                end = calls.result_response(0, None, port.stale, omits)
             except GossipError as error:
-                end = calls.refused(0, error, port.stale)
+                end = calls.error_response(0, error, port.stale)
             await connection.send(calls.encode(end))
 
     async def _entries(self, prefix: str, after: str) -> AsyncGenerator[list[Entry], None]:
@@ -265,13 +269,13 @@ class RpcServer:
             yield step
 
     async def _changes(
-        self, interest: Interest, after: str | None
-    ) -> AsyncGenerator[calls.Batch, None]:
+        self, interest: ChangeFilter, after: str | None
+    ) -> AsyncGenerator[calls.ChangeBatch, None]:
         watch = await self._port.watch(interest, after, asyncio.get_running_loop())
         try:
             changes: list[Change] = []
             while True:
-                yield calls.Batch(watch.start, watch.resumed, changes)
+                yield calls.ChangeBatch(watch.start, watch.resumed, changes)
                 changes = await watch.batch()
         finally:
             watch.close()
@@ -291,7 +295,7 @@ class RpcServer:
         self, connection: ServerConnection, *, local: bool, tls: bool = False
     ) -> None:
         link = self._hub.opened(SocketWire(connection), remote_is_loopback=local, tls=tls)
-        await carry(link, connection)
+        await read_loop(link, connection)
 
 
 def authorization(secret: str) -> str:

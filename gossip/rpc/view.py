@@ -29,7 +29,7 @@ _LIMITS: Final = Limits()
 _STATUSES: Final = frozenset(map(str, Status))
 
 
-class View(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     """The results of three methods of `NodePort`, under their names, at one instant."""
 
     release: str
@@ -42,7 +42,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
 async def take(port: NodePort) -> dict[str, Any]:
     """Return the present view as plain data, which shares nothing with the node."""
-    view = View(
+    view = ClusterSnapshot(
         release=__version__,
         at=instant().wall,
         overview=await port.overview(),
@@ -53,11 +53,11 @@ async def take(port: NodePort) -> dict[str, Any]:
     return plain
 
 
-def parse(plain: object) -> View:
+def parse(plain: object) -> ClusterSnapshot:
     """Return the view that `take` gave. Raises `ValueError`, and `RecursionError`."""
     if not isinstance(plain, dict) or plain.get("release") != __version__:
         raise ValueError("the view in the cache is not of this release")
-    view = msgspec.convert(plain, View, dec_hook=_counter)
+    view = msgspec.convert(plain, ClusterSnapshot, dec_hook=_counter)
     if not (
         len(view.members) <= _LIMITS.members
         and _has_sound_numbers(plain)
@@ -84,7 +84,7 @@ def _has_sound_numbers(plain: object) -> bool:
     return not isinstance(plain, int | float) or abs(plain) < GREATEST
 
 
-def _has_sound_times(view: View) -> bool:
+def _has_sound_times(view: ClusterSnapshot) -> bool:
     now = view.overview
     times = [view.at, now.started, now.last_updated, now.me.last_seen, now.stats.last_gossip_time]
     times.append(view.vitals.standby_since)

@@ -12,23 +12,23 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from gossip.rpc.calls import RemotePort
-from gossip.rpc.client import SILENT, RpcClient
-from gossip.rpc.patience import patience
+from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient
+from gossip.rpc.patience import lag_tolerant_timeout
 from gossip.runtime import listeners
 from gossip.runtime.in_process import CATCH_UP_WITHIN
 from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.watch import (
     Change,
+    ChangeFilter,
     Filter,
-    Interest,
     Subscription,
     T,
     Watch,
     WatchEnded,
     WatchRefused,
 )
-from gossip.runtime.watchers import OF_CHANGES, Kind, WatchCounts, Watchers
+from gossip.runtime.watchers import OF_CHANGES, ReaderKind, WatchCounts, Watchers
 
 B = TypeVar("B")
 
@@ -36,7 +36,7 @@ B = TypeVar("B")
 class _Subscriptions(Generic[T]):
     """Carries items from the worker into this process. `identity` is equal for copies of one."""
 
-    def __init__(self, kind: Kind, identity: Callable[[T], Hashable]) -> None:
+    def __init__(self, kind: ReaderKind, identity: Callable[[T], Hashable]) -> None:
         self._identity = identity
         self._watchers: Watchers[T] = Watchers(self._leave, kind=kind)
         self._following: dict[Subscription[T], asyncio.Task[None]] = {}
@@ -66,7 +66,7 @@ class _Subscriptions(Generic[T]):
         self._watchers.admit(interest, self._beginning)
         self._beginning += 1
         try:
-            async with patience(SILENT + CATCH_UP_WITHIN):
+            async with lag_tolerant_timeout(RESPONSE_TIMEOUT + CATCH_UP_WITHIN):
                 return await anext(batches)
         except TimeoutError:
             raise Unavailable("the worker does not answer") from None
@@ -128,7 +128,7 @@ class RemoteWatches(_Subscriptions[Change]):
         self._client = client
 
     async def watch(
-        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
+        self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
         """See `NodePort.watch`. The node keeps the latest changes, so any process can resume."""
         batches = self._client.stream(None, RemotePort.changes, interest, after)

@@ -54,7 +54,7 @@ def _slot(key: str) -> int:
     return crc32(key.encode(errors="replace")) % SLOTS
 
 
-class Counters:
+class ChangeCounters:
     """The engine's side. It costs nothing until another process asks for the `location`."""
 
     def __init__(self) -> None:

@@ -10,7 +10,7 @@ from gossip.utils.log import get_logger
 _log = get_logger()
 
 
-class Dials:
+class DialRunner:
     """Carries out `Dial` effects through the injected dialer."""
 
     def __init__(self, dialer: Dialer, hub: Hub, failed: Callable[[DialFailed], None]) -> None:

@@ -19,14 +19,14 @@ from gossip.core.config import Config
 from gossip.core.events import Copies, Restored, Started
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.runtime import serving
-from gossip.runtime.counters import Counters
+from gossip.runtime.counters import ChangeCounters
 from gossip.runtime.driver import Core, Driver, JournalFactory
-from gossip.runtime.following import RulesFiles, follow, problems_of_the_process
+from gossip.runtime.following import RulesFiles, process_problems, reload_rules
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessPort
-from gossip.runtime.ports import Dialer, Fetcher, Guard, Hub, NodePort, TakenOver
+from gossip.runtime.ports import Dialer, Fetcher, Hub, NodePort, OwnershipGuard, TakenOver
 from gossip.runtime.tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.runtime.timers import instant
@@ -39,10 +39,10 @@ LEAVE_WITHIN = 1.0
 """Seconds that a stop waits for the node to leave; it first handles the events that wait."""
 
 
-class Past(Protocol):
+class StoredState(Protocol):
     """What earlier runs left in the store. Its methods block, and run in threads, one at a time."""
 
-    def begin_life(self, wall: int) -> int:
+    def begin_epoch(self, wall: int) -> int:
         """Return the next incarnation, made durable.
 
         From now on no earlier run can store anything, so the other methods return the final state.
@@ -51,7 +51,7 @@ class Past(Protocol):
     def entries(self) -> Iterator[tuple[Entry, ...]]:
         """Return all entries, in slices that the node handles in a few milliseconds."""
 
-    def standing(self) -> Standing:
+    def sync_status(self) -> SyncStatus:
         """Return what the store remembers about itself."""
 
     def damaged(self) -> tuple[str, ...]:
@@ -65,16 +65,16 @@ class Past(Protocol):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Parts:
+class EngineComponents:
     """The parts of an engine. `gossip.host.parts` creates them."""
 
     config: Config
     node: Core
-    past: Past
+    stored_state: StoredState
     journal: JournalFactory
     dialer: Dialer
     fetcher: Fetcher
-    shows: str = ""
+    offline_dir: str = ""
     """The directory whose copy this node shows, read-only; empty for a node that takes writes."""
     rules: RulesFiles | None = None
     """The files that say who may take part, if there are any."""
@@ -85,7 +85,7 @@ class Parts:
 class Engine:
     """One node, its driver and its store."""
 
-    def __init__(self, parts: Parts) -> None:
+    def __init__(self, parts: EngineComponents) -> None:
         self._parts = parts
         self._driver: Driver | None = None
         self._port: InProcessPort | None = None
@@ -117,7 +117,7 @@ class Engine:
         return self._port
 
     @property
-    def counters(self) -> Counters:
+    def counters(self) -> ChangeCounters:
         """What tells other processes of changed entries. Available after `prepare`."""
         return self._prepared.counters
 
@@ -140,12 +140,12 @@ class Engine:
     @property
     def reasons(self) -> tuple[str, ...]:
         """Human-readable problems around the node."""
-        reasons = [*self._conditions, *self._wrong(), *problems_of_the_process()]
+        reasons = [*self._conditions, *self._wrong(), *process_problems()]
         if unready := self._parts.node.unready:
             # Only the word: no other thread may ask the core how far it is.
             reasons.append(unready)
-        if self._parts.shows:
-            reasons.append(f"offline: this is what {self._parts.shows} holds")
+        if self._parts.offline_dir:
+            reasons.append(f"offline: this is what {self._parts.offline_dir} holds")
         if self._parts.rules is not None:
             reasons += self._parts.rules.problems
         if self._driver is not None and self._driver.journal.error is not None:
@@ -163,18 +163,21 @@ class Engine:
 
         Raises the errors of the store. Call `finish` even then.
         """
-        node, past = self._parts.node, self._parts.past
+        node, stored_state = self._parts.node, self._parts.stored_state
         # A start that is cancelled does not wait for the store.
-        incarnation = await in_thread(lambda: past.begin_life(instant().wall))
-        slices = past.entries()
+        incarnation = await in_thread(lambda: stored_state.begin_epoch(instant().wall))
+        slices = stored_state.entries()
         while (entries := await in_thread(lambda: next(slices, None))) is not None:
             # Returns no effects: a node does nothing before it is started.
             node.handle(Restored(entries), instant())
-        peers, records = await in_thread(past.peers), await in_thread(past.history)
-        standing, damaged = await in_thread(past.standing), await in_thread(past.damaged)
-        if self._parts.shows and not standing.complete:
+        peers, records = await in_thread(stored_state.peers), await in_thread(stored_state.history)
+        sync_status, damaged = (
+            await in_thread(stored_state.sync_status),
+            await in_thread(stored_state.damaged),
+        )
+        if self._parts.offline_dir and not sync_status.complete:
             self.add_reason("behind: the node had not caught up when this copy was made")
-        self._started = Started(incarnation, peers, standing, damaged)
+        self._started = Started(incarnation, peers, sync_status, damaged)
         self._driver = Driver(
             node,
             dialer=self._parts.dialer,
@@ -184,11 +187,11 @@ class Engine:
             copies=self._parts.copies,
         )
         self._driver.recorder.history.restore(records)
-        self._port = InProcessPort(node, self._driver, self, self._parts.shows)
+        self._port = InProcessPort(node, self._driver, self, self._parts.offline_dir)
 
     def share(
         self,
-        guard: Guard,
+        guard: OwnershipGuard,
         wrong: Callable[[], Iterable[str]] = tuple,
         complete: Callable[[Vitals], Vitals] = lambda vitals: vitals,
     ) -> None:
@@ -207,12 +210,12 @@ class Engine:
         if self._started is None:
             raise RuntimeError("the engine is not prepared")
         serving.register(self)
-        if not self._parts.shows:
+        if not self._parts.offline_dir:
             # A backup shows the history of its node, not that of this process.
             self._prepared.recorder.begin(self._parts.config.software)
         self._prepared.start(self._started)
         if self._parts.rules is not None:
-            self._others.start(follow(self._parts.rules, self._prepared.change_rules))
+            self._others.start(reload_rules(self._parts.rules, self._prepared.change_rules))
         self._running = asyncio.create_task(self._prepared.run())
         self._running.add_done_callback(self._part_ended)
         self._storing = asyncio.create_task(self._prepared.journal.wait_ended())
@@ -294,7 +297,7 @@ class Engine:
             # If it fails now, `_part_ended` logs the error.
             _, late = await asyncio.wait((self._running,), timeout=LEAVE_WITHIN)
             if late:
-                # It may still wait for `Guard.check`.
+                # It may still wait for `OwnershipGuard.check`.
                 self._running.cancel()
                 await asyncio.wait((self._running,))
         await driver.close()

@@ -16,8 +16,8 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import (
     Change,
+    ChangeFilter,
     ChangeKind,
-    Interest,
     Subscription,
     Watch,
     WatchEnded,
@@ -58,7 +58,7 @@ class Feed:
         return self._watchers.counts
 
     def watch(
-        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
+        self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
         """Add a watcher that reads in the event loop `reader`; `after` is the last id that it saw.
 
@@ -106,7 +106,7 @@ class Feed:
         ended = WatchEnded("lost", "the node was away, and now withholds some keys")
         self._epoch = secrets.token_hex(4)
         for watch in self._watchers:
-            if isinstance(watch.interest, Interest) and watch.interest.end_if_withheld:
+            if isinstance(watch.interest, ChangeFilter) and watch.interest.end_if_withheld:
                 watch.end(ended)
                 self._leave(watch)
 

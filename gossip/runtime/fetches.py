@@ -15,7 +15,7 @@ PARALLEL: Final = 32
 _log = get_logger()
 
 
-class Fetches:
+class FetchRunner:
     """Carries out `Fetch` effects through the injected fetcher, `PARALLEL` at a time, in order."""
 
     def __init__(self, fetcher: Fetcher, answered: Callable[[Fetched], None]) -> None:

@@ -7,7 +7,7 @@ from typing import Final, Protocol
 from gossip.core.members.rules import Rules
 from gossip.runtime.tasks import in_thread
 
-EVERY: Final = 2.0
+RELOAD_INTERVAL: Final = 2.0
 """Seconds between two looks at the files. A change counts when the second look finds it too."""
 
 
@@ -18,27 +18,27 @@ class RulesFiles(Protocol):
     def problems(self) -> tuple[str, ...]:
         """Why the present content of a file is not used."""
 
-    def look(self) -> Rules | None:
+    def poll(self) -> Rules | None:
         """Return new rules if a file has changed. Blocks as long as the disk does."""
 
 
 _of_the_process: Callable[[], tuple[str, ...]] = tuple
 
 
-def report(problems: Callable[[], tuple[str, ...]]) -> None:
+def register_problems(problems: Callable[[], tuple[str, ...]]) -> None:
     """Make health name the problems of a file that each process reads for itself."""
     global _of_the_process  # noqa: PLW0603
     _of_the_process = problems
 
 
-def problems_of_the_process() -> tuple[str, ...]:
-    """Return what the function given to `report` returns now."""
+def process_problems() -> tuple[str, ...]:
+    """Return what the function given to `register_problems` returns now."""
     return _of_the_process()
 
 
-async def follow(files: RulesFiles, changed: Callable[[Rules], None]) -> None:
+async def reload_rules(files: RulesFiles, changed: Callable[[Rules], None]) -> None:
     """Look at the files, and report changes, until cancelled."""
     while True:
-        await asyncio.sleep(EVERY)
-        if (rules := await in_thread(files.look)) is not None:
+        await asyncio.sleep(RELOAD_INTERVAL)
+        if (rules := await in_thread(files.poll)) is not None:
             changed(rules)

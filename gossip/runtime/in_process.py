@@ -25,7 +25,7 @@ from gossip.runtime.ports import STEP, Unsure
 from gossip.runtime.senders import SendRefused
 from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
-from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.writers import Written
 
@@ -35,7 +35,7 @@ that there is none."""
 _POLL = 0.02
 
 
-class Owner(Protocol):
+class PortOwner(Protocol):
     """The engine that runs the node."""
 
     @property
@@ -55,7 +55,7 @@ class InProcessPort:
     copy the node shows, read-only.
     """
 
-    def __init__(self, node: Core, driver: Driver, owner: Owner, shows: str = "") -> None:
+    def __init__(self, node: Core, driver: Driver, owner: PortOwner, shows: str = "") -> None:
         self._node = node
         self._driver = driver
         self._owner = owner
@@ -190,14 +190,14 @@ class InProcessPort:
         return self._driver.recorder.history.page(kind, before, limit)
 
     async def ask_for_links(self) -> None:
-        self._driver.post(LinksWanted())
+        self._driver.enqueue(LinksWanted())
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
         self._check_writable()
         await self._driver.tag(TagRequested(name, value, lifetime))
 
     async def forget(self, node_id: str) -> None:
-        self._driver.post(ForgetRequested(node_id))
+        self._driver.enqueue(ForgetRequested(node_id))
 
     async def write(
         self,
@@ -241,7 +241,7 @@ class InProcessPort:
             raise WriteRefused("offline", f"this is what {self._shows} holds, to be read")
 
     async def watch(
-        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
+        self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
         await self._wait_until_sure()
         return self._driver.feed.watch(interest, after, reader)

@@ -42,7 +42,7 @@ class Inbox:
         self._paused = False
         self._wake = asyncio.Event()
 
-    def post(self, event: Event) -> None:
+    def enqueue(self, event: Event) -> None:
         """Add an urgent event."""
         self._urgent.append(event)
         self._wake.set()

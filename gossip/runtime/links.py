@@ -21,7 +21,7 @@ WAITING_SIZE = 1_048_576
 """Characters or bytes that these frames may have; a single frame may be larger."""
 
 
-class Link:
+class LinkConnection:
     """A connection that the node knows: an `OpenLink` for its transport, a `Source` for the inbox.
 
     Its events wait in one queue from `LinkOpened` to `LinkClosed`, so that the node sees them in
@@ -115,4 +115,4 @@ class Link:
             self._room = None
 
     def _pressure(self, blocked: bool) -> None:
-        self._inbox.post(LinkBlocked(self.id) if blocked else LinkWritable(self.id))
+        self._inbox.enqueue(LinkBlocked(self.id) if blocked else LinkWritable(self.id))

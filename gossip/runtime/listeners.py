@@ -16,7 +16,7 @@ from gossip.core import posts
 from gossip.core.posts.items import Position
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
-from gossip.runtime.watchers import Kind, WatchCounts, Watchers
+from gossip.runtime.watchers import ReaderKind, WatchCounts, Watchers
 from gossip.utils.log import get_logger
 
 QUEUED: Final = 16 * 1_048_576
@@ -25,7 +25,7 @@ RECORD: Final = 300
 """Bytes that a message takes beside the content of its fields, roughly."""
 REPLIES: Final = "_reply/"
 """The prefix of the topics of replies, which only the asker gets."""
-LISTENERS: Final = Kind("listener", descriptors=8)
+LISTENERS: Final = ReaderKind("listener", descriptors=8)
 """Half as many as watchers if file descriptors are scarce, so that a quarter is left to others."""
 LOG_EVERY: Final = 10.0
 """Seconds between two lines about expired queries."""
@@ -181,11 +181,11 @@ class Listeners:
         self._listeners.add(listener)
         return listener
 
-    def deliver(self, items: Iterable[posts.Message | posts.Gap]) -> None:
+    def deliver(self, items: Iterable[posts.DeliveredMessage | posts.DeliveryGap]) -> None:
         """Give what the core delivers to those who want it."""
         if self._listeners:
             for item in items:
-                self._listeners.send(heard(item))
+                self._listeners.send(to_listener_item(item))
 
     def close(self) -> None:
         """End all listeners because the node stops. They still get the messages that wait."""
@@ -198,9 +198,9 @@ class Listeners:
         self._listeners.remove(listener)
 
 
-def heard(item: posts.Message | posts.Gap) -> Message | Gap:
+def to_listener_item(item: posts.DeliveredMessage | posts.DeliveryGap) -> Message | Gap:
     """Return an item of the core as listeners get it."""
-    if isinstance(item, posts.Gap):
+    if isinstance(item, posts.DeliveryGap):
         return Gap(item.sender)
     to, reply = item.to or None, item.reply or None
     return Message(item.sender, item.topic, item.value, to, reply, item.position, item.deadline)

@@ -18,13 +18,13 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime.histogram import Histogram
 from gossip.runtime.history import Record
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.vitals import Vitals
-from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.writers import Written
 
@@ -77,7 +77,9 @@ class Journal(Protocol):
     def forget_entry(self, tombstone: Entry) -> None:
         """Remove a tombstone, written behind, unless the store has a greater entry by then."""
 
-    def store_standing(self, standing: Standing, stored: Callable[[Standing], None]) -> None:
+    def store_sync_status(
+        self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
+    ) -> None:
         """Write the standing behind all entries queued so far; call `stored` once it is durable.
 
         A later standing replaces one that still waits, which is then not reported.
@@ -122,7 +124,7 @@ class Journal(Protocol):
         """Write what waits, as far as the store allows, and end the thread, within two seconds."""
 
 
-class Guard(Protocol):
+class OwnershipGuard(Protocol):
     """The right to run this node, which another process may take over."""
 
     @property
@@ -282,7 +284,7 @@ class NodePort(Protocol):
         """Soon remove a member from the lists. Ignored while the node has a link to it."""
 
     async def watch(
-        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
+        self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
         """Watch all changes from now on, or all after the change with the id `after`.
 

@@ -13,10 +13,10 @@ BUDGET: Final = 16_384
 LEAST: Final = 2_048
 """Bytes that every link may read in one turn. Shorter reads would cost more than their frames."""
 
-_flooding: Final["WeakSet[SharedReads]"] = WeakSet()
+_flooding: Final["WeakSet[BudgetedReads]"] = WeakSet()
 
 
-class SharedReads(asyncio.Protocol):
+class BudgetedReads(asyncio.Protocol):
     """Gives `data_received` of a protocol its share of `BUDGET`.
 
     List it as the first base, and `asyncio.BufferedProtocol` as the last.

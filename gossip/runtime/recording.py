@@ -23,7 +23,7 @@ from gossip.runtime.timers import instant
 from gossip.runtime.vitals import Vitals
 from gossip.utils.log import get_logger
 
-LOOK_EVERY: Final = 5.0
+POLL_INTERVAL: Final = 5.0
 """Seconds between two looks at health."""
 SAMPLE_EVERY: Final = 60.0
 """Seconds that a sample sums up."""
@@ -81,7 +81,7 @@ class Recorder:
         """Record that the node stops gracefully."""
         self.history.add(instant().wall, "stopped")
 
-    def told(self, notice: Notice) -> None:
+    def on_notice(self, notice: Notice) -> None:
         """Record a notice of the node."""
         now, kind = instant(), notice.kind
         if kind is NoticeKind.PEER_JOINED and self._is_meeting(now.monotonic):
@@ -103,17 +103,17 @@ class Recorder:
     async def run(self, port: NodePort) -> None:
         """Look at health and take samples, until cancelled."""
         while True:
-            await asyncio.sleep(LOOK_EVERY)
+            await asyncio.sleep(POLL_INTERVAL)
             now, overview = instant(), await port.overview()
-            self.look(now, overview.reasons)
+            self.poll(now, overview.reasons)
             if self._counted is None or now.monotonic - self._counted.at >= SAMPLE_EVERY:
                 self.sample(now, overview, await port.vitals())
 
-    def look(self, now: Instant, reasons: tuple[str, ...]) -> None:
+    def poll(self, now: Instant, reasons: tuple[str, ...]) -> None:
         """Record what has changed since the last look."""
         up = uptime()
-        if self._looked is not None and up - self._looked - LOOK_EVERY > PAUSED:
-            away = f"{up - self._looked - LOOK_EVERY:.0f}"
+        if self._looked is not None and up - self._looked - POLL_INTERVAL > PAUSED:
+            away = f"{up - self._looked - POLL_INTERVAL:.0f}"
             _log.warning("paused", seconds=away)
             self.history.add(now.wall, "paused", detail=away)
         self._looked = up

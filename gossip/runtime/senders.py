@@ -1,8 +1,8 @@
 """The local clients that send messages.
 
 Theory of operation. A message is accepted at once while no congested link holds it up and less than
-`TURN` bytes wait for the node. The node takes all accepted messages in one event, so those of one
-turn of the event loop share a frame. Other senders wait, and are refused after `PATIENCE`. Those
+`BATCH_BYTES` bytes wait for the node. The node takes all accepted messages in one event, so those of one
+turn of the event loop share a frame. Other senders wait, and are refused after `SEND_TIMEOUT`. Those
 with the same destinations keep the order of their calls; they wait for no others.
 """
 
@@ -15,9 +15,9 @@ from gossip.core.errors import GossipError
 from gossip.core.events import SendRequested
 from gossip.core.posts import Outgoing
 
-TURN: Final = 65_536
+BATCH_BYTES: Final = 65_536
 """Bytes after which the node first has to take the accepted messages: milliseconds of work."""
-PATIENCE: Final = 3.0
+SEND_TIMEOUT: Final = 3.0
 """Seconds that a sender waits. A guess: longer than a busy peer lags, and well below the time-outs
 of clients."""
 WAITING: Final = 16 * 1_048_576
@@ -53,13 +53,13 @@ class SendRefused(GossipError):
         self.reason = reason
 
 
-class Routes(Protocol):
+class RouteStatus(Protocol):
     """What `gossip.core.node.Node` tells senders."""
 
     def unreachable(self, to: str) -> str | None: ...
     @property
     def congested(self) -> bool: ...
-    def holds_up(self, to: str) -> bool: ...
+    def must_wait(self, to: str) -> bool: ...
 
 
 class _Queue:
@@ -73,7 +73,7 @@ class _Queue:
 class Senders:
     """Collects messages for the node. After it has called `announce`, the driver calls `take`."""
 
-    def __init__(self, node: Routes, announce: Callable[[], None]) -> None:
+    def __init__(self, node: RouteStatus, announce: Callable[[], None]) -> None:
         self._node = node
         self._announce = announce
         self._accepted: list[Outgoing] = []
@@ -135,9 +135,9 @@ class Senders:
                 turn.set_exception(SendRefused("stopping", "the node is stopping"))
 
     def _has_room(self, destinations: frozenset[str]) -> bool:
-        if self._accepted_size >= TURN:
+        if self._accepted_size >= BATCH_BYTES:
             return False
-        return not (self._node.congested and any(map(self._node.holds_up, destinations)))
+        return not (self._node.congested and any(map(self._node.must_wait, destinations)))
 
     def _check_addressees(self, messages: Sequence[Outgoing]) -> None:
         for message in messages:
@@ -160,7 +160,7 @@ class Senders:
             raise self._overloaded("too many messages wait to be sent")
         loop = asyncio.get_running_loop()
         turn = loop.create_future()
-        timer = loop.call_later(PATIENCE, self._give_up, turn)
+        timer = loop.call_later(SEND_TIMEOUT, self._give_up, turn)
         self._queues[destinations] = queue
         queue.turns[turn] = messages
         queue.size += size

@@ -1,7 +1,7 @@
 """Where services find the node: in this process, or beside it on this machine.
 
 An engine is registered here while it serves. A process without one, such as a job or a shell, looks
-for the node of another process (`look_beside`).
+for the node of another process (`set_fallback`).
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from typing import Protocol
 from gossip.runtime.ports import Hub, NodePort
 
 
-class Serving(Protocol):
+class NodeHandle(Protocol):
     """Access to a node: its engine, or a connection to the process that runs it."""
 
     @property
@@ -31,14 +31,14 @@ class Serving(Protocol):
         """Add a reason that health names until the process ends."""
 
 
-_serving: Serving | None = None
+_serving: NodeHandle | None = None
 _draining = False
 _runs_itself = False
 _used = False
-_beside: Callable[[], Serving | None] = lambda: None  # noqa: E731
+_beside: Callable[[], NodeHandle | None] = lambda: None  # noqa: E731
 
 
-def running() -> Serving | None:
+def running() -> NodeHandle | None:
     """Return the node of this process, or else the one beside it; None if neither serves."""
     global _used  # noqa: PLW0603
     _used = True
@@ -50,13 +50,13 @@ def was_used() -> bool:
     return _used
 
 
-def look_beside(find: Callable[[], Serving | None]) -> None:
+def set_fallback(find: Callable[[], NodeHandle | None]) -> None:
     """Make `running` call `find` if this process has no node."""
     global _beside  # noqa: PLW0603
     _beside = find
 
 
-def runs_itself() -> bool:
+def has_own_node() -> bool:
     """Whether this process has a node of its own, which may be starting, stopping or failing."""
     return _runs_itself
 
@@ -67,7 +67,7 @@ def claim() -> None:
     _runs_itself = True
 
 
-def register(serving: Serving) -> None:
+def register(serving: NodeHandle) -> None:
     """Make `running` return this node. Raises `RuntimeError` if the process already has one."""
     global _serving  # noqa: PLW0603  # a process is one node; views find it here
     if _serving is not None:
@@ -75,7 +75,7 @@ def register(serving: Serving) -> None:
     _serving = serving
 
 
-def unregister(serving: Serving) -> None:
+def unregister(serving: NodeHandle) -> None:
     """Remove this node, if it is the one that is registered."""
     global _serving  # noqa: PLW0603
     if _serving is serving:

@@ -55,7 +55,7 @@ class TagTable(msgspec.Struct, frozen=True, array_like=True):
         return msgspec.structs.replace(self, tags=tags)
 
 
-class Copy:
+class TagReplica:
     """What the engine knows of the table in another process."""
 
     def __init__(self) -> None:
@@ -73,7 +73,7 @@ class SharedTags:
         self._inherited = (0, 0)
         self._changed: set[str] = set()
         self._offers_end = 0.0
-        self._copies: set[Copy] = set()
+        self._copies: set[TagReplica] = set()
         self._progress = asyncio.Event()
         self._other_left = -inf
         """When another process of the node last went, in monotonic seconds."""
@@ -118,9 +118,9 @@ class SharedTags:
             await self._progress.wait()
 
     @contextmanager
-    def copy(self) -> Iterator[Copy]:
+    def copy(self) -> Iterator[TagReplica]:
         """Make changes wait for one more copy during this block."""
-        self._copies.add(copy := Copy())
+        self._copies.add(copy := TagReplica())
         try:
             yield copy
         finally:
@@ -128,7 +128,7 @@ class SharedTags:
             self._other_left = monotonic()
             self._progress.set()
 
-    def confirm(self, copy: Copy, revision: tuple[int, int]) -> None:
+    def confirm(self, copy: TagReplica, revision: tuple[int, int]) -> None:
         """Note that this copy has that revision."""
         copy.revision = revision
         self._progress.set()

@@ -75,7 +75,7 @@ class Change(msgspec.Struct, frozen=True, weakref=True):
         return size
 
 
-class Interest(msgspec.Struct, frozen=True):
+class ChangeFilter(msgspec.Struct, frozen=True):
     """The changes that a watcher wants."""
 
     kinds: frozenset[ChangeKind] = frozenset(ChangeKind)
@@ -109,7 +109,7 @@ class WatchEnded(GossipError):
         self.reason = reason
 
 
-class Item(Protocol):
+class SubscriptionItem(Protocol):
     """What a `Subscription` queues: a change, or a message."""
 
     @property
@@ -122,7 +122,7 @@ class Item(Protocol):
 
 
 class Filter(Protocol):
-    """The items that a reader wants: see `Interest`."""
+    """The items that a reader wants: see `ChangeFilter`."""
 
     @property
     def prefix(self) -> str: ...
@@ -133,7 +133,7 @@ class Filter(Protocol):
     def covers(self, item: Any, /) -> bool: ...
 
 
-T = TypeVar("T", bound=Item)
+T = TypeVar("T", bound=SubscriptionItem)
 
 
 class Subscription(Generic[T]):
@@ -309,7 +309,7 @@ class Watch(Subscription[Change]):
 
     def __init__(
         self,
-        interest: Interest,
+        interest: ChangeFilter,
         start: str,
         leave: Callable[["Watch"], None],
         *,

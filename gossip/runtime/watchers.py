@@ -17,7 +17,7 @@ import msgspec
 
 from gossip.runtime.watch import Filter, Subscription, T, WatchRefused
 from gossip.utils.log import get_logger
-from gossip.utils.rare_warnings import RareWarnings
+from gossip.utils.rare_warnings import ThrottledWarnings
 
 WATCHERS: Final = 1_024
 """Maximum number of watchers: a thousand services, and some status pages."""
@@ -42,21 +42,24 @@ class WatchCounts(msgspec.Struct, frozen=True):
     dropped: int
 
 
-class Kind(NamedTuple):
+class ReaderKind(NamedTuple):
     """A kind of reader: its name in logs and refusals, and its `DESCRIPTORS`."""
 
     name: str
     descriptors: int
 
 
-OF_CHANGES: Final = Kind("watcher", DESCRIPTORS)
+OF_CHANGES: Final = ReaderKind("watcher", DESCRIPTORS)
 
 
 class Watchers(Generic[T]):
     """A set of watches in one event loop. It calls `leave` for a watch that it drops."""
 
     def __init__(
-        self, leave: Callable[[Subscription[T]], None], held: int = HELD, kind: Kind = OF_CHANGES
+        self,
+        leave: Callable[[Subscription[T]], None],
+        held: int = HELD,
+        kind: ReaderKind = OF_CHANGES,
     ) -> None:
         self._kind = kind
         self._leave = leave
@@ -71,7 +74,7 @@ class Watchers(Generic[T]):
         self._refused = 0
         self._dropped = 0
         self._turns = asyncio.Semaphore(AT_ONCE)
-        self._warnings = RareWarnings()
+        self._warnings = ThrottledWarnings()
 
     def __iter__(self) -> Iterator[Subscription[T]]:
         return iter(tuple(self._all))

@@ -24,7 +24,7 @@ def serving_port() -> NodePort:
     """Return the port of the node in this process, or beside it. Raises `NoEngine`."""
     found = serving.running()
     if found is None:
-        raise NoEngine(ours=serving.runs_itself())
+        raise NoEngine(ours=serving.has_own_node())
     return found.port
 
 
@@ -32,8 +32,8 @@ def reading_port() -> NodePort:
     """Like `serving_port`, for entries: while the node beside us is away, they are stored."""
     if (found := serving.running()) is not None:
         return found.port
-    if serving.runs_itself() or (port := absent.port()) is None:
-        raise NoEngine(ours=serving.runs_itself())
+    if serving.has_own_node() or (port := absent.port()) is None:
+        raise NoEngine(ours=serving.has_own_node())
     return port
 
 

@@ -10,7 +10,7 @@ from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime import serving
-from gossip.runtime.following import problems_of_the_process
+from gossip.runtime.following import process_problems
 from gossip.runtime.history import Record
 from gossip.runtime.ports import NodePort
 from gossip.runtime.vitals import Vitals
@@ -239,7 +239,7 @@ def _find(members: list[MemberView], node_id: str) -> MemberView | None:
 async def _overview(port: NodePort) -> Overview:
     now = await port.overview()
     # A web process may have another copy of a file than its worker.
-    own = [problem for problem in problems_of_the_process() if problem not in now.reasons]
+    own = [problem for problem in process_problems() if problem not in now.reasons]
     return msgspec.structs.replace(now, reasons=(*now.reasons, *own)) if own else now
 
 

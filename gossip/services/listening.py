@@ -83,7 +83,7 @@ def is_reply(message: Outgoing) -> bool:
     return message.to is not None and message.topic.startswith(REPLIES)
 
 
-def skips(item: Message | Gap) -> bool:
+def skip_expired(item: Message | Gap) -> bool:
     """Whether this is an expired query, which is logged. For readers that take whole batches."""
     return listeners.skips(item)
 
@@ -150,7 +150,7 @@ class Blocking(Generic[T]):
         while not self._closed and (self._batch or self._loop.is_running()):
             if not self._batch:
                 self._fetch()
-            elif not skips(item := self._batch.popleft()):
+            elif not skip_expired(item := self._batch.popleft()):
                 return item
         raise StopIteration
 

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Collection, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, TypeVar
 
-from gossip.runtime.watch import ChangeKind, Interest, Subscription, Watch, WatchEnded
+from gossip.runtime.watch import ChangeFilter, ChangeKind, Subscription, Watch, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services.asking import read, serving_port
 from gossip.services.checks import checked_key
@@ -38,12 +38,12 @@ async def watch(
     unread, if a web process loses the worker, or, with `end_if_withheld`, if the node begins to
     withhold keys: read everything again then. Works in any event loop. Raises `EntryFault` for an
     invalid key, `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for the node's own use:
-    see `Interest`.
+    see `ChangeFilter`.
     """
     port, reader = serving_port(), asyncio.get_running_loop()
     if key is not None:
         checked_key(key)
-    interest = Interest(frozenset(kinds), prefix, internal, key, end_if_withheld)
+    interest = ChangeFilter(frozenset(kinds), prefix, internal, key, end_if_withheld)
     with opened(await read(port, port.watch(interest, after, reader))) as watching:
         yield watching
 

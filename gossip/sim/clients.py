@@ -9,7 +9,7 @@ from itertools import count
 
 from gossip.core.events import Copies, KeyWrite
 from gossip.core.replica.conditions import Absent
-from gossip.sim.history import Health, Read, Watching
+from gossip.sim.history import HealthChecked, Read, Watching
 from gossip.sim.host import Host
 from gossip.sim.world import World
 
@@ -53,7 +53,7 @@ class Clients:
         """Use a node at once after its start and often, because it catches up in milliseconds."""
         if self._begun and pause < _LOOK_EVERY:
             host = self._hosts[name]
-            self.look(host)
+            self.poll(host)
             if self._rate and self._answers(host):
                 host.write(self._rng.choice(_SETTINGS), self._value(), only_if=Absent())
             self._world.scheduler.after(pause, self.greet, name, 5 * pause)
@@ -76,21 +76,21 @@ class Clients:
                     host.write(key, None)
                     break
 
-    def look_at_all(self) -> bool:
+    def poll_all(self) -> bool:
         """Read all keys at all nodes; return whether all gave the same answers."""
-        answers = [seen for host in self._hosts.values() if (seen := self.look(host)) is not None]
+        answers = [seen for host in self._hosts.values() if (seen := self.poll(host)) is not None]
         return all(seen.values == answers[0].values for seen in answers)
 
     def _look_again(self) -> None:
         self._world.scheduler.after(_LOOK_EVERY, self._look_again)
         if any(host.up for host in self._hosts.values()):
-            self.look_at_all()
+            self.poll_all()
 
     @staticmethod
     def _answers(host: Host) -> bool:
         return host.up and host.process is not None and not host.process.stalled
 
-    def look(self, host: Host) -> Read | None:
+    def poll(self, host: Host) -> Read | None:
         """Ask this node for its health and all keys, if it answers."""
         if host.process is None or not self._begun or not self._answers(host):
             return None
@@ -98,7 +98,9 @@ class Clients:
         seen = node.overview(host.clock())
         healthy = not seen.reasons and seen.active > 0 and seen.suspected <= seen.active
         alone = not seen.listed
-        history.add(Health(now, host.name, node.ready, healthy, seen.reasons, node.stale, alone))
+        history.add(
+            HealthChecked(now, host.name, node.ready, healthy, seen.reasons, node.stale, alone)
+        )
         read = self._read(host, self._world.ledger.asked)
         if not host.process.watched and node.unsure() is None:
             host.process.watched = True

@@ -16,7 +16,7 @@ from gossip.core.posts import Outgoing
 from gossip.core.replica.entries import Entry
 from gossip.sim.clients import Clients
 from gossip.sim.conditions import Conditions
-from gossip.sim.history import Fault, Kind
+from gossip.sim.history import FaultKind, InjectedFault
 from gossip.sim.host import Host, MakeNode
 from gossip.sim.judge import judge
 from gossip.sim.ledger import InvariantBroken
@@ -120,7 +120,7 @@ class Cluster:
 
     def stop(self, name: str) -> None:
         """Ask a node to shut down, as by SIGTERM."""
-        self.clients.look(self.hosts[name])
+        self.clients.poll(self.hosts[name])
         self.hosts[name].stop()
 
     def restart(self, name: str, *, keep_disk: bool = True) -> None:
@@ -154,12 +154,14 @@ class Cluster:
         here = frozenset(one)
         there = self.hosts.keys() - here if other is None else frozenset(other)
         self.world.network.partition(here, there, reset=reset)
-        self.world.history.add(Fault(self.now, "", Kind.CUT, sides=(here, frozenset(there))))
+        self.world.history.add(
+            InjectedFault(self.now, "", FaultKind.CUT, sides=(here, frozenset(there)))
+        )
 
     def heal(self) -> None:
         """End all partitions."""
         self.world.network.heal()
-        self.world.history.end(self.now, "", Kind.CUT)
+        self.world.history.end(self.now, "", FaultKind.CUT)
 
     # Questions
 
@@ -244,7 +246,7 @@ class Cluster:
         config = next(iter(self.hosts.values())).config
         # A tombstone may be on its way at any moment, so let the last reads see one state.
         for _ in range(3):
-            if self.clients.look_at_all():
+            if self.clients.poll_all():
                 break
             self.run(0.1)
         history = self.world.history

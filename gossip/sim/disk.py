@@ -15,7 +15,7 @@ from gossip.core.effects import Commit
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, Standing
+from gossip.core.replica.standing import NEW, SyncStatus
 from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 
@@ -29,7 +29,7 @@ class Disk(msgspec.Struct):
     entries: dict[str, Entry] = msgspec.field(default_factory=dict)
     peers: dict[str, PeerRecord] = msgspec.field(default_factory=dict)
     incarnation: int = 0
-    standing: Standing = NEW
+    sync_status: SyncStatus = NEW
     damaged: set[str] = msgspec.field(default_factory=set)
     """Keys whose rows were moved aside, and that have no sound row yet."""
     failing: bool = False
@@ -40,7 +40,11 @@ class Disk(msgspec.Struct):
     def copy(self) -> "Disk":
         """Return a backup."""
         return Disk(
-            dict(self.entries), dict(self.peers), self.incarnation, self.standing, set(self.damaged)
+            dict(self.entries),
+            dict(self.peers),
+            self.incarnation,
+            self.sync_status,
+            set(self.damaged),
         )
 
     def damage(self, key: str, rng: random.Random) -> None:
@@ -78,7 +82,7 @@ Committed = Callable[[tuple[RequestId, ...]], None]
 Failed = Callable[[tuple[RequestId, ...], str], None]
 
 
-class Journal:
+class SimJournal:
     """The journal of one process. It ends with the process, and then calls no callback."""
 
     def __init__(
@@ -99,7 +103,7 @@ class Journal:
         self._behind_entries: dict[str, Entry] = {}
         self._behind_forgotten: dict[str, Entry] = {}
         self._behind_peers: dict[str, PeerRecord | None] = {}
-        self._behind_standing: tuple[Standing, Callable[[Standing], None]] | None = None
+        self._behind_standing: tuple[SyncStatus, Callable[[SyncStatus], None]] | None = None
         self._behind_due = False
         self._in_doubt = False
         self._open = True
@@ -126,9 +130,11 @@ class Journal:
         self._behind_peers[node_id] = peer
         self._schedule_behind()
 
-    def store_standing(self, standing: Standing, stored: Callable[[Standing], None]) -> None:
+    def store_sync_status(
+        self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
+    ) -> None:
         """Write behind the entries that wait, then call `stored`. A later standing replaces it."""
-        self._behind_standing = standing, stored
+        self._behind_standing = sync_status, stored
         self._schedule_behind()
 
     def crash(self, rng: random.Random) -> None:
@@ -204,6 +210,6 @@ class Journal:
                 self._disk.peers[node_id] = peer
         self._behind_peers.clear()
         if self._behind_standing is not None:
-            (self._disk.standing, stored), self._behind_standing = self._behind_standing, None
+            (self._disk.sync_status, stored), self._behind_standing = self._behind_standing, None
             if self._open:
-                stored(self._disk.standing)
+                stored(self._disk.sync_status)

@@ -14,15 +14,15 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import Copies
 
 
-class Record(msgspec.Struct, eq=False, repr_omit_defaults=True):
+class Observation(msgspec.Struct, eq=False, repr_omit_defaults=True):
     """Something that happened at a node."""
 
     at: float
     node: str
 
 
-class Asked(Record):
-    """A client sent a write. Without an `Answered`, its outcome is unknown."""
+class WriteInvoked(Observation):
+    """A client sent a write. Without an `WriteCompleted`, its outcome is unknown."""
 
     key: str
     value: bytes | None
@@ -36,10 +36,10 @@ class Asked(Record):
     """The node's mark for doubtful answers, when it was asked."""
 
 
-class Answered(Record):
+class WriteCompleted(Observation):
     """A node acknowledged a write, or said that nothing was written."""
 
-    write: Asked
+    write: WriteInvoked
     refused: str | None = None
     copies: int = 1
     confirmed: bool = True
@@ -48,7 +48,7 @@ class Answered(Record):
     """For `all`: the members that the node listed as active, both when asked and now."""
 
 
-class Read(Record):
+class Read(Observation):
     """A client read these keys. No other read or write was under way at this node."""
 
     values: Mapping[str, bytes | None]
@@ -59,20 +59,20 @@ class Read(Record):
     """The mark of these answers."""
 
 
-class Watching(Record):
+class Watching(Observation):
     """A client listed these keys and began to watch. The watch ends with the process."""
 
     values: Mapping[str, bytes | None]
 
 
-class Heard(Record):
+class WatchNotified(Observation):
     """The watcher heard that a key was set, or is gone (None)."""
 
     key: str
     value: bytes | None
 
 
-class Health(Record):
+class HealthChecked(Observation):
     """What readiness and health said."""
 
     ready: bool = True
@@ -83,21 +83,21 @@ class Health(Record):
     """The node lists no other member."""
 
 
-class Logged(Record):
+class Logged(Observation):
     """A node told its operator that data is at risk."""
 
     kind: NoticeKind
     text: str = ""
 
 
-class Started(Record):
+class ProcessStarted(Observation):
     """A process started."""
 
     seeds: tuple[str, ...] = ()
     """The nodes that are its bootstrap peers."""
 
 
-class Kind(StrEnum):
+class FaultKind(StrEnum):
     """The kinds of faults."""
 
     KILLED = "killed"
@@ -125,32 +125,32 @@ class Kind(StrEnum):
     """The lines have little bandwidth."""
 
 
-class Fault(Record):
+class InjectedFault(Observation):
     """An injected fault. Faults of the network have an empty `node`."""
 
-    kind: Kind
+    kind: FaultKind
     until: float = inf
     amount: float = 0.0
     key: str = ""
     sides: tuple[frozenset[str], ...] = ()
 
 
-class History:
+class ClientHistory:
     """The records of one run. Add them in order of time."""
 
     def __init__(self) -> None:
-        self.records: list[Record] = []
-        self._lasting: dict[tuple[str, Kind], list[Fault]] = {}
+        self.records: list[Observation] = []
+        self._lasting: dict[tuple[str, FaultKind], list[InjectedFault]] = {}
 
-    def add(self, record: Record) -> None:
+    def add(self, record: Observation) -> None:
         """Append a record. A fault without `until` lasts until `end` is called for it."""
         self.records.append(record)
-        if isinstance(record, Fault) and record.until == inf:
+        if isinstance(record, InjectedFault) and record.until == inf:
             self._lasting.setdefault((record.node, record.kind), []).append(record)
-        elif isinstance(record, Started):
-            self.end(record.at, record.node, Kind.KILLED, Kind.STOPPED)
+        elif isinstance(record, ProcessStarted):
+            self.end(record.at, record.node, FaultKind.KILLED, FaultKind.STOPPED)
 
-    def end(self, at: float, node: str, *kinds: Kind) -> None:
+    def end(self, at: float, node: str, *kinds: FaultKind) -> None:
         """End the lasting faults of these kinds."""
         for kind in kinds:
             for fault in self._lasting.pop((node, kind), ()):
@@ -161,35 +161,37 @@ class History:
         lines, latest = [], dict[tuple[str, type], str]()
         for record in self.records:
             text, topic = _describe(record, key), (record.node, type(record))
-            if text and not (isinstance(record, Read | Health) and latest.get(topic) == text):
+            if text and not (
+                isinstance(record, Read | HealthChecked) and latest.get(topic) == text
+            ):
                 lines.append(f"{record.at:9.3f} {record.node or 'network'} {text}")
                 latest[topic] = text
         return lines
 
 
-def _describe(record: Record, key: str) -> str:  # noqa: PLR0911  # one for each kind of record
+def _describe(record: Observation, key: str) -> str:  # noqa: PLR0911  # one for each kind of record
     """Return what a record says about this key or about its node; empty if nothing."""
     match record:
         case Read() if key in record.values or key in record.unsure:
             return f"reads {record.values.get(key, 503)!r:.30}"
-        case Asked() if record.key == key:
+        case WriteInvoked() if record.key == key:
             condition = ", if absent" if record.if_absent else ""
             options = f"ttl {record.ttl}, copies {record.copies}{condition}"
             return f"is asked for {record.value!r:.30}, {options}"
-        case Answered() if record.write.key == key:
+        case WriteCompleted() if record.write.key == key:
             copies = f"acknowledges, copies {record.copies}"
             return f"refuses ({record.refused})" if record.refused else copies
-        case Heard() if record.key == key:
+        case WatchNotified() if record.key == key:
             return f"tells its watcher {record.value!r:.30}"
-        case Health():
+        case HealthChecked():
             reasons = [reason.partition(":")[0] for reason in record.reasons]
             ready = "ready" if record.ready else "not ready"
             return f"is {ready}, mark {record.stale}, reasons {reasons}"
         case Logged():
             return f"logs {record.kind}" + f" for {key!r}" * (repr(key) in record.text)
-        case Started():
+        case ProcessStarted():
             return "starts"
-        case Fault():
+        case InjectedFault():
             details = record.amount, record.key, *map(sorted, record.sides)
             said = f"FAULT {record.kind} until {record.until:.3f}"
             return " ".join([said, *map(str, filter(None, details))])

@@ -12,7 +12,7 @@ from gossip.core.members.rules import Admission, ClusterKey, Rules
 from gossip.core.replica.conditions import Condition
 from gossip.sim import history
 from gossip.sim.disk import Disk
-from gossip.sim.history import Fault, Kind
+from gossip.sim.history import FaultKind, InjectedFault
 from gossip.sim.ledger import Request
 from gossip.sim.process import Machine, Process
 from gossip.sim.world import World
@@ -61,9 +61,9 @@ class Host:
     @skew.setter
     def skew(self, ahead: int) -> None:
         self._skew = ahead
-        self._world.history.end(self._world.scheduler.now, self.name, Kind.CLOCK)
+        self._world.history.end(self._world.scheduler.now, self.name, FaultKind.CLOCK)
         if ahead:
-            self._record(Kind.CLOCK, amount=ahead / 1000)
+            self._record(FaultKind.CLOCK, amount=ahead / 1000)
 
     def clock(self) -> Instant:
         """Return the current time on both clocks of this host."""
@@ -80,11 +80,11 @@ class Host:
         node = self._make_node(self.config, rng)
         disk.incarnation = max(self.clock().wall, disk.incarnation + 1)
         process = self.process = Process(self.name, node, disk, world, self.clock)
-        world.history.add(history.Started(world.scheduler.now, self.name, self.seeds))
+        world.history.add(history.ProcessStarted(world.scheduler.now, self.name, self.seeds))
         process.feed(Restored(disk.load()))
         world.network.listen(process)
         peers, damaged = tuple(disk.peers.values()), tuple(sorted(disk.damaged))
-        process.feed(Started(disk.incarnation, peers, disk.standing, damaged))
+        process.feed(Started(disk.incarnation, peers, disk.sync_status, damaged))
         world.ledger.check_restored(self.name, disk, node.get)
 
     def write(
@@ -111,46 +111,46 @@ class Host:
     def stall(self, seconds: float) -> None:
         """Suspend the process for so many seconds; events wait meanwhile."""
         if self.process is not None and self.up:
-            self._record(Kind.STALLED, seconds)
+            self._record(FaultKind.STALLED, seconds)
             self.process.stall(seconds)
 
     def kill(self, *, dark: bool) -> None:
         """End the process, or if `dark` the power of the host."""
         if self.process is not None and self.process.alive:
-            self._record(Kind.KILLED)
+            self._record(FaultKind.KILLED)
             self.process.kill(dark=dark)
 
     def stop(self) -> None:
         """Ask the process to shut down."""
         if self.process is not None and self.up:
-            self._record(Kind.STOPPED)
+            self._record(FaultKind.STOPPED)
             self.process.stop()
 
     def set_key(self, *, right: bool) -> None:
         """Require a cluster key from the next process on: that of the cluster, or another."""
         key = ClusterKey(32 * (b"r" if right else b"w"))
         self.config = replace(self.config, admission=Rules(mode=Admission.REQUIRE, keys=(key,)))
-        self._world.history.end(self._world.scheduler.now, self.name, Kind.WRONG_KEY)
+        self._world.history.end(self._world.scheduler.now, self.name, FaultKind.WRONG_KEY)
         if not right:
-            self._record(Kind.WRONG_KEY)
+            self._record(FaultKind.WRONG_KEY)
 
     def lose_disk(self) -> None:
         """Replace the disk by an empty one, for the next process."""
         self.disk = Disk()
-        self._world.history.end(self._world.scheduler.now, self.name, Kind.DISK)
-        self._record(Kind.WIPED, 0)
+        self._world.history.end(self._world.scheduler.now, self.name, FaultKind.DISK)
+        self._record(FaultKind.WIPED, 0)
 
     def fail_disk(self, *, failing: bool = False, unsynced: bool = False) -> None:
         """Let commits or their fsync fail from now on; without arguments, the disk works again."""
         self.disk.failing, self.disk.unsynced = failing, unsynced
-        self._world.history.end(self._world.scheduler.now, self.name, Kind.DISK)
+        self._world.history.end(self._world.scheduler.now, self.name, FaultKind.DISK)
         if failing or unsynced:
-            self._record(Kind.DISK)
+            self._record(FaultKind.DISK)
 
     def damage(self, key: str) -> None:
         """Flip a bit in the stored row of this key, for the next process."""
         self.disk.damage(key, self._world.rng)
-        self._record(Kind.DAMAGED, 0, key=key)
+        self._record(FaultKind.DAMAGED, 0, key=key)
 
     def back_up(self) -> None:
         """Copy the disk as it is now."""
@@ -160,9 +160,11 @@ class Host:
         """Replace the disk by the latest backup, for the next process."""
         now, (taken, backup) = self._world.scheduler.now, self._backup
         self.disk = backup.copy()
-        self._world.history.end(now, self.name, Kind.DISK)
-        self._record(Kind.RESTORED, 0, amount=now - taken)
+        self._world.history.end(now, self.name, FaultKind.DISK)
+        self._record(FaultKind.RESTORED, 0, amount=now - taken)
 
-    def _record(self, kind: Kind, lasts: float = inf, amount: float = 0.0, key: str = "") -> None:
+    def _record(
+        self, kind: FaultKind, lasts: float = inf, amount: float = 0.0, key: str = ""
+    ) -> None:
         now = self._world.scheduler.now
-        self._world.history.add(Fault(now, self.name, kind, now + lasts, amount, key))
+        self._world.history.add(InjectedFault(now, self.name, kind, now + lasts, amount, key))

@@ -25,7 +25,7 @@ SYN_RESEND = 1.0
 """Seconds after which TCP sends the first packet of a connection again (RFC 6298, section 2)."""
 
 
-class Owner(Protocol):
+class SocketOwner(Protocol):
     """A process as the network sees it. The network calls nothing once `alive` is false."""
 
     name: str
@@ -54,9 +54,9 @@ class End:
 
     peer: "End"
     link: LinkId
-    """The owner's number for the connection, assigned in `Owner.opened`."""
+    """The owner's number for the connection, assigned in `SocketOwner.opened`."""
 
-    def __init__(self, owner: Owner, *, dialed: bool) -> None:
+    def __init__(self, owner: SocketOwner, *, dialed: bool) -> None:
         self.owner = owner
         self.dialed = dialed
         self.open = False
@@ -92,7 +92,7 @@ class Network:
         self._scheduler = scheduler
         self._rng = rng
         self._names: dict[str, list[str]] = {}
-        self._listeners: dict[str, Owner] = {}
+        self._listeners: dict[str, SocketOwner] = {}
         self._dark: set[str] = set()
         self._cut: set[tuple[str, str]] = set()
 
@@ -107,16 +107,16 @@ class Network:
         if name not in names:
             names.append(name)
 
-    def listen(self, owner: Owner) -> None:
+    def listen(self, owner: SocketOwner) -> None:
         """Let this process accept connections to its host, which is not dark any more."""
         self._listeners[owner.name] = owner
         self._dark.discard(owner.name)
 
-    def deafen(self, owner: Owner) -> None:
+    def deafen(self, owner: SocketOwner) -> None:
         """Let this process accept no more connections; those that exist stay open."""
         self._listeners.pop(owner.name, None)
 
-    def vanish(self, owner: Owner, *, dark: bool) -> None:
+    def vanish(self, owner: SocketOwner, *, dark: bool) -> None:
         """End this process: its peers see resets, or nothing at all if its host goes dark."""
         self.deafen(owner)
         owner.alive = False
@@ -127,7 +127,7 @@ class Network:
 
     # Connections
 
-    def dial(self, owner: Owner, url: str) -> None:
+    def dial(self, owner: SocketOwner, url: str) -> None:
         """Connect to this URL, and tell the owner the result once."""
         there, back = self._travel() + self._opening(), self._opening()
         if there + back < self.conditions.dial_timeout:
@@ -233,7 +233,7 @@ class Network:
 
     # Opening
 
-    def _knock(self, owner: Owner, url: str, since: float, back: float) -> None:
+    def _knock(self, owner: SocketOwner, url: str, since: float, back: float) -> None:
         names = self._names.get(url)
         if names is None:
             self._fail(owner, url, refused=False)
@@ -247,11 +247,11 @@ class Network:
         else:
             self._scheduler.after(self._travel(), self._fail, owner, url, True)
 
-    def _fail(self, owner: Owner, url: str, refused: bool) -> None:
+    def _fail(self, owner: SocketOwner, url: str, refused: bool) -> None:
         if owner.alive:
             owner.dial_failed(url, refused)
 
-    def _connect(self, dialer: Owner, listener: Owner, url: str, late: float) -> None:
+    def _connect(self, dialer: SocketOwner, listener: SocketOwner, url: str, late: float) -> None:
         near, far = End(dialer, dialed=True), End(listener, dialed=False)
         near.peer, far.peer = far, near
         far.open = True

@@ -4,14 +4,14 @@ import statistics
 from collections.abc import Iterator, Sequence
 from html import escape
 
-from gossip.sim.study import HEADERS, LOOK, LOOK_AT_LISTS, Plan, Study
+from gossip.sim.study import HEADERS, LOOK, LOOK_AT_LISTS, Study, StudyPlan
 
 _WIDTH, _HEIGHT, _MARGIN = 640, 320, 48
 _SHARES = 0.5, 0.9, 0.99, 1.0
 _COLOURS = ("#0b6e4f", "#b5402a", "#2a5db0")
 
 
-def lines(plan: Plan, study: Study) -> Iterator[str]:
+def lines(plan: StudyPlan, study: Study) -> Iterator[str]:
     """Yield the results as lines of text."""
     conditions = plan.conditions
     for_good = " for good" if conditions.loss and conditions.resend is None else ""
@@ -86,7 +86,7 @@ def _time(seconds: float) -> str:
     return f"{seconds * 1e3:.0f} ms" if seconds < 1 else f"{seconds:.1f} s"
 
 
-def picture(plan: Plan, study: Study) -> str:
+def picture(plan: StudyPlan, study: Study) -> str:
     """Return an SVG of the share of nodes that know of a write or a failure, over time."""
     curves = {
         "a write has arrived": (study.coverage, len(study.arrivals) * study.nodes),

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from gossip.core.events import Copies
-from gossip.core.replica.standing import ESTABLISHED, Standing
+from gossip.core.replica.standing import ESTABLISHED, SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
@@ -41,7 +41,7 @@ class Establish(Operation, frozen=True):
     def apply(self, cluster: Cluster) -> None:
         for host in cluster.hosts.values():
             together = ESTABLISHED if len(cluster.hosts) > 1 else 0
-            host.disk.standing = Standing(
+            host.disk.sync_status = SyncStatus(
                 complete=True, together=together, contact=host.clock().wall
             )
 
@@ -219,7 +219,7 @@ class Replace(Operation, frozen=True):
         cluster.wait_for(lambda: host.process is None or not host.process.alive, within=self.within)
         cluster.restart(self.host, keep_disk=False)
         cluster.wait_for(lambda: host.node.ready, within=self.within)
-        cluster.clients.look_at_all()
+        cluster.clients.poll_all()
 
 
 class Load(Operation, frozen=True):

@@ -1,7 +1,7 @@
 """Measures how a simulated cluster forms, rests, spreads writes and notices failures.
 
 The real core runs in virtual time. An operator wants to know these figures before there is such a
-cluster. The same `Plan`, which includes the seed, gives the same figures.
+cluster. The same `StudyPlan`, which includes the seed, gives the same figures.
 """
 
 import re
@@ -48,10 +48,10 @@ LOOK = 0.005
 LOOK_AT_LISTS = 0.05
 """Seconds between two checks of which nodes list a node that ended."""
 
-Tell = Callable[[str], None]
+ProgressCallback = Callable[[str], None]
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What to simulate. Times are seconds."""
 
     nodes: int = 100
@@ -139,13 +139,13 @@ class _Spreading(msgspec.Struct):
 _written = re.compile(rb'"(study/\d+)"').findall
 
 
-def study(plan: Plan, tell: Tell) -> Study:
+def study(plan: StudyPlan, tell: ProgressCallback) -> Study:
     """Carry out a plan; `tell` gets lines about the progress."""
     return _Run(plan, tell).run()
 
 
 class _Run:
-    def __init__(self, plan: Plan, tell: Tell) -> None:
+    def __init__(self, plan: StudyPlan, tell: ProgressCallback) -> None:
         self._plan = plan
         self._tell = tell
         self._cluster = Cluster(

@@ -7,7 +7,7 @@ import msgspec
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.conditions import Conditions
-from gossip.sim.history import Fault, History, Kind, Logged
+from gossip.sim.history import ClientHistory, FaultKind, InjectedFault, Logged
 from gossip.sim.ledger import Ledger
 from gossip.sim.network import Network
 from gossip.sim.scheduler import Scheduler
@@ -40,7 +40,7 @@ class World:
         self.network = Network(self.scheduler, self.rng, conditions)
         self.trace = Trace(keep_trace)
         self.ledger = Ledger()
-        self.history = History()
+        self.history = ClientHistory()
         self.notices: list[Noticed] = []
         self._keep_notices = frozenset(keep_notices)
         self.set_conditions(conditions)
@@ -49,11 +49,11 @@ class World:
         """Change the conditions of the network from now on."""
         self.network.conditions = conditions
         now = self.scheduler.now
-        self.history.end(now, "", Kind.LOSS, Kind.SLOW)
+        self.history.end(now, "", FaultKind.LOSS, FaultKind.SLOW)
         if conditions.loss or conditions.reordering:
-            self.history.add(Fault(now, "", Kind.LOSS))
+            self.history.add(InjectedFault(now, "", FaultKind.LOSS))
         if conditions.bandwidth is not None:
-            self.history.add(Fault(now, "", Kind.SLOW))
+            self.history.add(InjectedFault(now, "", FaultKind.SLOW))
 
     def note(self, host: str, notice: Notice) -> None:
         """Record a notice that a node gives its operator, if its kind is kept."""

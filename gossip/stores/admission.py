@@ -15,7 +15,7 @@ from typing import Final, TypeAlias, TypeVar
 
 from gossip.conf import NodeSettings
 from gossip.conf.cluster_key import read_key
-from gossip.conf.files import FollowedFile, Unusable
+from gossip.conf.files import UnusableFile, WatchedFile
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.members.rules import ClusterKey, Rules
@@ -46,7 +46,7 @@ class AdmissionFiles:
         self._keys = _opened("GOSSIP_CLUSTER_KEYS_FILE", settings.cluster_keys_file, _keys)
         self._members = _opened("GOSSIP_MEMBERS_FILE", settings.members_file, _members)
         self.rules = self._combined()
-        """The rules as of the last `look`."""
+        """The rules as of the last `poll`."""
 
     @property
     def problems(self) -> tuple[str, ...]:
@@ -54,13 +54,13 @@ class AdmissionFiles:
         files = (self._keys, self._members)
         return tuple(f"admission-files: {file.problem}" for file in files if file and file.problem)
 
-    def look(self) -> Rules | None:
+    def poll(self) -> Rules | None:
         """Return new rules if a file has changed. Call it every few seconds, from a thread.
 
         A changed file counts once two looks in a row find it the same: the first may come in the
         middle of a write.
         """
-        looks = [file.look() for file in (self._keys, self._members) if file]
+        looks = [file.poll() for file in (self._keys, self._members) if file]
         if not any(looks):
             return None
         self.rules = self._combined()
@@ -68,8 +68,8 @@ class AdmissionFiles:
 
     def latest(self) -> Rules:
         """Return the rules of the files as they are now, for a node that is about to begin."""
-        self.look()
-        self.look()
+        self.poll()
+        self.poll()
         return self.rules
 
     def _combined(self) -> Rules:
@@ -81,7 +81,7 @@ class AdmissionFiles:
         )
 
 
-def concerns(settings: NodeSettings, identity: Identity, rules: Rules) -> Iterator[str]:
+def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -> Iterator[str]:
     """Yield the warnings that the operator should see at start, one line each."""
     if settings.admits_strangers:
         yield (
@@ -107,15 +107,15 @@ def member_line(node_id: str, node_key: str) -> str:
     line = f"{node_id} {node_key}"
     try:
         is_read_again = _members(line) == {(node_id, node_key)}
-    except Unusable:
+    except UnusableFile:
         is_read_again = False
     if not is_read_again:
         raise ConfigurationError(f"no members file can name {node_id!r}: set another NODE_ID")
     return line
 
 
-def _opened(name: str, path: Path | None, parse: Callable[[str], T]) -> FollowedFile[T] | None:
-    return None if path is None else FollowedFile(name, path, parse)
+def _opened(name: str, path: Path | None, parse: Callable[[str], T]) -> WatchedFile[T] | None:
+    return None if path is None else WatchedFile(name, path, parse)
 
 
 def _is_open(path: Path) -> bool:
@@ -132,12 +132,12 @@ def _keys(text: str) -> tuple[ClusterKey, ...]:
         found = _KEY_LINE.fullmatch(line)
         key = None if found is None else read_key(found[1])
         if key is None:
-            raise Unusable(f"line {number} is no whole key as `manage.py gossip key` prints it")
+            raise UnusableFile(f"line {number} is no whole key as `manage.py gossip key` prints it")
         keys[key] = None
         if len(keys) > KEYS:
-            raise Unusable(f"line {number} is one key too many: there may be {KEYS}")
+            raise UnusableFile(f"line {number} is one key too many: there may be {KEYS}")
     if not keys:
-        raise Unusable("there is no key in it: `manage.py gossip key` prints one")
+        raise UnusableFile("there is no key in it: `manage.py gossip key` prints one")
     return tuple(keys)
 
 
@@ -146,14 +146,14 @@ def _members(text: str) -> Members:
     for number, line in _lines(text):
         found = _MEMBER_LINE.fullmatch(line)
         if found is None or not _is_id(found[1]):
-            raise Unusable(
+            raise UnusableFile(
                 f"line {number} is no id with a node key as `manage.py gossip identity` prints it"
             )
         members.add((found[1], found[2].lower()))
         if len(members) > MEMBERS:
-            raise Unusable(f"line {number} is one member too many: there may be {MEMBERS:,}")
+            raise UnusableFile(f"line {number} is one member too many: there may be {MEMBERS:,}")
     if not members:
-        raise Unusable("there is no member in it: `manage.py gossip identity` prints one")
+        raise UnusableFile("there is no member in it: `manage.py gossip identity` prints one")
     return frozenset(members)
 
 

@@ -6,7 +6,7 @@ from typing import NamedTuple, TypeVar
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.runtime.history import Record
 
 RECORDS = 1_000
@@ -16,14 +16,14 @@ K = TypeVar("K")
 T = TypeVar("T")
 
 
-class QueuedStanding(NamedTuple):
+class QueuedSyncStatus(NamedTuple):
     """A standing, and whom to tell once it is durable."""
 
-    standing: Standing
-    stored: Callable[[Standing], None]
+    sync_status: SyncStatus
+    stored: Callable[[SyncStatus], None]
 
 
-class Learned(NamedTuple):
+class BacklogBatch(NamedTuple):
     """The part of the backlog that one transaction writes."""
 
     entries: dict[str, Entry]
@@ -33,12 +33,12 @@ class Learned(NamedTuple):
     """By node id; None deletes the member."""
     records: dict[int, Record]
     """History records, by number."""
-    standing: QueuedStanding | None = None
+    sync_status: QueuedSyncStatus | None = None
 
     @property
     def size(self) -> int:
         rows = len(self.entries) + len(self.dropped) + len(self.peers) + len(self.records)
-        return rows + (self.standing is not None)
+        return rows + (self.sync_status is not None)
 
 
 class Backlog:
@@ -48,8 +48,8 @@ class Backlog:
     """
 
     def __init__(self) -> None:
-        self._waiting = Learned({}, {}, {}, {})
-        self._standing: QueuedStanding | None = None
+        self._waiting = BacklogBatch({}, {}, {}, {})
+        self._standing: QueuedSyncStatus | None = None
         self._ahead = 0
         """Entries at the head of the queue that the standing must not overtake."""
 
@@ -79,11 +79,11 @@ class Backlog:
         if len(records) > RECORDS:
             del records[min(records)]
 
-    def add_standing(self, standing: QueuedStanding) -> None:
+    def add_sync_status(self, sync_status: QueuedSyncStatus) -> None:
         """Queue a standing behind the entries that wait now. It replaces an earlier one."""
-        self._standing, self._ahead = standing, len(self._waiting.entries)
+        self._standing, self._ahead = sync_status, len(self._waiting.entries)
 
-    def take(self, limit: int, written: Iterable[str] = ()) -> Learned:
+    def take(self, limit: int, written: Iterable[str] = ()) -> BacklogBatch:
         """Take out at most `limit` members and entries, oldest first; the few members go first.
 
         Removals of the `written` keys come on top: an import may be older than their tombstones.
@@ -100,18 +100,18 @@ class Backlog:
             if key in self._waiting.entries:
                 entries[key] = self._waiting.entries.pop(key)
         self._ahead = min(ahead, len(self._waiting.entries))
-        standing = None
+        sync_status = None
         if not self._ahead:
-            standing, self._standing = self._standing, None
-        return Learned(entries, dropped, peers, records, standing)
+            sync_status, self._standing = self._standing, None
+        return BacklogBatch(entries, dropped, peers, records, sync_status)
 
-    def put_back(self, learned: Learned) -> None:
+    def put_back(self, learned: BacklogBatch) -> None:
         """Queue again what could not be written, unless something newer was queued meanwhile."""
         # The entries return to the head of the queue, so that the standing stays behind them.
         entries = learned.entries | self._waiting.entries
         self._waiting = self._waiting._replace(entries=entries)
         self._ahead = min(self._ahead + len(learned.entries), len(entries))
-        self._standing = self._standing or learned.standing
+        self._standing = self._standing or learned.sync_status
         for key, tombstone in learned.dropped.items():
             self._waiting.dropped.setdefault(key, tombstone)
         for node_id, peer in learned.peers.items():

@@ -17,7 +17,7 @@ from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
 from gossip.stores.checking import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.rows import upsert_entries
-from gossip.stores.scanning import Placed, delete_row, select_behind, select_keys
+from gossip.stores.scanning import Placed, delete_row, select_after, select_keys
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -65,7 +65,7 @@ def damaged_keys(alias: str) -> QuerySet[DamagedRow, str]:
     return rows.order_by("key").values_list("key", flat=True).distinct()
 
 
-def mend_index(alias: str) -> None:
+def repair_index(alias: str) -> None:
     """On SQLite, rebuild the table of entries if its index does not match it.
 
     SQLite stores each key twice. If one copy is damaged, queries miss sound rows, the upsert adds
@@ -88,7 +88,7 @@ def mend_index(alias: str) -> None:
         # Without a condition SQLite empties table and index, and does not compare them.
         cursor.execute("DELETE FROM gossip_entry")
         last = None
-        while rows := select_behind(alias, last, _AT_ONCE, "gossip_copy"):
+        while rows := select_after(alias, last, _AT_ONCE, "gossip_copy"):
             last = rows[-1]
             upsert_entries(alias, filter(None, [_sound_or_kept(alias, row) for _, row in rows]))
         cursor.execute("DROP TABLE gossip_copy")

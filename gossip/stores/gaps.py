@@ -8,7 +8,7 @@ from django.db import connections
 from gossip.models import DamagedRow
 from gossip.stores.damage import damaged_keys
 from gossip.stores.standing import is_complete
-from gossip.stores.trouble import unusable
+from gossip.stores.trouble import database_error
 
 NAMED: Final = 10
 """Keys that a message names."""
@@ -30,7 +30,7 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
             lacking = [each for each in keys if each.startswith(prefix) and each > after]
     except DatabaseFailure as error:
         connections[alias].close()
-        raise unusable(alias, error) from error
+        raise database_error(alias, error) from error
     return f"damaged and not yet repaired: {named(lacking)}" if lacking else None
 
 
@@ -39,7 +39,7 @@ def records_gaps(alias: str) -> bool:
     try:
         tables = connections[alias].introspection.table_names()
     except DatabaseFailure as error:
-        raise unusable(alias, error) from error
+        raise database_error(alias, error) from error
     return DamagedRow._meta.db_table in tables  # noqa: SLF001  (documented)
 
 

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-LOOK_EVERY: Final = 1.0
+POLL_INTERVAL: Final = 1.0
 """Seconds between two looks."""
 LOOKS: Final = 6
 """Looks that find the thread waiting for the same answer before the store counts as hanging. They
@@ -16,7 +16,7 @@ take longer than the timeout for a lock, which raises an error. We count looks, 
 a process that was stopped for a minute looks only once when it continues."""
 
 
-class Lookout:
+class Watchdog:
     """Watches the thread from the event loop in which it is created, until `stop`.
 
     `asked` returns when the thread's current call began, or None if it waits for nothing. `hangs`
@@ -29,14 +29,14 @@ class Lookout:
         self._seen: float | None = None
         self._looks = 0
         self._loop = asyncio.get_running_loop()
-        self._next = self._loop.call_later(LOOK_EVERY, self._look)
+        self._next = self._loop.call_later(POLL_INTERVAL, self._look)
 
     def stop(self) -> None:
         """Stop looking. May be called more than once."""
         self._next.cancel()
 
     def _look(self) -> None:
-        self._next = self._loop.call_later(LOOK_EVERY, self._look)
+        self._next = self._loop.call_later(POLL_INTERVAL, self._look)
         asked = self._asked()
         self._looks = self._looks + 1 if asked == self._seen else 1
         self._seen = asked

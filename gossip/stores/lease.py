@@ -18,7 +18,7 @@ import msgspec
 from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
-from gossip.stores.redis_client import RedisUnavailable, Script, answering
+from gossip.stores.redis_client import RedisUnavailable, Script, redis_timeout
 
 GRACE: Final = 2
 """Terms that the active worker has to take back a lease that Redis lost."""
@@ -71,7 +71,7 @@ end
 """
 
 
-class Holder(msgspec.Struct, frozen=True):
+class LeaseHolder(msgspec.Struct, frozen=True):
     """The holder of a lease, as Redis stores it."""
 
     node_id: str
@@ -97,7 +97,7 @@ class Lease:
         """
         self._prefix = prefix
         self._node_id = node_id
-        self._value = msgspec.json.encode(Holder(node_id, owner))
+        self._value = msgspec.json.encode(LeaseHolder(node_id, owner))
         self._term = term
         self._milliseconds = round(term * 1000)
         self._clock = clock
@@ -199,7 +199,7 @@ class Lease:
 
     def _check_node(self, value: bytes) -> None:
         try:
-            node_id = msgspec.json.decode(value, type=Holder).node_id
+            node_id = msgspec.json.decode(value, type=LeaseHolder).node_id
         except msgspec.DecodeError:
             node_id = "unknown"
         if node_id != self._node_id:
@@ -214,11 +214,11 @@ def _key(prefix: str, name: str) -> str:
     return f"{{{prefix}}}:{name}"
 
 
-async def worker_place(redis: Redis, prefix: str) -> bytes | None:
+async def worker_address(redis: Redis, prefix: str) -> bytes | None:
     """Return what the active worker published with its last renewal, for a term.
 
     Raises `RedisUnavailable`.
     """
-    async with answering():
+    async with redis_timeout():
         # Our clients decode nothing.
         return cast("bytes | None", await redis.get(_key(prefix, "place")))

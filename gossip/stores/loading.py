@@ -1,4 +1,4 @@
-"""What a start needs from the database: entries, members, history and a new `Life`.
+"""What a start needs from the database: entries, members, history and a new `Epoch`.
 
 Call these functions from a thread without an event loop. All but `load_entry` close the thread's
 connection. If the database cannot be read, they raise `ConfigurationError`, whose one line names
@@ -15,16 +15,16 @@ from django.db import connections, transaction
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.core.replica.steps import BULK_BYTES
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.stores.checking import Row, RowDamaged, entry_from_row, key_of
-from gossip.stores.damage import damaged_keys, mend_index, move_aside, note_repairs
+from gossip.stores.damage import damaged_keys, move_aside, note_repairs, repair_index
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
-from gossip.stores.scanning import Placed, select_behind, select_keys, select_rows
-from gossip.stores.standing import begin_standing
-from gossip.stores.trouble import unusable
+from gossip.stores.scanning import Placed, select_after, select_keys, select_rows
+from gossip.stores.standing import begin_sync_status
+from gossip.stores.trouble import database_error
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -35,14 +35,14 @@ AT_START = 5_000
 """The same at a start, when no client waits: each step opens a connection."""
 
 
-class Life(NamedTuple):
+class Epoch(NamedTuple):
     """What this run of the node begins with."""
 
     incarnation: int
     """Greater than at any earlier start."""
     epoch: int
     """Greater than at any earlier start; a process with a lower epoch can store nothing more."""
-    standing: Standing
+    sync_status: SyncStatus
 
 
 def restore_entries(
@@ -50,7 +50,7 @@ def restore_entries(
 ) -> Iterator[tuple[Entry, ...]]:
     """Yield all sound entries in any order, and move damaged rows aside. For a start."""
     with _reading(alias), transaction.atomic(using=alias, durable=True):
-        mend_index(alias)
+        repair_index(alias)
     entries, last = _sound_behind(None, batch, alias)
     while entries:
         yield tuple(entries)
@@ -89,7 +89,7 @@ def load_entry(key: str, *, alias: str = "default") -> Entry | None:
         return next((_entry(row, alias) for _, row in select_keys(alias, [key])), None)
     except DatabaseFailure as error:
         connections[alias].close()
-        raise unusable(alias, error) from error
+        raise database_error(alias, error) from error
 
 
 def load_peers(*, alias: str = "default") -> tuple[PeerRecord, ...]:
@@ -106,13 +106,13 @@ def load_history(*, alias: str = "default") -> tuple[Record, ...]:
         return tuple(Record(*row) for row in rows.values_list(*Record.__struct_fields__))
 
 
-def begin_life(
+def begin_epoch(
     node_id: str,
     wall: int,
     *,
     after_epoch: int = 0,
     alias: str = "default",
-) -> Life:
+) -> Epoch:
     """Store the next epoch and incarnation, and return them. `wall` is the time in milliseconds.
 
     The epoch is greater than `after_epoch`, which others saw: this database may be a backup.
@@ -131,21 +131,21 @@ def begin_life(
         incarnation = max(wall, before.incarnation + 1)
         epoch = max(before.epoch, after_epoch) + 1
         nodes.filter(pk=NodeRow.ONLY).update(node_id=node_id, incarnation=incarnation, epoch=epoch)
-        standing = begin_standing(alias, before, incarnation)
+        sync_status = begin_sync_status(alias, before, incarnation)
     if before.node_id != node_id:
         log.warning("node_id_changed", before=before.node_id, now=node_id)
-    return Life(incarnation, epoch, standing)
+    return Epoch(incarnation, epoch, sync_status)
 
 
 def _sound_behind(last: Placed | None, limit: int, alias: str) -> tuple[list[Entry], Placed | None]:
     """Return the next sound entries and the last of their rows; None at the end of the table."""
     with _reading(alias):
-        while rows := select_behind(alias, last, limit):
+        while rows := select_after(alias, last, limit):
             with suppress(RowDamaged):
                 return [entry_from_row(row) for _, row in rows], rows[-1]
             # Read again: on a server the place of a row holds only within a transaction.
             with transaction.atomic(using=alias, durable=True):
-                move_aside(alias, select_behind(alias, last, limit))
+                move_aside(alias, select_after(alias, last, limit))
     return [], None
 
 
@@ -162,7 +162,7 @@ def _entry(row: Row, alias: str) -> Entry:
     try:
         return entry_from_row(row)
     except RowDamaged as damage:
-        raise unusable(
+        raise database_error(
             alias,
             f"the row of key {key_of(row)!r} is damaged ({damage}); restart the node, which then"
             " fetches the key from its peers",
@@ -174,6 +174,6 @@ def _reading(alias: str) -> Iterator[None]:
     try:
         yield
     except (DatabaseFailure, ValueError) as error:
-        raise unusable(alias, error) from error
+        raise database_error(alias, error) from error
     finally:
         connections[alias].close()

@@ -31,7 +31,7 @@ def database_name(alias: str = "default") -> str:
     return f"postgres://{host}{port and f':{port}'}/{database['NAME']}"
 
 
-def elsewhere(data_dir: Path) -> str | None:
+def external_database(data_dir: Path) -> str | None:
     """Return the server's database that has the state of this directory's node, if any."""
     try:
         return (data_dir / ELSEWHERE_FILE).read_text(errors="replace").strip()

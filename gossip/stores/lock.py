@@ -21,7 +21,7 @@ NO_PORT = 0
 """The port of a worker."""
 
 
-class Holder(msgspec.Struct, frozen=True):
+class LockHolder(msgspec.Struct, frozen=True):
     """The process that runs the node, as it describes itself in the lock file."""
 
     pid: int
@@ -37,7 +37,7 @@ class Holder(msgspec.Struct, frozen=True):
 class DirectoryTaken(ConfigurationError):
     """Another process runs the node of this directory."""
 
-    def __init__(self, line: str, holder: Holder | None) -> None:
+    def __init__(self, line: str, holder: LockHolder | None) -> None:
         """`holder`: that process, if the lock file names it."""
         super().__init__(line)
         self.holder = holder
@@ -71,7 +71,7 @@ class EngineLock:
         try:
             self._descriptor = self._lock(fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
             now = datetime.now(UTC).isoformat(timespec="seconds")
-            holder = msgspec.json.encode(Holder(os.getpid(), port, now, shared, url))
+            holder = msgspec.json.encode(LockHolder(os.getpid(), port, now, shared, url))
             os.ftruncate(self._descriptor, 0)
             os.pwrite(self._descriptor, holder, 0)
             _held.add(self)
@@ -105,7 +105,7 @@ class EngineLock:
     def _taken(self, text: bytes) -> DirectoryTaken:
         directory = f"GOSSIP_DATA_DIR={self.path.parent}"
         try:
-            holder = msgspec.json.decode(text, type=Holder)
+            holder = msgspec.json.decode(text, type=LockHolder)
         except (msgspec.DecodeError, UnicodeDecodeError):
             # The other process has the lock, but has not written to the file yet.
             line = f"{directory} is in use by another process: set another GOSSIP_DATA_DIR"

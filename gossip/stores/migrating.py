@@ -13,7 +13,7 @@ from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.migrations.executor import MigrationExecutor
 
-from gossip.stores.trouble import unusable
+from gossip.stores.trouble import database_error
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -30,13 +30,13 @@ def prepare_database(*, alias: str = "default") -> None:
             _check_server(connection)
         _migrate(connection)
     except DatabaseFailure as error:
-        raise unusable(alias, error) from error
+        raise database_error(alias, error) from error
     finally:
         connection.close()
 
 
 @contextmanager
-def all_or_nothing(alias: str) -> Iterator[None]:
+def atomic_migrations(alias: str) -> Iterator[None]:
     """Make one transaction of the migrations in this block, their records and `post_migrate`.
 
     By itself Django records some migrations after their commit. A process that is killed in
@@ -75,7 +75,7 @@ def _check_server(connection: BaseDatabaseWrapper) -> None:
         encoding, synchronous, fsync = cursor.fetchone()
     if encoding != "UTF8":
         # It would refuse keys in some scripts, and with them the whole transaction.
-        raise unusable(connection.alias, f"its encoding is {encoding} and must be UTF8")
+        raise database_error(connection.alias, f"its encoding is {encoding} and must be UTF8")
     if "off" in {synchronous, fsync}:
         log.warning("database_not_durable", synchronous_commit=synchronous, fsync=fsync)
 
@@ -91,9 +91,9 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
         command = "python manage.py migrate"
         if connection.alias != DEFAULT_DB_ALIAS:
             command += f" --database {connection.alias}"
-        raise unusable(connection.alias, f"run `{command}` first: it lacks migrations")
+        raise database_error(connection.alias, f"run `{command}` first: it lacks migrations")
     alias = connection.alias
-    with all_or_nothing(alias):
+    with atomic_migrations(alias):
         if kept_here == latest:
             call_command(
                 "migrate", database=alias, fake_initial=True, interactive=False, verbosity=0

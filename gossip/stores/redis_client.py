@@ -17,7 +17,7 @@ from gossip.conf.backends import sentinel_options, server_options
 from gossip.conf.redis_url import parse_redis_url
 from gossip.runtime.ports import Unavailable
 
-CALL: Final = 2.0
+CALL_TIMEOUT: Final = 2.0
 """Seconds for a whole call: less than the default term of the lease, which a call renews."""
 
 
@@ -26,17 +26,17 @@ class RedisUnavailable(Unavailable):
 
 
 @asynccontextmanager
-async def answering() -> AsyncIterator[None]:
-    """Give the calls in this block `CALL` seconds in all.
+async def redis_timeout() -> AsyncIterator[None]:
+    """Give the calls in this block `CALL_TIMEOUT` seconds in all.
 
     Raises `RedisUnavailable` if one fails. Its command may have run, or may still run later: a
     paused server goes on to read from connections that we closed meanwhile.
     """
     try:
-        async with asyncio.timeout(CALL):
+        async with asyncio.timeout(CALL_TIMEOUT):
             yield
     except TimeoutError as error:
-        raise RedisUnavailable(f"Redis did not answer within {CALL:g} seconds") from error
+        raise RedisUnavailable(f"Redis did not answer within {CALL_TIMEOUT:g} seconds") from error
     except RedisError as error:
         raise RedisUnavailable(f"Redis: {str(error) or type(error).__name__}") from error
 
@@ -49,8 +49,8 @@ class Script:
         self._run = redis.register_script(source)
 
     async def __call__(self, keys: Sequence[str], *arguments: str | bytes | int) -> Any:
-        """Run the script and return its result. Raises `RedisUnavailable`, as `answering` does."""
-        async with answering():
+        """Run the script and return its result. Raises `RedisUnavailable`, as `redis_timeout` does."""
+        async with redis_timeout():
             try:
                 return await self._run(keys=keys, args=arguments)
             except ReadOnlyError:

@@ -73,7 +73,7 @@ def select_rows(
         return [_from_server(*row) for row in cursor.fetchall()]
 
 
-def select_behind(
+def select_after(
     alias: str, last: Placed | None, most: int, table: str = "gossip_entry"
 ) -> list[Placed]:
     """Return the rows that follow a sound one, or the first rows, in the order that is fastest."""

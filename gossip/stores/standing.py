@@ -1,4 +1,4 @@
-"""Stores the `Standing` of a node, in three rows with a checksum each.
+"""Stores the `SyncStatus` of a node, in three rows with a checksum each.
 
     standing      all fields but `withheld`; changes once a minute
     withheld      may be large, and seldom changes
@@ -16,7 +16,7 @@ from django.db.models import BinaryField, Max
 from django.db.models.functions import Cast
 from msgspec.structs import replace
 
-from gossip.core.replica.standing import NEW, Standing
+from gossip.core.replica.standing import NEW, SyncStatus
 from gossip.models import HistoryRow, NodeRow, PeerRow, StandingRow
 from gossip.utils.log import get_logger
 
@@ -24,7 +24,7 @@ log = get_logger()
 
 T = TypeVar("T")
 
-UNREADABLE: Final = Standing(complete=False)
+UNREADABLE: Final = SyncStatus(complete=False)
 """Replaces a damaged standing: the node catches up again."""
 
 # The condition spares the disk a row that has not changed.
@@ -36,25 +36,25 @@ _UPSERT = """
 """
 
 
-def write_standing(alias: str, standing: Standing) -> None:
+def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
     """Replace the stored standing."""
-    _write(alias, standing=replace(standing, withheld=()), withheld=standing.withheld)
+    _write(alias, sync_status=replace(sync_status, withheld=()), withheld=sync_status.withheld)
 
 
-def begin_standing(alias: str, before: NodeRow, incarnation: int) -> Standing:
+def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
     """Store the standing with which this start begins, and return it.
 
     `before` is the node's row as the last run left it. The start overwrites that row, so a later
     one could no longer tell a new store from that of an earlier release.
     """
     try:
-        standing = _found(alias, before)
+        sync_status = _found(alias, before)
     except msgspec.DecodeError as error:
         log.warning("standing_damaged", detail=str(error))
-        standing = UNREADABLE
-    write_standing(alias, standing)
+        sync_status = UNREADABLE
+    write_sync_status(alias, sync_status)
     _write(alias, incarnation=incarnation)
-    return standing
+    return sync_status
 
 
 def is_complete(alias: str) -> bool:
@@ -63,22 +63,22 @@ def is_complete(alias: str) -> bool:
         # Only an earlier release has run here, or no node at all.
         return NodeRow.objects.using(alias).exists()
     try:
-        return _decoded(parts, "standing", Standing).complete
+        return _decoded(parts, "standing", SyncStatus).complete
     except msgspec.DecodeError:
         return False
 
 
-def _found(alias: str, before: NodeRow) -> Standing:
+def _found(alias: str, before: NodeRow) -> SyncStatus:
     if not before.incarnation:
         return NEW
     if not (parts := _parts(alias, "standing", "withheld", "incarnation")):
-        return Standing(contact=_last_sign_of_life(alias, before))
+        return SyncStatus(contact=_last_sign_of_life(alias, before))
     withheld = _decoded(parts, "withheld", tuple[str, ...])
-    standing = replace(_decoded(parts, "standing", Standing), withheld=withheld)
+    sync_status = replace(_decoded(parts, "standing", SyncStatus), withheld=withheld)
     if _decoded(parts, "incarnation", int) != before.incarnation:
         # An earlier release has run in between.
-        return replace(standing, contact=_last_sign_of_life(alias, before), inherited=None)
-    return standing
+        return replace(sync_status, contact=_last_sign_of_life(alias, before), inherited=None)
+    return sync_status
 
 
 def _last_sign_of_life(alias: str, node: NodeRow) -> int:

@@ -14,7 +14,7 @@ from django.db import connections, transaction
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import EpochOver
 from gossip.stores import sqlite
-from gossip.stores.backlog import Learned
+from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged
 from gossip.stores.rows import (
     delete_peers,
@@ -25,7 +25,7 @@ from gossip.stores.rows import (
     upsert_entries,
     upsert_peers,
 )
-from gossip.stores.standing import write_standing
+from gossip.stores.standing import write_sync_status
 
 
 class Transactions:
@@ -39,7 +39,7 @@ class Transactions:
         self._committing: Any = None
         """The driver's connection, once only the commit is left to do."""
 
-    def commit(self, written: Sequence[Entry], learned: Learned) -> None:
+    def commit(self, written: Sequence[Entry], learned: BacklogBatch) -> None:
         """Store local writes and a part of the backlog, all or none.
 
         Raises `django.db.Error`, or `EpochOver` if another process has taken over.
@@ -93,7 +93,7 @@ class Transactions:
         if upsert_entries(self._alias, entries) < len(entries):
             replace_damaged(self._alias, entries)
 
-    def _transact(self, written: Sequence[Entry], learned: Learned) -> None:
+    def _transact(self, written: Sequence[Entry], learned: BacklogBatch) -> None:
         self._connect()
         kept = [peer for peer in learned.peers.values() if peer is not None]
         forgotten = [node_id for node_id, peer in learned.peers.items() if peer is None]
@@ -113,8 +113,8 @@ class Transactions:
                 delete_peers(self._alias, forgotten)
             if learned.records:
                 insert_records(self._alias, learned.records.values())
-            if learned.standing is not None:
-                write_standing(self._alias, learned.standing.standing)
+            if learned.sync_status is not None:
+                write_sync_status(self._alias, learned.sync_status.sync_status)
             self._committing = connections[self._alias].connection
         if self.in_doubt and connections[self._alias].vendor == "sqlite":
             with connections[self._alias].wrap_database_errors:

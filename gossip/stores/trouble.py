@@ -24,17 +24,17 @@ _REMEDIES: Final = {
 """By the drivers' error codes. Our own statements fail with these for no other reason."""
 
 
-def unusable(alias: str, problem: object) -> ConfigurationError:
+def database_error(alias: str, problem: object) -> ConfigurationError:
     """Return the error that stops a start or a command."""
     cause = getattr(problem, "__cause__", None)
     code = getattr(cause, "sqlite_errorname", None) or getattr(cause, "sqlstate", None) or ""
     if code == "SQLITE_CANTOPEN":
-        return unopened(alias)
+        return open_error(alias)
     remedy = next((f"; {text}" for known, text in _REMEDIES.items() if code.startswith(known)), "")
     return _refusal(alias, " ".join(str(problem).split()) + remedy)
 
 
-def unopened(alias: str) -> ConfigurationError:
+def open_error(alias: str) -> ConfigurationError:
     """Return the error for a SQLite file that is missing, or that this user may not open."""
     file = Path(connections[alias].settings_dict["NAME"])
     # `Path.exists` raises an error if it may not look.

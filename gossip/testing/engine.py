@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from gossip.core.effects import Dial, Fetch
 from gossip.core.events import Started
-from gossip.core.posts import Gap, Message, Outgoing
+from gossip.core.posts import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.core.stats import MemberView
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessPort
@@ -13,12 +13,12 @@ from gossip.runtime.ports import DialRefused, FetchRefused, Hub
 from gossip.runtime.timers import instant
 from gossip.testing import changes
 from gossip.testing.journal import NullJournal
-from gossip.testing.messages import Conversation
-from gossip.testing.resettable import ResettableNode, State
+from gossip.testing.messages import MessageRecorder
+from gossip.testing.resettable import ResettableNode, SavedState
 
 
 class MemoryEngine:
-    """Runs a node without transports or store. Implements `gossip.runtime.serving.Serving`.
+    """Runs a node without transports or store. Implements `gossip.runtime.serving.NodeHandle`.
 
     Create it in the event loop that is to run it. It takes the place of
     `gossip.runtime.engine.Engine`, which would log two lines for each test.
@@ -28,7 +28,7 @@ class MemoryEngine:
         self.node = ResettableNode()
         self._driver = Driver(self.node, dialer=_nobody, fetcher=_nothing, journal=journal)
         self.port = _Port(self.node, self._driver, self)
-        self.conversation = Conversation()
+        self.conversation = MessageRecorder()
         self.hub: Hub = self._driver
         self.reasons: tuple[str, ...] = ()
         self.ready = True
@@ -44,15 +44,15 @@ class MemoryEngine:
         before, self.node.listed = self.node.listed, members
         self._tell_of_members(before)
 
-    async def deliver(self, *items: Message | Gap) -> None:
+    async def deliver(self, *items: DeliveredMessage | DeliveryGap) -> None:
         """Give listeners these items, as if other members had sent them."""
         self._driver.listeners.deliver(items)
 
-    async def state(self) -> State:
+    async def state(self) -> SavedState:
         """Entries, members and tags now, for `restore`."""
         return self.node.state
 
-    async def restore(self, state: State) -> None:
+    async def restore(self, state: SavedState) -> None:
         """Go back to this state, and tell watchers what that changes."""
         # Only the core that took a write can answer it; that takes a cycle or two of the loop.
         while self._driver.writes_waiting:  # noqa: ASYNC110

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from gossip.core.events import RequestId
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.runtime.histogram import Histogram
 from gossip.runtime.ports import Committed, Failed, Journal
 
@@ -24,5 +24,5 @@ class NullJournal(Journal):
     def commit(self, request: RequestId, *entries: Entry) -> None:  # noqa: ARG002
         asyncio.get_running_loop().call_soon(self._committed, (request,))
 
-    def store_standing(self, standing: Standing, stored: Callable[[Standing], None]) -> None:
+    def store_sync_status(self, standing: SyncStatus, stored: Callable[[SyncStatus], None]) -> None:
         asyncio.get_running_loop().call_soon(stored, standing)

@@ -13,7 +13,7 @@ from gossip.testing.resettable import NODE_ID
 Answer: TypeAlias = Callable[[Message], object]
 
 
-class Conversation:
+class MessageRecorder:
     """Records what the node sends, and replies to its queries."""
 
     def __init__(self) -> None:
@@ -23,7 +23,7 @@ class Conversation:
 
     def replies(
         self, messages: Iterable[posts.Outgoing], members: Mapping[str, MemberView]
-    ) -> Iterator[posts.Message]:
+    ) -> Iterator[posts.DeliveredMessage]:
         """Record these messages, and yield the replies of the active members."""
         active = {node_id for node_id, view in members.items() if view.status == Status.ACTIVE}
         for each in messages:
@@ -32,4 +32,6 @@ class Conversation:
             for (node_id, topic), answer in self.answers.items():
                 asked = each.reply and each.topic == topic and each.to in {"", node_id}
                 if asked and node_id in active:
-                    yield posts.Message(node_id, each.reply, value_text(answer(message)), NODE_ID)
+                    yield posts.DeliveredMessage(
+                        node_id, each.reply, value_text(answer(message)), NODE_ID
+                    )

@@ -57,13 +57,13 @@ class MemoryNode:
         Replies to a `query` show in `sent`. Raises `EntryFault`.
         """
         reply = REPLIES + secrets.token_hex(8) if query else ""
-        message = posts.Message(sender, checked_topic(topic), value_text(value), "", reply)
+        message = posts.DeliveredMessage(sender, checked_topic(topic), value_text(value), "", reply)
         self._meet(sender)
         self._background.run(self._engine.deliver(message))
 
     def deliver_gap(self, sender: str) -> None:
         """Tell listeners that messages of this member were lost."""
-        self._background.run(self._engine.deliver(posts.Gap(sender)))
+        self._background.run(self._engine.deliver(posts.DeliveryGap(sender)))
 
     def answer(self, node_id: str, topic: str, answer: Answer) -> None:
         """Let a member reply to queries with this topic while it is active; list it if it is new.

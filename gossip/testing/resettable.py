@@ -25,7 +25,7 @@ _CONFIG = Config(
 )
 
 
-class State(NamedTuple):
+class SavedState(NamedTuple):
     """The state that a test may change."""
 
     entries: Mapping[str, Entry] = {}
@@ -54,15 +54,15 @@ class ResettableNode:
     def __init__(self) -> None:
         self._core = _core()
         self.listed: Mapping[str, MemberView] = {}
-        """Replaced but never modified, so that a `State` may keep it."""
+        """Replaced but never modified, so that a `SavedState` may keep it."""
         self._tags: Mapping[str, tuple[TagRequested, Instant]] = {}
 
     @property
-    def state(self) -> State:
+    def state(self) -> SavedState:
         entries = {entry.key: entry for entry in self._core.entries()}
-        return State(entries, self.listed, self._tags)
+        return SavedState(entries, self.listed, self._tags)
 
-    def reset(self, state: State, now: Instant) -> Started:
+    def reset(self, state: SavedState, now: Instant) -> Started:
         """Replace everything by this state. Returns the event that the new core needs next."""
         self._core, self.listed, self._tags = _core(), state.members, {}
         self._core.handle(Restored(tuple(state.entries.values())), now)
@@ -104,7 +104,7 @@ class ResettableNode:
     def congested(self) -> bool:
         return False
 
-    def holds_up(self, to: str) -> bool:  # noqa: ARG002  # as `Routes` names it
+    def must_wait(self, to: str) -> bool:  # noqa: ARG002  # as `Routes` names it
         return False
 
     @property

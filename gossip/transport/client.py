@@ -14,9 +14,9 @@ from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidSta
 from gossip.core.effects import Dial
 from gossip.core.wire.addresses import place, without_final_dot
 from gossip.runtime.ports import DialRefused, Hub, OpenLink
-from gossip.runtime.reading import SharedReads
+from gossip.runtime.reading import BudgetedReads
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT, shortened
-from gossip.transport.connecting import NotReached, reach
+from gossip.transport.connecting import ConnectFailed, connect_first
 from gossip.transport.resolver import Resolver
 from gossip.transport.tls import PeerTls
 
@@ -47,10 +47,10 @@ class WebsocketDialer:
         shake_hands = partial(_open, without_final_dot(dial.url), self._tls)
         try:
             async with asyncio.timeout(self._timeout):
-                connection = await reach(found, place(dial.url).port, shake_hands)
+                connection = await connect_first(found, place(dial.url).port, shake_hands)
         except TimeoutError as error:
             raise DialRefused(f"no answer within {self._timeout:g} s") from error
-        except NotReached as error:
+        except ConnectFailed as error:
             raise DialRefused(str(error), refused=error.refused) from error
         address = ipaddress.ip_address(connection.remote_address[0])
         link = hub.opened(
@@ -59,7 +59,7 @@ class WebsocketDialer:
             remote_is_loopback=address.is_loopback,
             tls=urlsplit(dial.url).scheme == "wss",
         )
-        await carry(link, connection)
+        await read_loop(link, connection)
 
 
 class SocketWire:
@@ -85,7 +85,7 @@ class SocketWire:
             self._connection.transport.abort()
 
 
-class _Connection(SharedReads, ClientConnection, asyncio.BufferedProtocol):
+class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
     """A connection that is dropped if nothing at all arrives, not even the answer to a ping.
 
     The time-out of `websockets` waits for the pong itself. On a slow line that is queued behind
@@ -145,7 +145,7 @@ async def _open(url: str, tls: PeerTls, connected: socket.socket) -> ClientConne
         raise ConnectionError(f"{error}{why}") from error
 
 
-async def carry(link: OpenLink, connection: Connection) -> None:
+async def read_loop(link: OpenLink, connection: Connection) -> None:
     """Pass what arrives to the link until the connection closes."""
     code: int | None = None
     try:

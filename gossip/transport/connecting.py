@@ -21,7 +21,7 @@ _SHOWN = 3
 T = TypeVar("T")
 
 
-class NotReached(GossipError):
+class ConnectFailed(GossipError):
     """No address was reached. `refused`: each host answered that nothing listens there."""
 
     def __init__(self, causes: Iterable[str], *, refused: bool = False) -> None:
@@ -32,13 +32,13 @@ class NotReached(GossipError):
         self.refused = refused
 
 
-async def reach(
+async def connect_first(
     found: Candidates, port: int, handshake: Callable[[socket.socket], Awaitable[T]]
 ) -> T:
     """Connect, and return the result of the first handshake that succeeds.
 
     `handshake` gets a connected socket and owns it. If it raises `OSError`, the other addresses are
-    tried. Raises `NotReached`.
+    tried. Raises `ConnectFailed`.
     """
     causes = list(found.refusals)
     refused = not causes
@@ -51,13 +51,13 @@ async def reach(
             left.remove(_peer(connected))
         except OSError as error:
             refused = refused and errnos(error) == {ECONNREFUSED}
-            raise NotReached([*causes, cause(error)], refused=refused) from error
+            raise ConnectFailed([*causes, cause(error)], refused=refused) from error
         try:
             return await handshake(connected)
         except OSError as error:
             causes.append(cause(error))
             refused = False
-    raise NotReached(causes)
+    raise ConnectFailed(causes)
 
 
 def _in_turn(addresses: list[Address]) -> list[Address]:

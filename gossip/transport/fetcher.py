@@ -16,7 +16,7 @@ import h11
 from gossip.core.effects import Fetch
 from gossip.core.wire.addresses import place, without_final_dot
 from gossip.runtime.ports import FetchRefused
-from gossip.transport.connecting import NotReached, reach
+from gossip.transport.connecting import ConnectFailed, connect_first
 from gossip.transport.resolver import Candidates, Resolver
 from gossip.transport.tls import PeerTls
 
@@ -59,8 +59,10 @@ class HttpFetcher:
     async def _fetch(self, fetch: Fetch, found: Candidates, deadline: asyncio.Timeout) -> bytes:
         url = urlsplit(without_final_dot(fetch.url))
         try:
-            reader, writer = await reach(found, place(fetch.url).port, partial(self._open, url))
-        except NotReached as error:
+            reader, writer = await connect_first(
+                found, place(fetch.url).port, partial(self._open, url)
+            )
+        except ConnectFailed as error:
             raise FetchRefused(str(error)) from error
         try:
             async with AsyncExitStack() as turn:

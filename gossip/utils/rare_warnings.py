@@ -12,7 +12,7 @@ WARN_EVERY: Final = 60.0
 _log = get_logger()
 
 
-class RareWarnings:
+class ThrottledWarnings:
     """Logs each kind of warning at most once in `WARN_EVERY`, with the count since the last."""
 
     def __init__(self) -> None:

@@ -20,7 +20,7 @@ from gossip.utils.escaping import for_stream
 
 QUEUED: Final = 1_048_576
 """Bytes that may wait for the reader: some thousand lines."""
-PATIENCE: Final = 0.1
+WRITE_TIMEOUT: Final = 0.1
 """Seconds that a caller waits for its line, unless earlier lines still wait."""
 AT_EXIT: Final = 1.0
 """Seconds that the end of the process waits for the reader."""
@@ -53,7 +53,7 @@ class Stderr(TextIOBase):
         return os.isatty(_DESCRIPTOR)
 
     def write(self, text: str) -> int:
-        """Write the text, or queue it if that takes longer than `PATIENCE`."""
+        """Write the text, or queue it if that takes longer than `WRITE_TIMEOUT`."""
         if not (data := for_stream(text, self).encode(errors="backslashreplace")):
             return 0
         with self._changed:
@@ -69,7 +69,7 @@ class Stderr(TextIOBase):
                 self._thread.start()
             self._changed.notify_all()
         if flows:
-            self._wait(PATIENCE)
+            self._wait(WRITE_TIMEOUT)
         return len(text)
 
     def _wait(self, within: float) -> None:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 import typer
 
 from gossip import __version__
-from gossipnode.cli.codes import Code, Failure
-from gossipnode.cli.text import say
+from gossipnode.cli.codes import ExitCode, Failure
+from gossipnode.cli.text import print_line
 
 if TYPE_CHECKING:
     from gossipnode.client import Copies
@@ -32,7 +32,7 @@ CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all",
 
 OFFERED: Final = 50
 """Keys that completion offers at once."""
-PATIENCE: Final = 1.0
+COMPLETION_TIMEOUT: Final = 1.0
 """Seconds that completion waits for a node."""
 
 
@@ -48,7 +48,7 @@ def keys(ctx: typer.Context, incomplete: str) -> list[str]:
     url = ctx.params.get("url") or before.get("url")
     token = ctx.params.get("token") or before.get("token")
     try:
-        with Client(url, token, timeout=PATIENCE, retries=0) as client:
+        with Client(url, token, timeout=COMPLETION_TIMEOUT, retries=0) as client:
             found = islice(client.entries(incomplete), OFFERED)
             return [entry.key for entry in found if shlex.quote(entry.key) == entry.key]
     except ClientError:
@@ -66,7 +66,7 @@ def parsed_copies(given: str | None) -> "Copies | None":
         return "all"
     if re.fullmatch("[1-9][0-9]{0,8}", given):
         return int(given)
-    raise Failure(f"--copies takes a whole number from 1, or `all`, not {given!r}", Code.USAGE)
+    raise Failure(f"--copies takes a whole number from 1, or `all`, not {given!r}", ExitCode.USAGE)
 
 
 def global_options(
@@ -83,7 +83,7 @@ def global_options(
     given = {"GOSSIP_URL": url, "GOSSIP_TOKEN": token}
     os.environ.update({name: text for name, text in given.items() if text})
     if version:
-        say(__version__)
+        print_line(__version__)
         raise typer.Exit
     if ctx.invoked_subcommand is None:
-        say(ctx.get_help())
+        print_line(ctx.get_help())

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Generic, TypeVar
 
-from gossipnode.cli.text import tell
+from gossipnode.cli.text import print_stderr
 
 LONGEST_QUIET: Final = 3_600.0
 """Seconds of the longest `--debounce`: a greater number was probably meant as milliseconds."""
@@ -18,7 +18,7 @@ MOST: Final = 100_000
 T = TypeVar("T")
 
 
-class Bursts(Generic[T]):
+class Debouncer(Generic[T]):
     """Yields lists of items: the last item of each subject, in the order of their arrival.
 
     A thread reads the items, because a watch blocks until its next change. It also reads while the
@@ -73,7 +73,7 @@ class Bursts(Generic[T]):
             burst = [*again, *self._burst.values()]
             if len(burst) > MOST:
                 # Only a program that keeps failing gets here.
-                tell(f"the oldest {len(burst) - MOST:,} changes are not repeated")
+                print_stderr(f"the oldest {len(burst) - MOST:,} changes are not repeated")
             self._burst, self._failed, self._due = {}, [], math.inf
             self._changed.notify_all()
         return burst[-MOST:]

@@ -10,13 +10,13 @@ import typer
 
 from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import Json, Key, Token, Url
-from gossipnode.cli.bursts import LONGEST_QUIET, Bursts
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.bursts import LONGEST_QUIET, Debouncer
+from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import CLIENT_LOG, node
-from gossipnode.cli.data import described, say_entry
+from gossipnode.cli.data import described, print_entry
 from gossipnode.cli.programs import Program
 from gossipnode.cli.progress import waiting
-from gossipnode.cli.text import as_json, as_text, say, tag_list, tell
+from gossipnode.cli.text import as_json, as_text, print_line, print_stderr, tag_list
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Member
@@ -64,14 +64,14 @@ def watch(
 ) -> None:
     """Print each change of the keys that begin with PREFIX, as it happens."""
     if members and (prefix or exact):
-        raise Failure("--members takes no PREFIX and no --exact", Code.USAGE)
+        raise Failure("--members takes no PREFIX and no --exact", ExitCode.USAGE)
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
-        raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", Code.USAGE)
+        raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", ExitCode.USAGE)
     run = None if command is None else Program(command, "GOSSIP_WATCH_")
     bursts = None
     if debounce is not None:
         # The present values are one burst, however long their pages take.
-        bursts = Bursts[_Report](attrgetter("subject"), debounce, held=current)
+        bursts = Debouncer[_Report](attrgetter("subject"), debounce, held=current)
     # With these options a program renders the state, so its result must exist and stay current.
     renders = current and run is not None and bursts is not None
     on_synced = partial(bursts.release, even_empty=renders) if bursts and current else None
@@ -96,7 +96,7 @@ def watch(
                 if _deliver(report, run, once=once) == 0:
                     pause = FIRST_PAUSE
                 elif renders:
-                    tell(f"--exec runs again in {pause:g} s")
+                    print_stderr(f"--exec runs again in {pause:g} s")
                     bursts.repeat(burst, pause)
                     pause = min(2 * pause, LONGEST_PAUSE)
         finally:
@@ -119,7 +119,7 @@ def wait(
     """Wait until a key has a value, and print that."""
     with node(url, token) as client, waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
-    say_entry(entry, whole=json)
+    print_entry(entry, whole=json)
 
 
 class _Report(NamedTuple):
@@ -137,7 +137,7 @@ def _deliver(report: _Report, run: Program | None, *, once: bool) -> int:
     if run is not None:
         status = run(report.variables, report.input, report.subject)
     else:
-        say(report.output)
+        print_line(report.output)
     if once:
         raise typer.Exit(status)
     return status

@@ -8,16 +8,16 @@ import typer
 
 from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import Json, Token, Url
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import node
 from gossipnode.cli.tables import show
-from gossipnode.cli.text import as_json, say, say_value, tag_list
+from gossipnode.cli.text import as_json, print_line, print_value, tag_list
 
 if TYPE_CHECKING:
     from gossipnode.client import Member
 
 
-class Status(StrEnum):
+class StatusChoice(StrEnum):
     """Which members to list."""
 
     ALL = "all"
@@ -32,7 +32,8 @@ def members(
     url: Url = None,
     token: Token = None,
     status: Annotated[
-        Status | None, typer.Option(help="Only these; all if not given, with --tag the active.")
+        StatusChoice | None,
+        typer.Option(help="Only these; all if not given, with --tag the active."),
     ] = None,
     tags: Annotated[
         list[str] | None,
@@ -46,9 +47,11 @@ def members(
 ) -> None:
     """List the members of the cluster, the node that is asked first."""
     with node(url, token) as client:
-        found = client.members(status or (Status.ACTIVE if tags else Status.ALL), tag=tags or ())
+        found = client.members(
+            status or (StatusChoice.ACTIVE if tags else StatusChoice.ALL), tag=tags or ()
+        )
     if tags and not found:
-        raise Failure(f"No member has the tag {' and '.join(tags)}", Code.NOT_FOUND)
+        raise Failure(f"No member has the tag {' and '.join(tags)}", ExitCode.NOT_FOUND)
     if json:
         for member in found:
             seen = None if member.last_seen is None else member.last_seen.isoformat()
@@ -64,7 +67,7 @@ def members(
                 "lastSeen": seen,
                 "tags": member.tags,
             }
-            say(as_json(told))
+            print_line(as_json(told))
         return
     # In a pipe the id stays the last cell, unless the script asks for tags.
     has_tags = bool(tags) or (sys.stdout.isatty() and any(member.tags for member in found))
@@ -100,11 +103,11 @@ def tag(
     if name is not None and value is None and "=" in name:
         name, _, value = name.partition("=")
     if delete and (name is None or value is not None):
-        raise Failure("--delete takes a NAME and no VALUE", Code.USAGE)
+        raise Failure("--delete takes a NAME and no VALUE", ExitCode.USAGE)
     if ttl is not None and value is None:
-        raise Failure("--ttl needs a NAME and a VALUE", Code.USAGE)
+        raise Failure("--ttl needs a NAME and a VALUE", ExitCode.USAGE)
     if json and (delete or value is not None):
-        raise Failure("--json is for printing tags, not for changing them", Code.USAGE)
+        raise Failure("--json is for printing tags, not for changing them", ExitCode.USAGE)
     with node(url, token) as client:
         if name is not None and delete:
             client.untag(name)
@@ -116,13 +119,13 @@ def tag(
 
 def _say_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
     if name is not None and name not in tags:
-        raise Failure(f"Tag '{name}' not found", Code.NOT_FOUND)
+        raise Failure(f"Tag '{name}' not found", ExitCode.NOT_FOUND)
     if whole:
-        say(as_json(tags if name is None else {name: tags[name]}))
+        print_line(as_json(tags if name is None else {name: tags[name]}))
     elif name is None:
         show(("NAME", "VALUE"), sorted(tags.items()))
     else:
-        say_value(tags[name])
+        print_value(tags[name])
 
 
 def forget(
@@ -138,16 +141,16 @@ def forget(
     A member that is alive after all comes back when it joins again.
     """
     if bool(named) == lost:
-        raise Failure("Name the members to forget, or give --lost, but not both", Code.USAGE)
+        raise Failure("Name the members to forget, or give --lost, but not both", ExitCode.USAGE)
     with node(url, token) as client:
-        listed = client.members(Status.LOST if lost else Status.ALL)
+        listed = client.members(StatusChoice.LOST if lost else StatusChoice.ALL)
         if not {*(named or ())} <= {text for each in listed for text in (each.node_id, each.name)}:
-            listed += client.members(Status.ABSENT)
+            listed += client.members(StatusChoice.ABSENT)
         # Look all up first, so that a typing error changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
         for node_id in dict.fromkeys(member.node_id for member in chosen):
             client.forget(node_id)
-            say(f"forgot {in_line(node_id)}")
+            print_line(f"forgot {in_line(node_id)}")
 
 
 def _find(named: str, listed: list["Member"]) -> "Member":
@@ -155,12 +158,14 @@ def _find(named: str, listed: list["Member"]) -> "Member":
     found = [member for member in listed if member.node_id == named]
     found = found or [member for member in listed if named and member.name == named]
     # A machine often has the name of the one that it replaced.
-    found = [each for each in found if each.status in (Status.SUSPECTED, Status.LOST)] or found
+    found = [
+        each for each in found if each.status in (StatusChoice.SUSPECTED, StatusChoice.LOST)
+    ] or found
     if not found:
-        raise Failure(f"No member has the id or name '{named}'", Code.NOT_FOUND)
+        raise Failure(f"No member has the id or name '{named}'", ExitCode.NOT_FOUND)
     if len(found) > 1:
         ids = ", ".join(member.node_id for member in found)
-        raise Failure(f"Several members have the name '{named}'; give an id: {ids}", Code.USAGE)
+        raise Failure(f"Several members have the name '{named}'; give an id: {ids}", ExitCode.USAGE)
     return found[0]
 
 
@@ -170,13 +175,13 @@ def health(url: Url = None, token: Token = None, json: Json = False) -> None:
         now = client.health()
         # The totals of health leave out lost members, so "2 of 2" would hide them.
         has_lost = not json and any(reason.startswith("lost:") for reason in now.reasons)
-        total = now.total + (len(client.members(Status.LOST)) if has_lost else 0)
+        total = now.total + (len(client.members(StatusChoice.LOST)) if has_lost else 0)
     if json:
         counts = {"total": now.total, "active": now.active, "suspected": now.suspected}
-        say(as_json({"status": now.status, "peers": counts, "reasons": now.reasons}))
+        print_line(as_json({"status": now.status, "peers": counts, "reasons": now.reasons}))
     else:
-        say(f"{in_line(now.status)}: {now.active} of {total} other members active")
+        print_line(f"{in_line(now.status)}: {now.active} of {total} other members active")
         for reason in now.reasons:
-            say(in_line(reason))
+            print_line(in_line(reason))
     if now.status != "healthy":
-        raise typer.Exit(Code.CONDITION)
+        raise typer.Exit(ExitCode.CONDITION)

@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 
-class Code(IntEnum):
+class ExitCode(IntEnum):
     """How a command ended. `docs/clients.md` has the same table."""
 
     DONE = 0
@@ -24,6 +24,6 @@ class Code(IntEnum):
 class Failure(Exception):
     """Ends the command with this line on standard error."""
 
-    def __init__(self, line: str, code: Code) -> None:
+    def __init__(self, line: str, code: ExitCode) -> None:
         super().__init__(line)
         self.code = code

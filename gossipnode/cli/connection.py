@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from gossipnode.cli.codes import Code, Failure
-from gossipnode.cli.text import tell
+from gossipnode.cli.codes import ExitCode, Failure
+from gossipnode.cli.text import print_stderr
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Entry
@@ -16,18 +16,18 @@ STARTUP_TIMEOUT: Final = 30.0
 """Seconds that `watch`, `listen` and `wait` give a node to start, as after a reboot."""
 
 _MEANING: Final = {
-    "BadRequest": Code.USAGE,
-    "KeyMissing": Code.NOT_FOUND,
-    "MemberMissing": Code.NOT_FOUND,
-    "ConditionFailed": Code.CONDITION,
-    "Unreachable": Code.UNREACHABLE,
-    "Unavailable": Code.UNREACHABLE,
-    "Congested": Code.UNREACHABLE,
-    "Refused": Code.REFUSED,
-    "StateFull": Code.REFUSED,
-    "AnswerLost": Code.UNKNOWN,
-    "Unconfirmed": Code.UNCONFIRMED,
-    "WaitTimeout": Code.TIMEOUT,
+    "BadRequest": ExitCode.USAGE,
+    "KeyMissing": ExitCode.NOT_FOUND,
+    "MemberMissing": ExitCode.NOT_FOUND,
+    "ConditionFailed": ExitCode.CONDITION,
+    "Unreachable": ExitCode.UNREACHABLE,
+    "Unavailable": ExitCode.UNREACHABLE,
+    "Congested": ExitCode.UNREACHABLE,
+    "Refused": ExitCode.REFUSED,
+    "StateFull": ExitCode.REFUSED,
+    "AnswerLost": ExitCode.UNKNOWN,
+    "Unconfirmed": ExitCode.UNCONFIRMED,
+    "WaitTimeout": ExitCode.TIMEOUT,
 }
 """Exit codes by the class names of errors: the classes would load the client too early."""
 
@@ -43,7 +43,7 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
         with Client(url, token, startup_timeout=STARTUP_TIMEOUT) as client:
             yield client
     except ClientError as error:
-        raise Failure(str(error), _MEANING.get(type(error).__name__, Code.FAILED)) from error
+        raise Failure(str(error), _MEANING.get(type(error).__name__, ExitCode.FAILED)) from error
     finally:
         CLIENT_LOG.removeHandler(handler)
 
@@ -53,7 +53,7 @@ def read_entry(key: str, url: str | None, token: str | None) -> "Entry":
     with node(url, token) as client:
         entry = client.get(key)
     if entry is None:
-        raise Failure(f"Key '{key}' not found", Code.NOT_FOUND)
+        raise Failure(f"Key '{key}' not found", ExitCode.NOT_FOUND)
     return entry
 
 
@@ -61,4 +61,4 @@ class _WarningPrinter(logging.Handler):
     """Prints warnings of the client in the form of our own."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        tell(record.getMessage())
+        print_stderr(record.getMessage())

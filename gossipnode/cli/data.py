@@ -7,11 +7,19 @@ import typer
 
 from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import CopiesText, Json, Key, Token, Url, parsed_copies
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import node, read_entry
 from gossipnode.cli.progress import counted, waiting
 from gossipnode.cli.tables import show
-from gossipnode.cli.text import as_json, as_text, parsed, read_input, say, say_value, tell
+from gossipnode.cli.text import (
+    as_json,
+    as_text,
+    parsed,
+    print_line,
+    print_stderr,
+    print_value,
+    read_input,
+)
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Copies, Entry
@@ -33,9 +41,9 @@ def get(
     """Print the value of a key."""
     entry = read_entry(key, url, token)
     if version:
-        say(str(entry.version))  # A number is JSON too, and scripts rely on it.
+        print_line(str(entry.version))  # A number is JSON too, and scripts rely on it.
     else:
-        say_entry(entry, whole=as_json)
+        print_entry(entry, whole=as_json)
 
 
 def set_value(
@@ -58,18 +66,18 @@ def set_value(
 ) -> None:
     """Write a key; return once the node has it on its disk."""
     if if_absent and if_version:
-        raise Failure("--if-absent and --if-version exclude each other", Code.USAGE)
+        raise Failure("--if-absent and --if-version exclude each other", ExitCode.USAGE)
     nodes = parsed_copies(copies)
     given = read_input() if value is None else value
     wanted = parsed(given) if parse else given
     if not parse and sys.stderr.isatty() and given.lstrip()[:1] in {"{", "["}:
-        tell("this is stored as a text; with --parse it is what the JSON says")
+        print_stderr("this is stored as a text; with --parse it is what the JSON says")
     with node(url, token) as client:
         entry = client.set(
             key, wanted, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=nodes
         )
     if as_json:
-        say_entry(entry, whole=True)
+        print_entry(entry, whole=True)
 
 
 def delete(
@@ -88,12 +96,12 @@ def delete(
 ) -> None:
     """Delete a key on all nodes, or all keys with a prefix."""
     if prefix and if_version is not None:
-        raise Failure("--prefix and --if-version exclude each other", Code.USAGE)
+        raise Failure("--prefix and --if-version exclude each other", ExitCode.USAGE)
     if dry_run and not prefix:
-        raise Failure("--dry-run needs --prefix", Code.USAGE)
+        raise Failure("--dry-run needs --prefix", ExitCode.USAGE)
     if prefix and "" in (url, ctx.find_root().params["url"]):
         # An unset variable in a script must not empty a prefix of another cluster.
-        raise Failure("--url is empty", Code.USAGE)
+        raise Failure("--url is empty", ExitCode.USAGE)
     nodes = parsed_copies(copies)
     if prefix:
         _delete_prefix(key, url, token, nodes, dry_run=dry_run)
@@ -113,9 +121,9 @@ def _delete_prefix(
         keys = (entry.key for entry in client.entries(checked_prefix(prefix)))
         if dry_run:
             for key in keys:
-                say(in_line(key))
+                print_line(in_line(key))
                 count += 1
-            tell(f"would delete {_keys(count)}")
+            print_stderr(f"would delete {_keys(count)}")
             return
         try:
             with waiting("deleting") as show_progress:
@@ -124,13 +132,15 @@ def _delete_prefix(
                     count += sum(bool(done.version) for done in changes)
                     show_progress(f"deleted {_keys(count)}")
         except Unconfirmed:
-            tell(f"stopped after deleting {_keys(count)}, and {len(writes):,} with too few copies")
+            print_stderr(
+                f"stopped after deleting {_keys(count)}, and {len(writes):,} with too few copies"
+            )
             raise
         except (ClientError, KeyboardInterrupt):
             if count:
-                tell(f"stopped after deleting {_keys(count)}")
+                print_stderr(f"stopped after deleting {_keys(count)}")
             raise
-    tell(f"deleted {_keys(count)}")
+    print_stderr(f"deleted {_keys(count)}")
 
 
 def _keys(count: int) -> str:
@@ -148,17 +158,17 @@ def list_entries(
         entries = counted(client.entries(prefix), "entries:")
         if as_json:
             for entry in entries:
-                say_entry(entry, whole=True)
+                print_entry(entry, whole=True)
         else:
             show(("KEY", "VALUE"), ((entry.key, as_text(entry.value)) for entry in entries))
 
 
-def say_entry(entry: "Entry", *, whole: bool) -> None:
+def print_entry(entry: "Entry", *, whole: bool) -> None:
     """Print the value, or the whole entry as JSON."""
     if whole:
-        say(as_json(described(entry)))
+        print_line(as_json(described(entry)))
     else:
-        say_value(entry.value)
+        print_value(entry.value)
 
 
 def described(entry: "Entry | Change") -> dict[str, Any]:

@@ -7,9 +7,9 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import read_entry
-from gossipnode.cli.text import say_value, tell
+from gossipnode.cli.text import print_stderr, print_value
 
 if TYPE_CHECKING:
     import typer
@@ -22,7 +22,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     status = _run(sys.argv[1:] if arguments is None else arguments)
     # No last garbage collection: a script would wait for it.
     gc.freeze()
-    if status == Code.INTERRUPTED:
+    if status == ExitCode.INTERRUPTED:
         # A shell only ends its loop if the signal killed the command.
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         signal.raise_signal(signal.SIGINT)
@@ -39,22 +39,22 @@ def _run(arguments: Sequence[str]) -> int:
                 return _get(key, url)
         return _parse_and_run(arguments)
     except Failure as failure:
-        tell(str(failure))
+        print_stderr(str(failure))
         return failure.code
     except KeyboardInterrupt:
-        return Code.INTERRUPTED
+        return ExitCode.INTERRUPTED
     except OSError as error:
         # A reader that has read enough, such as `head`, is not worth a line.
         if not isinstance(error, BrokenPipeError):
-            tell(error.strerror or str(error))
+            print_stderr(error.strerror or str(error))
         # Output that is still buffered would fail again when the process ends.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return Code.FAILED
+        return ExitCode.FAILED
 
 
 def _get(key: str, url: str | None) -> int:
-    say_value(read_entry(key, url, None).value)
-    return Code.DONE
+    print_value(read_entry(key, url, None).value)
+    return ExitCode.DONE
 
 
 def _parse_and_run(arguments: Sequence[str]) -> int:
@@ -64,11 +64,11 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
     try:
         status: int | None = command.main(arguments, prog_name="gossipnode", standalone_mode=False)
     except typer.TyperException as error:
-        tell(error.format_message().replace("Value error, ", ""))
+        print_stderr(error.format_message().replace("Value error, ", ""))
         return error.exit_code
     except typer.Abort:
-        return Code.INTERRUPTED
-    return status or Code.DONE
+        return ExitCode.INTERRUPTED
+    return status or ExitCode.DONE
 
 
 def application() -> "typer.Typer":

@@ -7,10 +7,18 @@ import typer
 
 from gossip.utils.escaping import in_line
 from gossipnode.cli.asking import Json, Token, Url
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import node
 from gossipnode.cli.programs import Program
-from gossipnode.cli.text import as_json, as_text, decoded, parsed, read_input, say, tell
+from gossipnode.cli.text import (
+    as_json,
+    as_text,
+    decoded,
+    parsed,
+    print_line,
+    print_stderr,
+    read_input,
+)
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Gap, Message
@@ -60,7 +68,7 @@ def ask(
     """Send a query, and print the replies as they come; exit code 124 if too few came."""
     if to is not None:
         if count not in {None, 1}:
-            raise Failure("--to asks one member, so --count can only be 1", Code.USAGE)
+            raise Failure("--to asks one member, so --count can only be 1", ExitCode.USAGE)
         count = 1
     given = _value(value, parse=parse)
     replied: set[str] = set()
@@ -69,14 +77,14 @@ def ask(
             # A member that replies twice must not fill a quorum.
             if count is None or reply.sender not in replied:
                 told = {"from": reply.sender, "value": reply.value}
-                say(as_json(told) if json else _line(reply.sender, as_text(reply.value)))
+                print_line(as_json(told) if json else _line(reply.sender, as_text(reply.value)))
             replied.add(reply.sender)
             if len(replied) == count:
                 return
     if not replied:
-        raise Failure("no member replied in time", Code.TIMEOUT)
+        raise Failure("no member replied in time", ExitCode.TIMEOUT)
     if count is not None:
-        raise Failure(f"only {len(replied)} of {count} members replied in time", Code.TIMEOUT)
+        raise Failure(f"only {len(replied)} of {count} members replied in time", ExitCode.TIMEOUT)
 
 
 def listen(
@@ -102,11 +110,11 @@ def listen(
     from gossipnode.client import Gap
 
     if parse and command is None:
-        raise Failure("--parse needs --exec", Code.USAGE)
+        raise Failure("--parse needs --exec", ExitCode.USAGE)
     program = None if command is None else Program(command, "GOSSIP_MESSAGE_")
     with node(url, token) as client, client.listen(prefix) as heard:
         # A script that must not miss the first message waits for this line.
-        tell("listening")
+        print_stderr("listening")
         for message in heard:
             if isinstance(message, Gap):
                 _report(message, whole=json and program is None)
@@ -115,9 +123,9 @@ def listen(
             if program is not None:
                 status = _handle(client, program, message, whole=json, parse=parse)
             elif json:
-                say(_described(message))
+                print_line(_described(message))
             else:
-                say(_line(message.sender, message.topic, as_text(message.value)))
+                print_line(_line(message.sender, message.topic, as_text(message.value)))
             if once:
                 raise typer.Exit(status)
 
@@ -140,16 +148,16 @@ def _handle(
         client.reply(message, parsed(text) if parse else text)
     except (Failure, ClientError) as error:
         # One query must not end the service for all others.
-        tell(f"cannot reply to {message.topic!r}: {error}")
-        return Code.FAILED
-    return Code.DONE
+        print_stderr(f"cannot reply to {message.topic!r}: {error}")
+        return ExitCode.FAILED
+    return ExitCode.DONE
 
 
 def _report(gap: "Gap", *, whole: bool) -> None:
     if whole:
-        say(as_json({"event": "gap", "from": gap.sender or None}))
+        print_line(as_json({"event": "gap", "from": gap.sender or None}))
     else:
-        tell(f"messages from {gap.sender or 'any member'} may be missing")
+        print_stderr(f"messages from {gap.sender or 'any member'} may be missing")
 
 
 def _described(message: "Message") -> str:

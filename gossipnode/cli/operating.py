@@ -10,13 +10,13 @@ import typer
 from typer.core import TyperCommand
 
 from gossipnode.cli.asking import COPIES
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.codes import ExitCode, Failure
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
 
 
-class Operation(NamedTuple):
+class DjangoCommand(NamedTuple):
     """A Django command."""
 
     words: tuple[str, ...]
@@ -25,15 +25,17 @@ class Operation(NamedTuple):
 
 
 OPERATIONS: Final = {
-    "run": Operation(("rungossip",), "Run a node, or a process of one that is several."),
-    "backup": Operation(("gossip", "backup"), "Copy the directory of a node, which may run."),
-    "export": Operation(("gossip", "export"), "Write the state of the node to a file."),
-    "import": Operation(("gossip", "import"), "Write the keys of a file or backup to the node."),
-    "key": Operation(("gossip", "key"), "Print a new key for the cluster."),
-    "keys": Operation(("gossip", "keys"), "Show who accepts which key of the cluster."),
-    "token": Operation(("gossip", "token"), "Print a new token, and its table of rights."),
-    "identity": Operation(("gossip", "identity"), "Print the line that lets this node in."),
-    "simulate": Operation(("simulategossip",), "Simulate a cluster in virtual time."),
+    "run": DjangoCommand(("rungossip",), "Run a node, or a process of one that is several."),
+    "backup": DjangoCommand(("gossip", "backup"), "Copy the directory of a node, which may run."),
+    "export": DjangoCommand(("gossip", "export"), "Write the state of the node to a file."),
+    "import": DjangoCommand(
+        ("gossip", "import"), "Write the keys of a file or backup to the node."
+    ),
+    "key": DjangoCommand(("gossip", "key"), "Print a new key for the cluster."),
+    "keys": DjangoCommand(("gossip", "keys"), "Show who accepts which key of the cluster."),
+    "token": DjangoCommand(("gossip", "token"), "Print a new token, and its table of rights."),
+    "identity": DjangoCommand(("gossip", "identity"), "Print the line that lets this node in."),
+    "simulate": DjangoCommand(("simulategossip",), "Simulate a cluster in virtual time."),
 }
 
 BY_URL: Final = ("export", "import")
@@ -77,7 +79,7 @@ def operate(
         # Parse here first: the help then has our name, and a wrong option gets one line.
         given = _parser(name).parse_args([*_verb(name), *ctx.args])
     except CommandError as error:
-        raise Failure(str(error).removeprefix("Error: "), Code.USAGE) from error
+        raise Failure(str(error).removeprefix("Error: "), ExitCode.USAGE) from error
     for option in ("url", "token"):
         if getattr(given, option, None) is None:
             setattr(given, option, before[option])
@@ -95,17 +97,19 @@ def operate(
 def _refuse_unused(name: str, given: "Namespace") -> None:
     """Raise `Failure` for an option that would have no effect."""
     if getattr(given, "copies", None) is not None and given.url is None:
-        raise Failure(f"--copies needs --url: without it `{name}` is local", Code.USAGE)
+        raise Failure(f"--copies needs --url: without it `{name}` is local", ExitCode.USAGE)
     if given.url is None and given.token is None:
         return
     if name not in BY_URL:
         option = "--token" if given.url is None else "--url"
-        raise Failure(f"`{name}` works on this machine alone, and takes no {option}", Code.USAGE)
+        raise Failure(
+            f"`{name}` works on this machine alone, and takes no {option}", ExitCode.USAGE
+        )
     if given.url is None:
-        raise Failure(f"--token needs --url: without it `{name}` is local", Code.USAGE)
+        raise Failure(f"--token needs --url: without it `{name}` is local", ExitCode.USAGE)
     if not given.url:
         # An unset variable in a script must not turn the command into a local one.
-        raise Failure("--url is empty", Code.USAGE)
+        raise Failure("--url is empty", ExitCode.USAGE)
 
 
 def _verb(name: str) -> tuple[str, ...]:

@@ -14,8 +14,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import IO, Final, TypeAlias
 
-from gossipnode.cli.codes import Code, Failure
-from gossipnode.cli.text import LONGEST_INPUT, tell
+from gossipnode.cli.codes import ExitCode, Failure
+from gossipnode.cli.text import LONGEST_INPUT, print_stderr
 
 STOP_TIMEOUT: Final = 5.0
 """Seconds between SIGTERM and SIGKILL: half of what Docker gives the command itself."""
@@ -34,9 +34,9 @@ class Program:
         try:
             self._words = shlex.split(text)
         except ValueError as error:
-            raise Failure(f"--exec cannot be read: {error}", Code.USAGE) from error
+            raise Failure(f"--exec cannot be read: {error}", ExitCode.USAGE) from error
         if not self._words or shutil.which(self._words[0]) is None:
-            raise Failure(f"--exec names no program: {text!r}", Code.USAGE)
+            raise Failure(f"--exec names no program: {text!r}", ExitCode.USAGE)
         # This way the program that is running ends with the command.
         for number in (signal.SIGTERM, signal.SIGHUP):
             if signal.getsignal(number) != signal.SIG_IGN:
@@ -57,19 +57,21 @@ class Program:
         self, about: Mapping[str, str], given: str, subject: str, output: int | None
     ) -> tuple[int, bytes]:
         if any("\0" in text for text in about.values()):
-            tell(f"--exec cannot be told of {subject!r}: a variable holds no NUL")
-            return Code.FAILED, b""
+            print_stderr(f"--exec cannot be told of {subject!r}: a variable holds no NUL")
+            return ExitCode.FAILED, b""
         variables = {f"{self._prefix}{name}": text for name, text in about.items()}
         with self._started(os.environ | variables, given.encode(), output) as process:
             read = _read_output(process, process.stdout) if process.stdout else b""
             if len(read) > LONGEST_INPUT:
-                tell(f"--exec prints too much for {subject!r}")
-                return Code.FAILED, b""
+                print_stderr(f"--exec prints too much for {subject!r}")
+                return ExitCode.FAILED, b""
             code = process.wait()
         # It is negative for a program that a signal has ended.
         status = code if code >= 0 else 128 - code
         if status != 0:
-            tell(f"--exec ended with exit code {status}" + (f" for {subject!r}" if subject else ""))
+            print_stderr(
+                f"--exec ended with exit code {status}" + (f" for {subject!r}" if subject else "")
+            )
         return status, read
 
     @contextmanager
@@ -92,7 +94,7 @@ class Program:
             )
         except OSError as error:
             line = f"--exec cannot run {self._words[0]!r}: {error.strerror}"
-            raise Failure(line, Code.FAILED) from error
+            raise Failure(line, ExitCode.FAILED) from error
         finally:
             os.close(reading)
         try:
@@ -154,7 +156,7 @@ def _stop(process: Process, *, own_group: bool) -> None:
                 if process.poll() is not None and own_group:
                     _reap(process.pid)
                 send(0)
-            tell(f"--exec has not ended {STOP_TIMEOUT:g} s after SIGTERM, and is killed")
+            print_stderr(f"--exec has not ended {STOP_TIMEOUT:g} s after SIGTERM, and is killed")
         finally:
             # A second signal to the command gets here early.
             send(signal.SIGKILL)

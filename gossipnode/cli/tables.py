@@ -6,7 +6,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from gossip.utils.escaping import in_line, visible
-from gossipnode.cli.text import say, tell
+from gossipnode.cli.text import print_line, print_stderr
 
 if TYPE_CHECKING:
     from rich.table import Table
@@ -31,7 +31,9 @@ def show(headings: Row, rows: Iterable[Row]) -> None:
         if len(first) <= MOST:
             _draw(headings, [(*map(visible, row[:-1]), _cut(row[-1])) for row in first])
             if any(len(row[-1]) > CELL for row in first):
-                tell(f"values are cut at … after {CELL} characters; --json or a pipe shows all")
+                print_stderr(
+                    f"values are cut at … after {CELL} characters; --json or a pipe shows all"
+                )
             return
         _say_all(first)
     _say_all(left)
@@ -39,7 +41,7 @@ def show(headings: Row, rows: Iterable[Row]) -> None:
 
 def _say_all(rows: Iterable[Row]) -> None:
     for row in rows:
-        say("\t".join(map(in_line, row)))
+        print_line("\t".join(map(in_line, row)))
 
 
 def _cut(text: str) -> str:
@@ -81,6 +83,6 @@ def _say_records(headings: Row, rows: list[Row]) -> None:
     width = max(map(len, headings)) + GAP
     for number, row in enumerate(rows):
         if number:
-            say("")
+            print_line("")
         for heading, cell in zip(headings, row, strict=True):
-            say(f"{heading:{width}}{cell}")
+            print_line(f"{heading:{width}}{cell}")

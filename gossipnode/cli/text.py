@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from gossip.utils.escaping import for_stream, in_line
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.codes import ExitCode, Failure
 
 LONGEST_INPUT: Final = 4 * 1_048_576
 """Bytes of a value from a pipe: room for the largest value as JSON with escapes and indentation."""
@@ -20,11 +20,11 @@ def read_input() -> str:
 def decoded(read: bytes, source: str) -> str:
     """Return the text that came from a pipe. Raises `Failure`."""
     if len(read) > LONGEST_INPUT:
-        raise Failure(f"{source} is too large for a value", Code.USAGE)
+        raise Failure(f"{source} is too large for a value", ExitCode.USAGE)
     try:
         return read.decode()
     except UnicodeDecodeError as error:
-        raise Failure(f"{source} is not UTF-8", Code.USAGE) from error
+        raise Failure(f"{source} is not UTF-8", ExitCode.USAGE) from error
 
 
 def parsed(text: str) -> Any:
@@ -44,12 +44,12 @@ def parsed(text: str) -> Any:
         given = text.encode()
         kept = normalise(given, Limits())
     except EntryFault as fault:
-        raise Failure(str(fault), Code.USAGE) from fault
+        raise Failure(str(fault), ExitCode.USAGE) from fault
     except (ValueError, RecursionError) as error:
-        raise Failure(f"the value is not JSON: {error}", Code.USAGE) from error
+        raise Failure(f"the value is not JSON: {error}", ExitCode.USAGE) from error
     lost = losses(given, kept)
     for loss in lost:
-        tell(loss.message)
+        print_stderr(loss.message)
     return json.loads(kept) if lost else value
 
 
@@ -68,18 +68,18 @@ def tag_list(tags: Mapping[str, str]) -> str:
     return ",".join(f"{name}={value}" for name, value in sorted(tags.items()))
 
 
-def say(line: str) -> None:
+def print_line(line: str) -> None:
     """Write a line to standard output now: a script may wait for it."""
     sys.stdout.write(for_stream(f"{line}\n", sys.stdout))
     sys.stdout.flush()
 
 
-def say_value(value: Any) -> None:
+def print_value(value: Any) -> None:
     """Write a value to standard output: exactly in a pipe, with escapes on a terminal."""
-    say(as_text(value))
+    print_line(as_text(value))
 
 
-def tell(line: str) -> None:
+def print_stderr(line: str) -> None:
     """Write a line for people to standard error."""
     sys.stderr.write(f"gossipnode: {in_line(line)}\n")
     sys.stderr.flush()

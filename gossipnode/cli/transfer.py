@@ -15,15 +15,15 @@ from gossip.core.replica.owners import OWNED, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.management.terminating import exit_at_sigterm
-from gossip.management.transfer.options import STANDARD, Options
-from gossip.management.transfer.plan import Plan
+from gossip.management.transfer.options import STDIO, Options
+from gossip.management.transfer.plan import ImportPlan
 from gossip.management.transfer.progress import Progress
-from gossip.management.transfer.sources import checked
-from gossip.management.transfer.targets import replacing, writer
+from gossip.management.transfer.sources import plan_import
+from gossip.management.transfer.targets import atomic_write, writer
 from gossipnode.cli.asking import parsed_copies
-from gossipnode.cli.codes import Code, Failure
+from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import node
-from gossipnode.cli.text import tell
+from gossipnode.cli.text import print_stderr
 from gossipnode.client import (
     AnswerLost,
     BadRequest,
@@ -57,23 +57,23 @@ def transfer(name: str, given: Namespace) -> None:
     try:
         with exit_at_sigterm(), node(given.url, given.token) as client:
             if name == "export":
-                tell(_export(client, given.file, given.prefix))
+                print_stderr(_export(client, given.file, given.prefix))
             else:
                 copies = parsed_copies(given.copies)
-                with checked(given.file, Options.parsed(vars(given))) as plan:
-                    tell(_import(client, plan, copies))
+                with plan_import(given.file, Options.parsed(vars(given))) as plan:
+                    print_stderr(_import(client, plan, copies))
     except GossipError as error:
-        raise Failure(str(error), Code.FAILED) from error
+        raise Failure(str(error), ExitCode.FAILED) from error
     except OSError as error:
-        if given.file == STANDARD or isinstance(error, BrokenPipeError):
+        if given.file == STDIO or isinstance(error, BrokenPipeError):
             # The caller reports an error of standard output.
             raise
-        raise Failure(f"{given.file}: {error.strerror}", Code.FAILED) from error
+        raise Failure(f"{given.file}: {error.strerror}", ExitCode.FAILED) from error
 
 
 def _export(client: Client, file: str, prefix: str) -> str:
     progress, count = Progress("exported"), 0
-    with replacing(file) as target:
+    with atomic_write(file) as target:
         write = writer(target)
         for line in client.export(prefix):
             write(line)
@@ -86,7 +86,7 @@ def _is_entry(line: bytes) -> bool:
     return line.startswith(b'{"key"')
 
 
-def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
+def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
     if not plan.spool:
         # A wrong URL is an error even with nothing to write.
         client.health()
@@ -101,7 +101,7 @@ def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
     try:
         changed = sender.send_all()
     except BaseException as error:
-        tell(sender.account(error))
+        print_stderr(sender.account(error))
         raise
     return plan.finish(changed)
 
@@ -110,7 +110,7 @@ def _import(client: Client, plan: Plan, copies: Copies | None) -> str:
 # batches that cannot change anything: each has a version that no node ever takes or holds.
 
 
-def _try_merge(client: Client, plan: Plan) -> None:
+def _try_merge(client: Client, plan: ImportPlan) -> None:
     """Drop the entries that are not newer, and raise what the node would refuse."""
     if (key := _compare_versions(client, plan)) is None:
         return
@@ -122,7 +122,7 @@ def _try_merge(client: Client, plan: Plan) -> None:
             raise
 
 
-def _try_writes(client: Client, plan: Plan) -> None:
+def _try_writes(client: Client, plan: ImportPlan) -> None:
     """Drop the entries that would not be written, and raise what the node would refuse."""
     _compare_values(client, plan)
     for batch in in_batches(_never(entry.key) for entry in plan.spool):
@@ -147,7 +147,7 @@ def _never(key: str) -> Write:
     return Write(key, None, if_version=MAX_VERSION)
 
 
-def _compare_versions(client: Client, plan: Plan) -> str | None:
+def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
     """Drop the entries that are not newer. Return a key that lacks the signature of its owner."""
     forged, wall = None, int(time.time() * 1_000)
     lines = client.export(_common_prefix(*plan.spool.span()))
@@ -162,7 +162,7 @@ def _compare_versions(client: Client, plan: Plan) -> str | None:
     return forged or next(unsigned, None)
 
 
-def _compare_values(client: Client, plan: Plan) -> None:
+def _compare_values(client: Client, plan: ImportPlan) -> None:
     """Tell the plan which of its keys have a value at the node."""
     if len(plan.spool) <= FEW:
         for entry in plan.spool:
@@ -175,7 +175,7 @@ def _compare_values(client: Client, plan: Plan) -> None:
             plan.has_value(key)
 
 
-def _compare_value(client: Client, plan: Plan, key: str) -> None:
+def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:
     try:
         if client.get(key) is not None:
             plan.has_value(key)
@@ -204,7 +204,7 @@ def _wrote_nothing(error: BaseException) -> bool:
 class _Sender:
     """Sends the entries of a plan in the order of their keys, and knows how far it has come."""
 
-    def __init__(self, client: Client, plan: Plan, copies: Copies | None) -> None:
+    def __init__(self, client: Client, plan: ImportPlan, copies: Copies | None) -> None:
         self._client = client
         self._plan = plan
         self._copies = copies

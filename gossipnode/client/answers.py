@@ -133,11 +133,11 @@ def _failure(response: httpx.Response, told: dict[str, Any], message: str) -> Cl
     if is_read or says_no:
         return Unavailable(text)
     if MAY_STILL_HAPPEN not in text:
-        text = f"{text}: {doubt(response.request)}"
+        text = f"{text}: {lost_response_hint(response.request)}"
     return AnswerLost(text)
 
 
-def doubt(request: httpx.Request) -> str:
+def lost_response_hint(request: httpx.Request) -> str:
     """Return the words for what may have happened if the answer to this request is lost."""
     if request.url.raw_path.endswith(b"/gossip/messages"):
         return "the message may have been sent"

@@ -14,7 +14,7 @@ from typing import Any, Final, Self
 
 import httpx
 
-from gossipnode.client.answers import doubt
+from gossipnode.client.answers import lost_response_hint
 from gossipnode.client.calls import Call
 from gossipnode.client.errors import (
     AnswerLost,
@@ -27,7 +27,7 @@ from gossipnode.client.errors import (
     UnexpectedAnswer,
     Unreachable,
 )
-from gossipnode.client.nodes import Nodes, Probe
+from gossipnode.client.nodes import NodeSelector, Probe
 
 TIMEOUT: Final = 10.0
 """Seconds without progress after which a request fails: more than the node's own timeouts."""
@@ -37,7 +37,7 @@ HASTE: Final = 2.0
 """The same while another node can be asked. It allows for one lost packet of a new connection."""
 RETRIES: Final = 2
 """Rounds after the first: 0.3 s in all, so that a script soon learns that a node is down."""
-AT_ONCE: Final = 32
+MAX_CONCURRENT: Final = 32
 """Requests of an `AsyncClient` at the same time. The pool of httpx is very slow with many more."""
 PAUSE: Final = 0.1
 """Seconds before the second attempt; each further one waits twice as long."""
@@ -62,7 +62,7 @@ class Startup:
         self._end = clock() + seconds
         self._has_warned = False
 
-    def pause_after(self, error: ClientError) -> float:
+    def retry_delay(self, error: ClientError) -> float:
         """Return the seconds until the next round. Raises the error once the time is over."""
         if not self._clock() < self._end:
             raise error
@@ -77,7 +77,7 @@ class Attempts:
 
     def __init__(
         self,
-        nodes: Nodes,
+        nodes: NodeSelector,
         retries: int,
         timeout: float,
         *,
@@ -103,7 +103,7 @@ class Attempts:
         """The node that repeats a read."""
 
     @classmethod
-    def of(cls, call: Call[Any], nodes: Nodes, retries: int, timeout: float) -> Self:
+    def of(cls, call: Call[Any], nodes: NodeSelector, retries: int, timeout: float) -> Self:
         """Return the attempts of this call."""
         waits = call.waits_for_copies
         return cls(
@@ -134,22 +134,22 @@ class Attempts:
         read = short if self._is_read else self._for_answer
         return httpx.Timeout(self._timeout, connect=short, read=read)
 
-    def pause_after(self, error: Exception) -> float:
+    def retry_delay(self, error: Exception) -> float:
         """Return the seconds until the next attempt after one of the `FAILURES`.
 
         Raises `ClientError` if there is none.
         """
-        meant = meaning(error, is_read=self._is_read)
+        meant = to_client_error(error, is_read=self._is_read)
         if isinstance(meant, Congested):
             return self._back_off(meant)
-        if is_passing(meant) or isinstance(meant, AnswerLost):
+        if is_transient(meant) or isinstance(meant, AnswerLost):
             self.nodes.avoid(self._node)
         elif isinstance(meant, ConditionFailed):
             # The caller reads the key next, and needs the version that this node has.
             self.nodes.pin(self._node)
         elif isinstance(meant, Unconfirmed):
             self.nodes.note_write(self._node)
-        if not is_passing(meant):
+        if not is_transient(meant):
             raise meant
         self._errors[self._node] = meant
         if len(self._errors) < self._count:
@@ -158,17 +158,17 @@ class Attempts:
         may_repeat = self._is_read or any(isinstance(each, Unreachable) for each in errors)
         if self._rounds == self._retries or not may_repeat:
             if self._startup is None:
-                raise of_all(errors)
-            return self._startup.pause_after(of_all(errors))
+                raise combine_errors(errors)
+            return self._startup.retry_delay(combine_errors(errors))
         self._rounds += 1
-        return pause(self._rounds)
+        return backoff(self._rounds)
 
     def succeed(self) -> None:
         """Note that the node has answered."""
         if not self._is_read:
             self.nodes.note_write(self._node)
 
-    def second_opinion(self) -> Iterator[Probe]:
+    def probes_after_response(self) -> Iterator[Probe]:
         """Yield the probes to send after a response; then set `must_repeat`."""
         if self._may_move and self._is_read and self.nodes.has_marked(self._node):
             self._may_move = False
@@ -191,7 +191,7 @@ class Attempts:
         return min(refusal.retry_after, LONGEST_PAUSE)
 
 
-def of_all(errors: Sequence[ClientError]) -> ClientError:
+def combine_errors(errors: Sequence[ClientError]) -> ClientError:
     """Return one error for the passing errors of all nodes."""
     if len(errors) == 1:
         return errors[0]
@@ -201,18 +201,18 @@ def of_all(errors: Sequence[ClientError]) -> ClientError:
     return error
 
 
-def pause(failed: int) -> float:
+def backoff(failed: int) -> float:
     """Return the seconds to wait after `failed` failures: random, to spread the clients."""
     longest = min(PAUSE * 2.0 ** min(failed - 1, 10), LONGEST_PAUSE)
     return longest * random.uniform(0.5, 1.0)  # noqa: S311  # no secret
 
 
-def is_passing(error: ClientError) -> bool:
+def is_transient(error: ClientError) -> bool:
     """Whether the same request may succeed later."""
     return isinstance(error, Unreachable | Unavailable)
 
 
-def meaning(error: Exception, *, is_read: bool) -> ClientError:
+def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
     """Return the `ClientError` for one of the `FAILURES`, with that as its cause."""
     if isinstance(error, ClientError):
         return error
@@ -233,7 +233,7 @@ def _meaning(error: Exception, *, is_read: bool) -> ClientError:
             lost = f"no answer from {_where(error)}: {_cause(error)}"
             if is_read:
                 return Unavailable(lost)
-            return AnswerLost(f"{lost}: {doubt(error.request)}")
+            return AnswerLost(f"{lost}: {lost_response_hint(error.request)}")
         case _:
             return UnexpectedAnswer(f"{_where(error)} sends no answer of a node: {_cause(error)}")
 

@@ -12,12 +12,12 @@ import httpx
 
 from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
-from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, meaning
-from gossipnode.client.following import Following, check_stream
-from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
-from gossipnode.client.nodes import INHERITED, Nodes, PerProcess, Probe
+from gossipnode.client.attempts import FAILURES, RETRIES, TIMEOUT, Attempts, to_client_error
+from gossipnode.client.following import Watcher, check_stream
+from gossipnode.client.hearing import WAIT, MessageReader, QueryStream, Subscriber
+from gossipnode.client.nodes import INHERITED, NodeSelector, PerProcess, Probe
 from gossipnode.client.streams import Stream
-from gossipnode.client.subjects import Keys, Members, Subject
+from gossipnode.client.subjects import KeysTarget, MembersTarget, WatchTarget
 from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
@@ -50,7 +50,7 @@ class Client:
         """
         nodes = options(url, token, timeout, tls)
         self._http = PerProcess(lambda: clients(httpx.Client, nodes))
-        self._nodes = Nodes(len(nodes))
+        self._nodes = NodeSelector(len(nodes))
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
         self._retries = retries
@@ -93,7 +93,7 @@ class Client:
 
     def entries(self, prefix: str = "") -> Iterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
-        call: calls.Call[calls.Page] | None = calls.page(prefix)
+        call: calls.Call[calls.KeyPage] | None = calls.page(prefix)
         while call is not None:
             page = self._call(call)
             yield from page.entries()
@@ -116,7 +116,7 @@ class Client:
         After an error, some of them may be deleted. With `dry_run` they are only counted.
         """
         count = 0
-        call: calls.Call[calls.Page] | None = calls.page(batches.checked_prefix(prefix))
+        call: calls.Call[calls.KeyPage] | None = calls.page(batches.checked_prefix(prefix))
         while call is not None:
             page = self._call(call)
             writes = [Write(entry.key, delete=True) for entry in page.entries()]
@@ -149,7 +149,7 @@ class Client:
                 stream = self._stream(self._nodes, attempts.begin(), export.request(), export.check)
                 with closing(stream) as parts:
                     next(parts)
-                    self._probe(attempts.second_opinion())
+                    self._probe(attempts.probes_after_response())
                     if attempts.must_repeat:
                         continue
                     for received in parts:
@@ -157,8 +157,8 @@ class Client:
                 export.finish()
             except FAILURES as error:
                 if export.has_begun:
-                    raise meaning(error, is_read=True) from error.__cause__
-                time.sleep(attempts.pause_after(error))
+                    raise to_client_error(error, is_read=True) from error.__cause__
+                time.sleep(attempts.retry_delay(error))
             else:
                 return
 
@@ -212,7 +212,7 @@ class Client:
         """
         return Stream.open(
             self._hear(
-                Listening(
+                Subscriber(
                     prefix,
                     self._urls,
                     self._retries,
@@ -236,7 +236,7 @@ class Client:
         """
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
         self._probe(attempts.probes())
-        return Stream.open(self._hear(Asking(topic, value, to, wait, attempts)))
+        return Stream.open(self._hear(QueryStream(topic, value, to, wait, attempts)))
 
     def health(self) -> Health:
         """Return the health of the node."""
@@ -259,7 +259,7 @@ class Client:
         `on_synced` is called once, when the caller has taken all current values, even if none.
         With it, the watch begins only at a node that has the state of its cluster.
         """
-        keys = Keys(prefix, current=current, exact=exact)
+        keys = KeysTarget(prefix, current=current, exact=exact)
         return self._follow(self._following(keys, on_synced=on_synced))
 
     def watch_members(
@@ -269,14 +269,14 @@ class Client:
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(self._following(Members(current=current), on_synced=on_synced))
+        return self._follow(self._following(MembersTarget(current=current), on_synced=on_synced))
 
     def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
 
         Raises `WaitTimeout` after `within` seconds.
         """
-        keys = Keys(key, current=True, exact=True)
+        keys = KeysTarget(key, current=True, exact=True)
         following = self._following(keys, within=within)
         with closing(self._follow(following)) as changes:
             while True:
@@ -308,13 +308,13 @@ class Client:
                 node = attempts.begin()
                 http = self._http.get()[node]
                 response = http.request(**call.request(), timeout=attempts.timeout)
-                result = call.answered(response)
+                result = call.parse_response(response)
             except FAILURES as error:
-                time.sleep(attempts.pause_after(error))
+                time.sleep(attempts.retry_delay(error))
             else:
                 self._nodes.note_response(node, response)
                 attempts.succeed()
-                self._probe(attempts.second_opinion())
+                self._probe(attempts.probes_after_response())
                 if not attempts.must_repeat:
                     return result
 
@@ -327,7 +327,7 @@ class Client:
 
     def _stream(
         self,
-        nodes: Nodes,
+        nodes: NodeSelector,
         node: int,
         request: dict[str, Any],
         check: Callable[[httpx.Response], None],
@@ -358,7 +358,7 @@ class Client:
             else:
                 INHERITED.append(parts)
 
-    def _hear(self, hearing: Hearing[T]) -> Generator[T | None, None, None]:
+    def _hear(self, hearing: MessageReader[T]) -> Generator[T | None, None, None]:
         while True:
             broken: Exception | None = None
             try:
@@ -370,14 +370,14 @@ class Client:
                         if hearing.is_over:
                             return
                         self._probe(hearing.probes())
-                        if hearing.is_due():
+                        if hearing.should_reconnect():
                             break
             except FAILURES as error:
                 broken = error
-            time.sleep(hearing.pause_after(broken))
+            time.sleep(hearing.retry_delay(broken))
 
-    def _following(self, subject: Subject[T], **options: Any) -> Following[T]:
-        return Following(
+    def _following(self, subject: WatchTarget[T], **options: Any) -> Watcher[T]:
+        return Watcher(
             subject,
             self._nodes,
             retries=self._retries,
@@ -385,7 +385,7 @@ class Client:
             **options,
         )
 
-    def _follow(self, following: Following[T]) -> Generator[T, None, None]:
+    def _follow(self, following: Watcher[T]) -> Generator[T, None, None]:
         while True:
             broken: Exception | None = None
             try:
@@ -399,8 +399,8 @@ class Client:
                             read = self._call(following.to_read, following.attempts(self._timeout))
                             yield from following.take(read)
                         self._probe(following.probes())
-                        if following.is_due():
+                        if following.should_reconnect():
                             break
             except FAILURES as error:
                 broken = error
-            time.sleep(following.pause_after(broken))
+            time.sleep(following.retry_delay(broken))

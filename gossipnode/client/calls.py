@@ -63,7 +63,7 @@ class Call(Generic[T]):
             "headers": json_body,
         }
 
-    def answered(self, response: httpx.Response) -> T:
+    def parse_response(self, response: httpx.Response) -> T:
         """Return the result that the answer has. Raises `ClientError`."""
         # First, because a write that lacks copies raises an error, but is made.
         if not self.is_read:
@@ -77,11 +77,11 @@ class Call(Generic[T]):
         return result
 
 
-class Page(NamedTuple):
+class KeyPage(NamedTuple):
     """Part of the state, in the order of keys, deletions included."""
 
     changes: tuple[Change, ...]
-    next: "Call[Page] | None"
+    next: "Call[KeyPage] | None"
     """The call for the next page; None on the last."""
     stale: str = ""
     """The node's word if it may lack keys."""
@@ -142,14 +142,14 @@ def delete(key: str, *, if_version: int | None, copies: Copies | None = None) ->
     return Call(_version, "DELETE", _path(key), query, only=only, copies=copies)
 
 
-def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[Page]:
+def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[KeyPage]:
     """List up to `limit` keys that begin with `prefix`, behind the key `after`."""
 
-    def read(response: httpx.Response) -> Page:
+    def read(response: httpx.Response) -> KeyPage:
         found = fields(response)["state"]["data"]
         changes = tuple(change(key, told) for key, told in found.items())
         following = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
-        return Page(changes, following, response.headers.get(STALE, ""))
+        return KeyPage(changes, following, response.headers.get(STALE, ""))
 
     return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
 

@@ -11,12 +11,19 @@ import httpx
 
 from gossipnode.client import batches, calls, messages
 from gossipnode.client.address import clients, options
-from gossipnode.client.attempts import AT_ONCE, FAILURES, RETRIES, TIMEOUT, Attempts, meaning
-from gossipnode.client.following import Following, check_stream
-from gossipnode.client.hearing import WAIT, Asking, Hearing, Listening
-from gossipnode.client.nodes import INHERITED, Nodes, PerProcess, Probe
+from gossipnode.client.attempts import (
+    FAILURES,
+    MAX_CONCURRENT,
+    RETRIES,
+    TIMEOUT,
+    Attempts,
+    to_client_error,
+)
+from gossipnode.client.following import Watcher, check_stream
+from gossipnode.client.hearing import WAIT, MessageReader, QueryStream, Subscriber
+from gossipnode.client.nodes import INHERITED, NodeSelector, PerProcess, Probe
 from gossipnode.client.streams import AsyncStream
-from gossipnode.client.subjects import Keys, Members, Subject
+from gossipnode.client.subjects import KeysTarget, MembersTarget, WatchTarget
 from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
 
 T = TypeVar("T")
@@ -40,12 +47,12 @@ class AsyncClient:
 
         nodes = options(url, token, timeout, tls)
         self._http = PerProcess(lambda: clients(httpx.AsyncClient, nodes))
-        self._nodes = Nodes(len(nodes))
+        self._nodes = NodeSelector(len(nodes))
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
         self._retries = retries
         self._startup_timeout = startup_timeout
-        self._turns = PerProcess(lambda: asyncio.Semaphore(AT_ONCE))
+        self._turns = PerProcess(lambda: asyncio.Semaphore(MAX_CONCURRENT))
 
     async def get(self, key: str) -> Entry | None:
         """Read a key; None if it has no value."""
@@ -76,7 +83,7 @@ class AsyncClient:
 
     async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
-        call: calls.Call[calls.Page] | None = calls.page(prefix)
+        call: calls.Call[calls.KeyPage] | None = calls.page(prefix)
         while call is not None:
             page = await self._call(call)
             for entry in page.entries():
@@ -93,7 +100,7 @@ class AsyncClient:
     ) -> int:
         """Delete all keys that begin with `prefix`, batch by batch; return their number."""
         count = 0
-        call: calls.Call[calls.Page] | None = calls.page(batches.checked_prefix(prefix))
+        call: calls.Call[calls.KeyPage] | None = calls.page(batches.checked_prefix(prefix))
         while call is not None:
             page = await self._call(call)
             writes = [Write(entry.key, delete=True) for entry in page.entries()]
@@ -124,7 +131,7 @@ class AsyncClient:
                 stream = self._stream(self._nodes, attempts.begin(), export.request(), export.check)
                 async with aclosing(stream) as parts:
                     await anext(parts)
-                    await self._probe(attempts.second_opinion())
+                    await self._probe(attempts.probes_after_response())
                     if attempts.must_repeat:
                         continue
                     async for received in parts:
@@ -133,8 +140,8 @@ class AsyncClient:
                 export.finish()
             except FAILURES as error:
                 if export.has_begun:
-                    raise meaning(error, is_read=True) from error.__cause__
-                await _sleep(attempts.pause_after(error))
+                    raise to_client_error(error, is_read=True) from error.__cause__
+                await _sleep(attempts.retry_delay(error))
             else:
                 return
 
@@ -179,7 +186,7 @@ class AsyncClient:
         """Return the messages with this prefix, from now on. See `Client.listen`."""
         return await AsyncStream.open(
             self._hear(
-                Listening(
+                Subscriber(
                     prefix,
                     self._urls,
                     self._retries,
@@ -200,7 +207,7 @@ class AsyncClient:
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
         await self._probe(attempts.probes())
         async with self._turns.get():
-            return await AsyncStream.open(self._hear(Asking(topic, value, to, wait, attempts)))
+            return await AsyncStream.open(self._hear(QueryStream(topic, value, to, wait, attempts)))
 
     async def health(self) -> Health:
         """Return the health of the node."""
@@ -218,7 +225,7 @@ class AsyncClient:
 
         With `current` it begins with the current values. See `Client.watch`.
         """
-        keys = Keys(prefix, current=current, exact=exact)
+        keys = KeysTarget(prefix, current=current, exact=exact)
         return self._follow(self._following(keys, on_synced=on_synced))
 
     def watch_members(
@@ -228,14 +235,14 @@ class AsyncClient:
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(self._following(Members(current=current), on_synced=on_synced))
+        return self._follow(self._following(MembersTarget(current=current), on_synced=on_synced))
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
 
         Raises `WaitTimeout` after `within` seconds.
         """
-        keys = Keys(key, current=True, exact=True)
+        keys = KeysTarget(key, current=True, exact=True)
         following = self._following(keys, within=within)
         async with aclosing(self._follow(following)) as changes:
             while True:
@@ -269,13 +276,13 @@ class AsyncClient:
                     node = attempts.begin()
                     http = self._http.get()[node]
                     response = await http.request(**call.request(), timeout=attempts.timeout)
-                result = call.answered(response)
+                result = call.parse_response(response)
             except FAILURES as error:
-                await _sleep(attempts.pause_after(error))
+                await _sleep(attempts.retry_delay(error))
             else:
                 self._nodes.note_response(node, response)
                 attempts.succeed()
-                await self._probe(attempts.second_opinion())
+                await self._probe(attempts.probes_after_response())
                 if not attempts.must_repeat:
                     return result
 
@@ -288,7 +295,7 @@ class AsyncClient:
 
     async def _stream(
         self,
-        nodes: Nodes,
+        nodes: NodeSelector,
         node: int,
         request: dict[str, Any],
         check: Callable[[httpx.Response], None],
@@ -319,7 +326,7 @@ class AsyncClient:
             else:
                 INHERITED.append(parts)
 
-    async def _hear(self, hearing: Hearing[T]) -> AsyncGenerator[T | None, None]:
+    async def _hear(self, hearing: MessageReader[T]) -> AsyncGenerator[T | None, None]:
         while True:
             broken: Exception | None = None
             try:
@@ -332,14 +339,14 @@ class AsyncClient:
                         if hearing.is_over:
                             return
                         await self._probe(hearing.probes())
-                        if hearing.is_due():
+                        if hearing.should_reconnect():
                             break
             except FAILURES as error:
                 broken = error
-            await _sleep(hearing.pause_after(broken))
+            await _sleep(hearing.retry_delay(broken))
 
-    def _following(self, subject: Subject[T], **options: Any) -> Following[T]:
-        return Following(
+    def _following(self, subject: WatchTarget[T], **options: Any) -> Watcher[T]:
+        return Watcher(
             subject,
             self._nodes,
             retries=self._retries,
@@ -347,7 +354,7 @@ class AsyncClient:
             **options,
         )
 
-    async def _follow(self, following: Following[T]) -> AsyncGenerator[T, None]:
+    async def _follow(self, following: Watcher[T]) -> AsyncGenerator[T, None]:
         while True:
             broken: Exception | None = None
             try:
@@ -365,11 +372,11 @@ class AsyncClient:
                             for news in following.take(read):
                                 yield news
                         await self._probe(following.probes())
-                        if following.is_due():
+                        if following.should_reconnect():
                             break
             except FAILURES as error:
                 broken = error
-            await _sleep(following.pause_after(broken))
+            await _sleep(following.retry_delay(broken))
 
 
 async def _sleep(seconds: float) -> None:

@@ -12,7 +12,7 @@ COMMENT: Final = ":"
 """The kind of event that stands for a heartbeat. Its `mark` is the word of `Gossip-Stale`."""
 
 
-class Event(NamedTuple):
+class ServerSentEvent(NamedTuple):
     """One event from a node."""
 
     kind: str
@@ -27,7 +27,7 @@ class EventReader:
         self._rest = b""
         self._fields: dict[bytes, bytes] = {}
 
-    def read(self, received: bytes) -> Iterator[Event]:
+    def read(self, received: bytes) -> Iterator[ServerSentEvent]:
         """Yield the events that are complete by now. Raises `UnexpectedAnswer`."""
         *lines, self._rest = (self._rest + received).split(b"\n")
         if len(self._rest) > LONGEST:
@@ -40,16 +40,18 @@ class EventReader:
             elif event := self._finished():
                 yield event
 
-    def _finished(self) -> Event | None:
+    def _finished(self) -> ServerSentEvent | None:
         found, self._fields = self._fields, {}
         if b"data" not in found:
             if b"" not in found:
                 return None
-            return Event(COMMENT, {"mark": found[b""].strip().decode(errors="replace")}, None)
+            return ServerSentEvent(
+                COMMENT, {"mark": found[b""].strip().decode(errors="replace")}, None
+            )
         event_id = found.get(b"id")
         try:
             data = json.loads(found[b"data"])
             kind = found.get(b"event", b"message").decode()
-            return Event(kind, data, None if event_id is None else event_id.decode())
+            return ServerSentEvent(kind, data, None if event_id is None else event_id.decode())
         except ValueError as error:
             raise UnexpectedAnswer("the node sends an event that cannot be read") from error

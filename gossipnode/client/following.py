@@ -2,7 +2,7 @@
 
 The client sends `request` to `node`, passes what it receives to `receive`, makes each call in
 `to_read`, and passes the answer to `take`. Then it sends the `probes`, and ends the connection if
-that `is_due`. Between two connections it waits for `pause_after`.
+that `should_reconnect`. Between two connections it waits for `retry_delay`.
 
 The state is read after the stream of events has begun, and at the same node, so that no change is
 missed in between. If it fits on one page, it is read again while the stream is silent: the process
@@ -27,23 +27,23 @@ from gossipnode.client.attempts import (
     TIMEOUT,
     Attempts,
     Startup,
-    is_passing,
-    meaning,
-    of_all,
-    pause,
+    backoff,
+    combine_errors,
+    is_transient,
+    to_client_error,
 )
 from gossipnode.client.calls import Call
 from gossipnode.client.errors import ClientError, Unavailable, UnexpectedAnswer, WaitTimeout
 from gossipnode.client.events import COMMENT, EventReader
-from gossipnode.client.nodes import Nodes, Probe
-from gossipnode.client.subjects import Subject
+from gossipnode.client.nodes import NodeSelector, Probe
+from gossipnode.client.subjects import WatchTarget
 
-SILENCE: Final = 40.0
+IDLE_TIMEOUT: Final = 40.0
 """Seconds without a byte after which a connection is closed: a node sends something every 15."""
 HEARTBEAT: Final = 2
 """Seconds between the heartbeats that a watch of several nodes asks for."""
 SHORT_SILENCE: Final = HEARTBEAT + 1.0
-"""`SILENCE` for a watch of several nodes."""
+"""`IDLE_TIMEOUT` for a watch of several nodes."""
 READ_AGAIN: Final = 15.0
 """Seconds between two readings in silence, however frequent the heartbeats are. Twice as many
 for a state of several pages."""
@@ -59,7 +59,7 @@ T = TypeVar("T")
 _log = logging.getLogger("gossipnode.client")
 
 
-class Backlog:
+class BacklogEstimator:
     """Tells from the time that a client waits for a stream whether parts are waiting for it."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -89,13 +89,13 @@ class Backlog:
             self._empty_at, self._waited = now, 0.0
 
 
-class Following(Generic[T]):
+class Watcher(Generic[T]):
     """Follows a subject at one node after the other."""
 
     def __init__(
         self,
-        subject: Subject[T],
-        nodes: Nodes,
+        subject: WatchTarget[T],
+        nodes: NodeSelector,
         *,
         retries: int,
         within: float | None = None,
@@ -114,8 +114,8 @@ class Following(Generic[T]):
         self._end = math.inf if within is None else self._clock() + within
         self._startup = Startup(startup_timeout, self._clock)
         self._events = EventReader()
-        self._backlog = Backlog(self._clock)
-        self._silence = SILENCE
+        self._backlog = BacklogEstimator(self._clock)
+        self._silence = IDLE_TIMEOUT
         self._failed = 0
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
         self._begun = self._greeted = self._complete = False
@@ -138,7 +138,7 @@ class Following(Generic[T]):
         resumes = self._complete and self.to_read is None and self._last_id is not None
         self._events, self._greeted, self._complete = EventReader(), False, resumes
         self._subject.to_read, self._reading_node = None, self.node
-        longest = SHORT_SILENCE if self._has_others else SILENCE
+        longest = SHORT_SILENCE if self._has_others else IDLE_TIMEOUT
         self._silence = max(min(longest, self._left()), LATE)
         self._has_heartbeats = self._wants_heartbeats
         heartbeat = {"heartbeat": str(HEARTBEAT)} if self._has_heartbeats else {}
@@ -175,7 +175,7 @@ class Following(Generic[T]):
                 is_silent = self._complete = False
             else:
                 is_silent = False
-                if (news := self._subject.hear(event)) is not None:
+                if (news := self._subject.on_event(event)) is not None:
                     yield news
         if self._greeted and self._complete:
             self._plan_reading(is_silent=is_silent)
@@ -212,13 +212,13 @@ class Following(Generic[T]):
             self._move_to = other
         self._backlog.begin_waiting()
 
-    def is_due(self) -> bool:
+    def should_reconnect(self) -> bool:
         """Whether to connect again: to move, for heartbeats, or to keep the time limit."""
         if self._move_to is not None or (self._wants_heartbeats and not self._has_heartbeats):
             return True
         return self._greeted and self._silence > self._left() + LATE
 
-    def pause_after(self, error: Exception | None) -> float:
+    def retry_delay(self, error: Exception | None) -> float:
         """Return the seconds to wait before the next connection. Raises `ClientError`."""
         left = self._left()
         is_over = left < 0.01
@@ -234,11 +234,13 @@ class Following(Generic[T]):
             self._subject.to_read = None
             return 0.0
         if self._greeted and error is None:
-            return 0.0 if self.is_due() else pause(1)
+            return 0.0 if self.should_reconnect() else backoff(1)
         if self._greeted and self._has_others and isinstance(error, httpx.ReadTimeout):
             return 0.0
-        meant = meaning(error or Unavailable("the node ends the stream at once"), is_read=True)
-        if not is_passing(meant):
+        meant = to_client_error(
+            error or Unavailable("the node ends the stream at once"), is_read=True
+        )
+        if not is_transient(meant):
             raise meant
         return min(self._fail(meant, is_over=is_over), max(left, 0.0))
 
@@ -252,7 +254,7 @@ class Following(Generic[T]):
         self._errors.append(error)
         rounds, into_round = divmod(self._failed, self.nodes.count)
         if is_over and not into_round:
-            raise of_all(self._errors)
+            raise combine_errors(self._errors)
         # A time limit also covers waiting for a node to start.
         patient = self._begun or self._end < math.inf
         if patient and self._failed == 1:
@@ -260,8 +262,8 @@ class Following(Generic[T]):
         if into_round:
             return 0.0
         if patient or rounds <= self._retries:
-            return pause(rounds)
-        return self._startup.pause_after(of_all(self._errors))
+            return backoff(rounds)
+        return self._startup.retry_delay(combine_errors(self._errors))
 
     def _greet(self, hello: dict[str, Any]) -> None:
         if not self._begun:
@@ -293,7 +295,7 @@ class Following(Generic[T]):
         return self._end - self._clock()
 
 
-def log_move(node: int, other: int, nodes: Nodes) -> None:
+def log_move(node: int, other: int, nodes: NodeSelector) -> None:
     """Say why a stream moves."""
     if nodes.has_marked(node):
         _log.warning("the node of URL %d is in doubt; moving to URL %d", node + 1, other + 1)

@@ -1,12 +1,12 @@
 """Streams of messages: a listener, and the replies to a query. No I/O.
 
 The client sends `request` to the node that `begin` names, and passes what it receives to `receive`
-until `is_over`. If the connection ends before that, it waits for `pause_after` and begins again.
+until `is_over`. If the connection ends before that, it waits for `retry_delay` and begins again.
 
 Nodes keep no messages. So a listener cannot resume, and reports a gap instead. A query that may
 have been sent is never sent again.
 
-After each part the client sends the `probes`, and ends the connection if that `is_due`. A listener
+After each part the client sends the `probes`, and ends the connection if that `should_reconnect`. A listener
 moves of its own will only when it has no backlog, and delivers its last part once it is connected
 again. So it misses only what comes while it connects, however slow its caller is.
 """
@@ -22,12 +22,12 @@ from typing import Any, Final, Generic, TypeVar
 import httpx
 
 from gossipnode.client import messages
-from gossipnode.client.attempts import Attempts, Startup, meaning, pause
+from gossipnode.client.attempts import Attempts, Startup, backoff, to_client_error
 from gossipnode.client.calls import FIRST
 from gossipnode.client.errors import AnswerLost, Unavailable, UnexpectedAnswer
-from gossipnode.client.events import COMMENT, Event, EventReader
-from gossipnode.client.following import HEARTBEAT, SILENCE, Backlog, log_move
-from gossipnode.client.nodes import Nodes, Probe
+from gossipnode.client.events import COMMENT, EventReader, ServerSentEvent
+from gossipnode.client.following import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
+from gossipnode.client.nodes import NodeSelector, Probe
 from gossipnode.client.values import Gap, Message
 
 WAIT: Final = 5.0
@@ -43,7 +43,7 @@ T_co = TypeVar("T_co", covariant=True)
 _log = logging.getLogger("gossipnode.client")
 
 
-class Hearing(ABC, Generic[T_co]):
+class MessageReader(ABC, Generic[T_co]):
     """Finds the items of a stream in the bytes of its connections."""
 
     def __init__(self, attempts: Attempts) -> None:
@@ -68,19 +68,19 @@ class Hearing(ABC, Generic[T_co]):
         """Yield the items in these bytes. The stream begins with one None, once it is open."""
 
     @abstractmethod
-    def pause_after(self, error: Exception | None) -> float:
+    def retry_delay(self, error: Exception | None) -> float:
         """Return the seconds to wait before the next connection. Raises `ClientError`."""
 
     def probes(self) -> Iterator[Probe]:
         """Yield the probes to send after a part of the stream."""
         return iter(())
 
-    def is_due(self) -> bool:
+    def should_reconnect(self) -> bool:
         """Whether to close this connection, in order to move."""
         return False
 
 
-class Listening(Hearing[Message | Gap]):
+class Subscriber(MessageReader[Message | Gap]):
     """Listens at the first URL, or at another while that fails or is in doubt."""
 
     def __init__(
@@ -95,7 +95,7 @@ class Listening(Hearing[Message | Gap]):
         wall_clock: Callable[[], float] = time.time,
     ) -> None:
         # Not the nodes of the client: the first URL has the tags, so it gets the queries.
-        nodes, startup = Nodes(len(urls), clock), Startup(startup_timeout, clock)
+        nodes, startup = NodeSelector(len(urls), clock), Startup(startup_timeout, clock)
         super().__init__(Attempts(nodes, retries, timeout, is_read=True, startup=startup))
         self._prefix = prefix
         self._urls = urls
@@ -103,7 +103,7 @@ class Listening(Hearing[Message | Gap]):
         self._timeout = timeout
         self._wall_clock = wall_clock
         self._is_connected = False
-        self._backlog = Backlog(clock)
+        self._backlog = BacklogEstimator(clock)
         self._move_to: int | None = None
         self._is_due = False
         self._held: list[Message | Gap | None] = []
@@ -116,7 +116,7 @@ class Listening(Hearing[Message | Gap]):
     def request(self) -> dict[str, Any]:
         has_others = self.nodes.count > 1
         heartbeat = {"heartbeat": str(HEARTBEAT)} if has_others else {}
-        silence = SHORT_SILENCE if has_others else SILENCE
+        silence = SHORT_SILENCE if has_others else IDLE_TIMEOUT
         return {
             "method": "GET",
             "url": messages.PATH,
@@ -150,7 +150,7 @@ class Listening(Hearing[Message | Gap]):
             self._is_due = self._move_to is not None and not self._is_connected
             self._backlog.begin_waiting()
 
-    def is_due(self) -> bool:
+    def should_reconnect(self) -> bool:
         return self._is_due
 
     def _items(self, received: bytes) -> Iterator[Message | Gap | None]:
@@ -201,7 +201,7 @@ class Listening(Hearing[Message | Gap]):
             del self._last[next(iter(self._last))]
         return True
 
-    def pause_after(self, error: Exception | None) -> float:
+    def retry_delay(self, error: Exception | None) -> float:
         move_to, self._move_to, self._is_due = self._move_to, None, False
         if move_to is not None:
             log_move(self._node, move_to, self.nodes)
@@ -210,12 +210,12 @@ class Listening(Hearing[Message | Gap]):
             return 0.0
         error = error or Unavailable("the node ends the stream")
         if not self._is_connected or isinstance(error, UnexpectedAnswer):
-            return self._attempts.pause_after(error)
-        _log.warning("%s; listening again", meaning(error, is_read=True))
+            return self._attempts.retry_delay(error)
+        _log.warning("%s; listening again", to_client_error(error, is_read=True))
         self._restart()
         if isinstance(error, httpx.ReadTimeout):
             self.nodes.avoid(self._node)
-        return pause(1)
+        return backoff(1)
 
     def _restart(self) -> None:
         """Begin a round over all nodes. Once the caller has the stream, the rounds have no end."""
@@ -225,7 +225,7 @@ class Listening(Hearing[Message | Gap]):
         self.nodes.prefer(FIRST)
 
 
-class Asking(Hearing[Message]):
+class QueryStream(MessageReader[Message]):
     """Sends a query, and takes replies until the node says that the time is over."""
 
     def __init__(
@@ -254,16 +254,16 @@ class Asking(Hearing[Message]):
                     raise Unavailable(_reason(event))
                 self.is_over = True
 
-    def pause_after(self, error: Exception | None) -> float:
+    def retry_delay(self, error: Exception | None) -> float:
         if self._is_open or error is None:
-            cause = meaning(error, is_read=True) if error else "the node ends the stream"
+            cause = to_client_error(error, is_read=True) if error else "the node ends the stream"
             lost = AnswerLost(f"{cause}: the query was sent, and replies may be missing")
             lost.__cause__ = error
             error = lost
-        return self._attempts.pause_after(error)
+        return self._attempts.retry_delay(error)
 
 
-def _message(event: Event, via: str = "", offset: float | None = None) -> Message:
+def _message(event: ServerSentEvent, via: str = "", offset: float | None = None) -> Message:
     """`offset`: seconds by which our clock is ahead of the node's, if that is known."""
     told = event.data
     try:
@@ -274,5 +274,5 @@ def _message(event: Event, via: str = "", offset: float | None = None) -> Messag
         raise UnexpectedAnswer("the node sends a message in a form that is not known") from error
 
 
-def _reason(end: Event) -> str:
+def _reason(end: ServerSentEvent) -> str:
     return str(end.data.get("message") or f"the node ends the stream: {end.data.get('reason')}")

@@ -39,7 +39,7 @@ class _Seen(NamedTuple):
     """One bit for each URL."""
 
 
-class Known:
+class SeenVersions:
     """The last version of each key, and the nodes that show an older one."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -86,7 +86,7 @@ class Known:
         """Note a listing without a mark."""
         self._unmarked_since.setdefault(node, self._clock())
 
-    def hear(self, change: Change) -> bool:
+    def on_event(self, change: Change) -> bool:
         """Remember the change in an event; return whether to report it."""
         was_silent = change.key in self._silent
         # The first reading may be ahead of the events of its own node, which are still news.

@@ -65,7 +65,7 @@ class _Condition:
         self.sound_since = math.inf
 
 
-class Nodes:
+class NodeSelector:
     """Chooses among the nodes of a client, which are numbered in the order of their URLs.
 
     Threads need no lock: if two of them disagree, a request begins at another node.
@@ -183,7 +183,7 @@ class Nodes:
 class Probe:
     """Asks whether a node is sound."""
 
-    nodes: Nodes
+    nodes: NodeSelector
     node: int
 
     def request(self) -> dict[str, Any]:

@@ -6,15 +6,15 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from typing import Any, Generic, TypeVar
 
-from gossipnode.client.calls import PAGE, Call, Page, Roster, change, checked_key, page, roster
-from gossipnode.client.events import Event
-from gossipnode.client.known import Known
+from gossipnode.client.calls import PAGE, Call, KeyPage, Roster, change, checked_key, page, roster
+from gossipnode.client.events import ServerSentEvent
+from gossipnode.client.known import SeenVersions
 from gossipnode.client.values import Change, Member
 
 T = TypeVar("T")
 
 
-class Subject(ABC, Generic[T]):
+class WatchTarget(ABC, Generic[T]):
     """Finds what to report in the events of a node, and in readings of its present state."""
 
     def __init__(self, name: str, query: dict[str, str]) -> None:
@@ -51,11 +51,11 @@ class Subject(ABC, Generic[T]):
         """Yield the news in the answer to `to_read`, and set that to the next call or None."""
 
     @abstractmethod
-    def hear(self, event: Event) -> T | None:
+    def on_event(self, event: ServerSentEvent) -> T | None:
         """Return the news in an event, if any."""
 
 
-class Keys(Subject[Change]):
+class KeysTarget(WatchTarget[Change]):
     """The keys with a prefix, or with `exact` only the key of that name."""
 
     def __init__(
@@ -72,7 +72,7 @@ class Keys(Subject[Change]):
         super().__init__(prefix, query | {"key": checked_key(prefix)} if exact else query)
         self._tells = current
         self._exact = exact
-        self._known = Known(clock)
+        self._known = SeenVersions(clock)
         self._reading_node = 0
 
     @property
@@ -93,7 +93,7 @@ class Keys(Subject[Change]):
         self._reading_node, self.is_small = node, True
         self.to_read = page(self.name, limit=1 if self._exact else PAGE)
 
-    def take(self, read: Page) -> Iterator[Change]:
+    def take(self, read: KeyPage) -> Iterator[Change]:
         (self._known.distrust if read.stale else self._known.trust)(self._reading_node)
         for each in read.changes:
             if self._concerns(each.key) and self._known.read(each, tells=self._tells):
@@ -106,17 +106,17 @@ class Keys(Subject[Change]):
             # From now on, every difference is a change.
             self._tells = True
 
-    def hear(self, event: Event) -> Change | None:
+    def on_event(self, event: ServerSentEvent) -> Change | None:
         if event.kind not in {"data_set", "data_deleted"} or not self._concerns(event.data["key"]):
             return None
         told = change(event.data["key"], event.data)
-        return told if self._known.hear(told) else None
+        return told if self._known.on_event(told) else None
 
     def _concerns(self, key: str) -> bool:
         return key == self.name or not self._exact
 
 
-class Members(Subject[Member]):
+class MembersTarget(WatchTarget[Member]):
     """The status and tags of each member. An event only names a member, so it starts a reading."""
 
     def __init__(self, *, current: bool) -> None:
@@ -149,6 +149,6 @@ class Members(Subject[Member]):
                 yield replace(self._known.pop(node_id), status="removed")
         self.to_read, self._tells, self._last_source = None, True, self._source
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: ServerSentEvent) -> None:
         if event.kind.startswith("peer_"):
             self.to_read = roster()

@@ -18,7 +18,7 @@ from gossip import services
 from gossip.admin import search
 from gossip.admin.entry_form import EntryForm
 from gossip.admin.logins import ATTEMPTS, FailedLogins
-from gossip.admin.paging import MOST, IndexedChangeList
+from gossip.admin.paging import MAX_ROWS, IndexedChangeList
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.models import EntryRow, NodeRow
@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.urls("gossip.admin.urls")]
 
 LIST = "/admin/gossip/entryrow/"
 ROWS = 1_300
-"""More than `MOST`."""
+"""More than `MAX_ROWS`."""
 
 
 @pytest.fixture(autouse=True)
@@ -80,8 +80,8 @@ def test_a_list_takes_few_queries_and_none_reads_the_whole_table(
 
 def test_a_list_ends_at_its_maximum_of_entries(client: Client) -> None:
     page, queries = listed(client)
-    assert f"{MOST} entries" in page
-    assert f"LIMIT {MOST}" in " ".join(queries)
+    assert f"{MAX_ROWS} entries" in page
+    assert f"LIMIT {MAX_ROWS}" in " ".join(queries)
     assert client.get(LIST + "?p=11").status_code == 302
 
 

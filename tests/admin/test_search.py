@@ -22,7 +22,7 @@ def store(keys: list[str]) -> None:
 def test_a_prefix_finds_its_keys_in_every_case() -> None:
     store(KEYS)
     for prefix in (*LETTERS, "SS", "sss", "sst", "ßt", "ΣΣ", "i\u0307i", "x", ""):
-        found = search.first_keys(None, search.spellings(prefix), "", 999, descending=False)
+        found = search.first_keys(None, search.case_variants(prefix), "", 999, descending=False)
         assert found == [key for key in KEYS if key.casefold().startswith(prefix.casefold())]
 
 
@@ -34,7 +34,7 @@ def test_a_filter_finds_the_same_keys_with_the_index_and_without(
     monkeypatch.setattr(search, "FEW", few)
     store(KEYS)
     rows = EntryRow.objects.filter(version=1)
-    found = search.first_keys(rows, search.spellings("s"), "Sß", 20, descending=descending)
+    found = search.first_keys(rows, search.case_variants("s"), "Sß", 20, descending=descending)
     wanted = [key for key in KEYS[::2] if key.casefold().startswith("s") and key > "Sß"]
     assert found == sorted(wanted, reverse=descending)[:20]
 

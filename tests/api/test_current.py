@@ -13,7 +13,7 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP, Unavailable
 from gossip.runtime.watch import QUEUED, ChangeKind
-from gossipnode.client.events import Event, EventReader
+from gossipnode.client.events import EventReader, ServerSentEvent
 from tests.api.test_events import ALL, browsing, heard
 from tests.support.fake_port import FakePort
 from tests.support.runtime import until
@@ -25,7 +25,7 @@ class Follower:
     def __init__(self, pieces: AsyncIterator[bytes]) -> None:
         self._pieces = pieces
         self._reader = EventReader()
-        self.events: list[Event] = []
+        self.events: list[ServerSentEvent] = []
         self.values: dict[str, Any] = {}
         self.last = ""
 
@@ -38,7 +38,7 @@ class Follower:
             elif event.kind == "data_deleted":
                 self.values.pop(event.data["key"], None)
 
-    async def finish(self) -> Event:
+    async def finish(self) -> ServerSentEvent:
         while self.last not in {"synced", "end"}:
             await self.step()
         return self.events[-1]

@@ -15,7 +15,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
-from gossipnode.client.events import COMMENT, Event, EventReader
+from gossipnode.client.events import COMMENT, EventReader, ServerSentEvent
 from tests.support.asgi import ask, scope
 from tests.support.fake_port import ME, NOW, FakePort
 from tests.support.runtime import until
@@ -23,7 +23,7 @@ from tests.support.runtime import until
 ALL = frozenset(ChangeKind)
 
 
-def parse(text: bytes) -> list[Event]:
+def parse(text: bytes) -> list[ServerSentEvent]:
     """The events of a stream, as our own client reads them."""
     return [event for event in EventReader().read(text) if event.kind != COMMENT]
 
@@ -39,7 +39,7 @@ class Browser:
         self.leaves = asyncio.Event()
 
     @property
-    def events(self) -> list[Event]:
+    def events(self) -> list[ServerSentEvent]:
         return parse(self.body)
 
     async def receive(self) -> dict[str, Any]:
@@ -75,7 +75,7 @@ async def browsing(
             await task
 
 
-async def heard(browser: Browser, count: int) -> list[Event]:
+async def heard(browser: Browser, count: int) -> list[ServerSentEvent]:
     """Wait for so many events after the first, and return them."""
     await until(lambda: browser.body.count(b"\n\n") > count)
     return browser.events[1:]

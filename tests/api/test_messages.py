@@ -8,7 +8,7 @@ from typing import Any
 import httpx
 import pytest
 
-from gossip.core.posts import Gap, Message, Outgoing
+from gossip.core.posts import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
 from tests.api.conftest import Configure
 from tests.api.test_access import password
@@ -32,7 +32,9 @@ async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
         await client.post(PATH, json={"topic": "other", "value": 0})
         answer = await client.post(PATH, json={"topic": "news\n\ndata: x", "value": None})
         assert (answer.status_code, answer.json()) == (202, {"success": True, "sent": 1})
-        port.listeners.deliver([Gap("0xa"), Message("0xa", "new", b"[1]", "0xme", "_reply/1")])
+        port.listeners.deliver(
+            [DeliveryGap("0xa"), DeliveredMessage("0xa", "new", b"[1]", "0xme", "_reply/1")]
+        )
         assert [(event.kind, event.data) for event in await heard(listener, 3)] == [
             ("message", {"from": "0xme", "topic": "news\n\ndata: x", "value": None}),
             ("gap", {"from": "0xa"}),
@@ -47,7 +49,9 @@ async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
 
 async def test_equal_messages_keep_their_positions(port: FakePort) -> None:
     async with browsing(path=PATH.encode()) as listener:
-        port.listeners.deliver([Message("0xa", "t", b"1", position=(7, n, 0)) for n in (1, 2)])
+        port.listeners.deliver(
+            [DeliveredMessage("0xa", "t", b"1", position=(7, n, 0)) for n in (1, 2)]
+        )
         positions = [event.data["position"] for event in await heard(listener, 2)]
     assert positions == [[7, 1, 0], [7, 2, 0]]
 
@@ -58,7 +62,9 @@ async def test_a_query_has_its_deadline_by_the_clock_of_hello(port: FakePort) ->
         now = listener.events[0].data["now"]
         assert abs(now - time.time() * 1000) < 20_000
         deadlines = now + 60_000, now, now + 70_000
-        port.listeners.deliver(Message("0xa", "t", b"1", "", "r", None, at) for at in deadlines)
+        port.listeners.deliver(
+            DeliveredMessage("0xa", "t", b"1", "", "r", None, at) for at in deadlines
+        )
         told = [event.data["deadline"] for event in await heard(listener, 2)]
     assert told == [now + 60_000, now + 70_000]
 
@@ -194,7 +200,7 @@ async def test_a_query_streams_its_replies_until_its_time_is_over(
     await until(lambda: port.sent)
     [query] = port.sent
     assert query == Outgoing("news", b"1", "", query.reply, timeout=300)
-    port.listeners.deliver([Message("0xa", query.reply, b'"yes"', "0xme", "")])
+    port.listeners.deliver([DeliveredMessage("0xa", query.reply, b'"yes"', "0xme", "")])
     answer = await asking
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")
     reply, end = named(answer.content)

@@ -14,7 +14,7 @@ from django.test import override_settings
 from django.urls import URLPattern, URLResolver, get_resolver, path, resolve
 
 from gossip.api.handler import ApiHandler
-from gossip.api.urls import served
+from gossip.api.urls import unnamed_path
 from gossip.api.views.base import NodeView
 from gossip.conf.tokens import tokens_file
 from gossip.core.replica.entries import Entry
@@ -206,7 +206,7 @@ async def bare(_request: HttpRequest) -> HttpResponse:
     return HttpResponse()
 
 
-urlpatterns = [served("silent", Silent), path("bare", bare)]
+urlpatterns = [unnamed_path("silent", Silent), path("bare", bare)]
 
 
 async def test_a_route_that_does_not_say_what_it_needs_is_closed(port: FakePort) -> None:

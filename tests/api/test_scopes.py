@@ -54,8 +54,8 @@ def change(shop: httpx.AsyncClient, file: Path) -> Callable[[str], None]:
 
     def write(text: str) -> None:
         file.write_text(text)
-        followed.look()
-        followed.look()
+        followed.poll()
+        followed.poll()
 
     return write
 

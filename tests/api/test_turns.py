@@ -13,7 +13,7 @@ async def test_other_tasks_run_between_large_requests_and_small_ones_do_not_wait
     order: list[str] = []
 
     async def request(name: str, size: int) -> None:
-        await turns.take(size, SendRefused)
+        await turns.throttle(size, SendRefused)
         order.append(name)
         asyncio.get_running_loop().call_soon(order.append, f"after {name}")
 
@@ -23,10 +23,10 @@ async def test_other_tasks_run_between_large_requests_and_small_ones_do_not_wait
 
 
 async def test_a_request_that_gets_no_turn_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(turns, "PATIENCE", 0)
-    await turns.take(turns.SMALL + 1, SendRefused)
+    monkeypatch.setattr(turns, "THROTTLE_TIMEOUT", 0)
+    await turns.throttle(turns.SMALL + 1, SendRefused)
     with pytest.raises(SendRefused) as refusal:
-        await turns.take(turns.SMALL + 1, SendRefused)
+        await turns.throttle(turns.SMALL + 1, SendRefused)
     assert refusal.value.reason == "overloaded"
 
 
@@ -36,7 +36,7 @@ async def test_a_request_that_gets_no_turn_is_refused(monkeypatch: pytest.Monkey
 async def test_a_large_batch_that_gets_no_turn_writes_nothing(
     client: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, field: str, item: dict[str, int]
 ) -> None:
-    monkeypatch.setattr(turns, "PATIENCE", 0)
+    monkeypatch.setattr(turns, "THROTTLE_TIMEOUT", 0)
 
     async def post(key: str) -> httpx.Response:
         large = {"key": key, "value": "x" * turns.SMALL, **item}

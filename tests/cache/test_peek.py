@@ -99,6 +99,6 @@ async def test_a_hit_in_the_middle_of_a_commit_is_not_certain() -> None:
     certain = []
     node.script = lambda _: certain.append(port.peek("k")[0]) or []
     for event in (Committed(()), StopRequested()):
-        driver.post(event)
+        driver.enqueue(event)
     await driver.run()
     assert certain == [False, True]

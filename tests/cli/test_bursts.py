@@ -8,7 +8,7 @@ from operator import itemgetter
 import pytest
 
 from gossipnode.cli import bursts
-from gossipnode.cli.bursts import Bursts
+from gossipnode.cli.bursts import Debouncer
 from gossipnode.client import Refused
 
 
@@ -17,7 +17,7 @@ def test_a_burst_has_the_last_change_of_each_key_and_an_error_follows_it() -> No
         yield from ("a1", "b1", "a2")
         raise Refused("no more")
 
-    found = Bursts(itemgetter(0), 60).of(changes())
+    found = Debouncer(itemgetter(0), 60).of(changes())
     assert next(found) == ["b1", "a2"]
     with pytest.raises(Refused):
         next(found)
@@ -29,24 +29,24 @@ def test_a_part_of_the_present_values_is_no_burst() -> None:
         raise Refused("no more")
 
     with pytest.raises(Refused):
-        next(Bursts(str, 60, held=True).of(changes()))
+        next(Debouncer(str, 60, held=True).of(changes()))
 
 
 def test_changes_that_never_pause_are_reported_too() -> None:
     seen: list[list[str]] = []
     changes = itertools.takewhile(lambda _: not seen, itertools.repeat("a"))
-    seen.append(next(Bursts(str, 0.05).of(changes)))
+    seen.append(next(Debouncer(str, 0.05).of(changes)))
     assert seen == [["a"]]
 
 
 def test_a_burst_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bursts, "MOST", 2)
-    assert list(Bursts(str, 60).of("abc")) == [["a", "b"], ["c"]]
+    assert list(Debouncer(str, 60).of("abc")) == [["a", "b"], ["c"]]
 
 
 def test_failed_items_come_again_unless_later_ones_replace_them() -> None:
     items: queue.Queue[str] = queue.Queue()
-    gathering = Bursts(itemgetter(0), 0.01, held=True)
+    gathering = Debouncer(itemgetter(0), 0.01, held=True)
     found = gathering.of(iter(items.get, "end"))
     gathering.release(even_empty=True)
     assert next(found) == []

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipnode.cli.codes import Code
+from gossipnode.cli.codes import ExitCode
 from gossipnode.cli.main import application
 from tests.support.asked_node import url
 from tests.support.command import COMMAND, environment
@@ -81,4 +81,4 @@ def test_the_clients_page_lists_every_command() -> None:
 
 
 def test_the_clients_page_lists_every_exit_code() -> None:
-    assert [int(code) for code in first_column("code")] == list(Code)
+    assert [int(code) for code in first_column("code")] == list(ExitCode)

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from gossipnode.cli.codes import Code
+from gossipnode.cli.codes import ExitCode
 from gossipnode.cli.main import main
 from gossipnode.cli.operating import BY_URL, OPERATIONS
 from gossipnode.cli.transfer import FEW
@@ -59,7 +59,7 @@ def test_an_import_names_the_keys_whose_values_change(
     file.write_text(file.read_text().replace('"b"', '"a"'))
     ended = run("import", str(file), "--url", url(node))
     rounded, repeated, _result = ended.errors.splitlines()
-    assert ended.code == Code.DONE
+    assert ended.code == ExitCode.DONE
     assert rounded.endswith(f"rounded, unless you write them as text: 1 key ('{form}/big')")
     assert repeated.endswith(f"only its last value: 1 key ('{form}/twice')")
 
@@ -135,7 +135,7 @@ def test_one_command_brings_a_deleted_prefix_back(
 def test_a_fault_in_the_last_line_leaves_the_node_unchanged(run: Run, node: NodeProcess) -> None:
     good = [{"key": f"fault/{number}", "value": 1} for number in range(1_500)]
     done = run("import", saved(*good, {"key": "fault/x"}), "--url", url(node))
-    assert done.code == Code.FAILED
+    assert done.code == ExitCode.FAILED
     assert "given.json: line 1501 cannot be taken: it has neither `value`" in done.errors
     assert node.client.data("fault/") == {}
 
@@ -153,7 +153,7 @@ def test_a_source_without_keys_is_an_error(
 ) -> None:
     saved({"a": 1})
     done = run("import", *arguments, "--url", url(node))
-    assert (done.code, told in done.errors) == (Code.FAILED, True)
+    assert (done.code, told in done.errors) == (ExitCode.FAILED, True)
 
 
 @contextmanager
@@ -188,18 +188,18 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
 @pytest.mark.parametrize(
     ("failure", "code", "doubt"),
     [
-        (None, Code.UNKNOWN, "; the next 1,000 may have been written"),
-        ((200, b"<html>"), Code.FAILED, "; the next 1,000 may have been written"),
-        ((507, {"success": False, "message": "full"}), Code.REFUSED, ""),
+        (None, ExitCode.UNKNOWN, "; the next 1,000 may have been written"),
+        ((200, b"<html>"), ExitCode.FAILED, "; the next 1,000 may have been written"),
+        ((507, {"success": False, "message": "full"}), ExitCode.REFUSED, ""),
         (
             (504, {"success": False, "message": "made", "copies": 1}),
-            Code.UNCONFIRMED,
+            ExitCode.UNCONFIRMED,
             "; the next 1,000 are written, but with too few copies",
         ),
     ],
 )
 def test_a_node_that_fails_halfway_leaves_an_account_of_what_was_written(
-    run: Run, failure: Any, code: Code, doubt: str
+    run: Run, failure: Any, code: ExitCode, doubt: str
 ) -> None:
     entries = [{"key": f"{number:04}", "value": 1, "version": 1} for number in range(2_500)]
     with failing_node((200, {"success": True, "newer": 1_000}), failure) as (address, bodies):
@@ -230,7 +230,7 @@ def test_an_export_that_breaks_off_leaves_the_old_file(run: Run) -> None:
     cut = b'{"format":"gossipnode-state","release":1}\n{"key":"a","value":1,"version":1}\n'
     with failing_node((200, cut)) as (address, _):
         done = run("export", "out", "--url", address)
-    assert (done.code, Path("out").read_text()) == (Code.UNREACHABLE, "before")
+    assert (done.code, Path("out").read_text()) == (ExitCode.UNREACHABLE, "before")
 
 
 def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_path: Path) -> None:
@@ -277,14 +277,14 @@ def test_no_command_ignores_a_url_or_token(
 ) -> None:
     monkeypatch.setenv("GOSSIP_URL", f"http://127.0.0.1:{free_port()}")
     done = run(*arguments)
-    assert (done.code, done.output) == (Code.USAGE, "")
+    assert (done.code, done.output) == (ExitCode.USAGE, "")
     assert "--url" in done.errors or "--token" in done.errors
 
 
 def test_an_import_refuses_an_empty_prefix(run: Run) -> None:
     nobody = f"http://127.0.0.1:{free_port()}"
     done = run("import", saved({"a": 1}), "--overwrite", "--prefix", "", "--url", nobody)
-    assert done.code == Code.USAGE
+    assert done.code == ExitCode.USAGE
     assert "--prefix: it is empty" in done.errors
 
 
@@ -307,7 +307,7 @@ def test_every_command_that_writes_takes_copies(
             {"key": "copies/k", "value": "new", "version": node.client.set("copies/k", 0) + 1}
         )
     )
-    for copies, code in (("2", Code.UNREACHABLE), ("0", Code.USAGE), ("", Code.USAGE)):
+    for copies, code in (("2", ExitCode.UNREACHABLE), ("0", ExitCode.USAGE), ("", ExitCode.USAGE)):
         done = run(*command, "--url", url(node), "--copies", copies)
         assert (done.code, "copies" in done.errors) == (code, True), done.errors
     assert node.client.data("copies/") == {"copies/k": 0}
@@ -320,10 +320,10 @@ def test_a_delete_by_prefix_that_lacks_copies_says_that_it_has_deleted(run: Run)
     late = {"success": False, "message": "The write is made", "copies": 1}
     with failing_node((200, listed), (504, late)) as (address, bodies):
         done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
-    assert (done.code, len(bodies)) == (Code.UNCONFIRMED, 1)
+    assert (done.code, len(bodies)) == (ExitCode.UNCONFIRMED, 1)
     assert "and 1 with too few copies" in done.errors
 
 
 def test_a_local_import_refuses_copies(run: Run) -> None:
     done = run("import", saved({"a": 1}), "--copies", "2")
-    assert (done.code, "--copies needs --url" in done.errors) == (Code.USAGE, True)
+    assert (done.code, "--copies needs --url" in done.errors) == (ExitCode.USAGE, True)

@@ -13,8 +13,8 @@ from gossipnode.client import (
     UnexpectedAnswer,
     Unreachable,
 )
-from gossipnode.client.attempts import LONGEST_PAUSE, Attempts, pause
-from gossipnode.client.nodes import Nodes
+from gossipnode.client.attempts import LONGEST_PAUSE, Attempts, backoff
+from gossipnode.client.nodes import NodeSelector
 from tests.client.answers import URL
 
 REQUEST = httpx.Request("GET", URL)
@@ -26,24 +26,24 @@ LOST = httpx.ReadTimeout("timed out", request=REQUEST)
 def test_a_read_is_repeated_up_to_the_number_of_retries(
     error: httpx.HTTPError | ClientError,
 ) -> None:
-    attempts = Attempts(Nodes(1), 2, 10.0, is_read=True)
-    assert 0 < attempts.pause_after(error) <= 0.1
-    assert 0.1 <= attempts.pause_after(error) <= 0.2
+    attempts = Attempts(NodeSelector(1), 2, 10.0, is_read=True)
+    assert 0 < attempts.retry_delay(error) <= 0.1
+    assert 0.1 <= attempts.retry_delay(error) <= 0.2
     with pytest.raises(ClientError):
-        attempts.pause_after(error)
+        attempts.retry_delay(error)
 
 
 def test_a_write_is_repeated_only_if_it_was_never_sent() -> None:
-    assert Attempts(Nodes(1), 1, 10.0, is_read=False).pause_after(NEVER_SENT) > 0
+    assert Attempts(NodeSelector(1), 1, 10.0, is_read=False).retry_delay(NEVER_SENT) > 0
     for error in (LOST, Unavailable("later")):
         with pytest.raises((AnswerLost, Unavailable)):
-            Attempts(Nodes(1), 1, 10.0, is_read=False).pause_after(error)
+            Attempts(NodeSelector(1), 1, 10.0, is_read=False).retry_delay(error)
 
 
 @pytest.mark.parametrize("error", [Refused(""), ConditionFailed(""), BadRequest("")])
 def test_a_request_with_a_permanent_error_is_not_repeated(error: ClientError) -> None:
     with pytest.raises(type(error)) as raised:
-        Attempts(Nodes(1), 5, 10.0, is_read=True).pause_after(error)
+        Attempts(NodeSelector(1), 5, 10.0, is_read=True).retry_delay(error)
     assert raised.value is error
 
 
@@ -60,9 +60,9 @@ def test_a_transport_error_becomes_an_exception_that_says_what_happened(
     error: httpx.HTTPError, meant: type[ClientError], text: str
 ) -> None:
     with pytest.raises(meant, match=text) as raised:
-        Attempts(Nodes(1), 0, 10.0, is_read=False).pause_after(error)
+        Attempts(NodeSelector(1), 0, 10.0, is_read=False).retry_delay(error)
     assert raised.value.__cause__ is error
 
 
 def test_the_pause_between_attempts_is_bounded() -> None:
-    assert pause(1_000_000) <= LONGEST_PAUSE
+    assert backoff(1_000_000) <= LONGEST_PAUSE

@@ -101,11 +101,11 @@ def test_an_unknown_member_cannot_be_forgotten(client: Client) -> None:
 def test_an_older_node_is_named_as_the_cause() -> None:
     unknown = refused(404, "Cannot POST /gossip/batch", "POST")
     batch = batches.batch([Write("a", 1)])
-    for read in (batch.answered, calls.forget("a").answered, batches.Export("").check):
+    for read in (batch.parse_response, calls.forget("a").parse_response, batches.Export("").check):
         with pytest.raises(Unsupported, match="too old"):
             read(unknown)
     with pytest.raises(BadRequest, match="too old"):
-        batch.answered(refused(413, "The body is too large", "POST"))
+        batch.parse_response(refused(413, "The body is too large", "POST"))
 
 
 def test_a_part_of_an_export_or_another_page_is_no_export() -> None:
@@ -152,5 +152,5 @@ def test_the_warnings_of_a_node_are_logged(
 def test_a_write_that_lacks_copies_has_its_warnings_too(caplog: pytest.LogCaptureFixture) -> None:
     body = {"success": False, "error": "Late", "copies": 1, "warnings": [{"message": "Rounded"}]}
     with pytest.raises(Unconfirmed):
-        batches.batch([Write("k", 2**60)], 2).answered(answer(504, body, "POST"))
+        batches.batch([Write("k", 2**60)], 2).parse_response(answer(504, body, "POST"))
     assert caplog.messages == ["Rounded"]

@@ -3,18 +3,18 @@
 import pytest
 
 from gossipnode.client import UnexpectedAnswer
-from gossipnode.client.events import COMMENT, LONGEST, Event, EventReader
+from gossipnode.client.events import COMMENT, LONGEST, EventReader, ServerSentEvent
 
 STREAM = (
     b'retry: 3000\n:\n\nid: a-1\nevent: hello\ndata: {"resumed":false}\n\n: worker\n\n'
     b'id: a-2\r\nevent: data_set\r\ndata: {"key":"\xc3\xbc"}\r\n\r\nevent: end\ndata: {}\n\ndata: {'
 )
 EVENTS = [
-    Event(COMMENT, {"mark": ""}, None),
-    Event("hello", {"resumed": False}, "a-1"),
-    Event(COMMENT, {"mark": "worker"}, None),
-    Event("data_set", {"key": "ü"}, "a-2"),
-    Event("end", {}, None),
+    ServerSentEvent(COMMENT, {"mark": ""}, None),
+    ServerSentEvent("hello", {"resumed": False}, "a-1"),
+    ServerSentEvent(COMMENT, {"mark": "worker"}, None),
+    ServerSentEvent("data_set", {"key": "ü"}, "a-2"),
+    ServerSentEvent("end", {}, None),
 ]
 
 

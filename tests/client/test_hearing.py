@@ -6,8 +6,8 @@ import pytest
 
 from gossipnode.client import AnswerLost, Congested, Gap, Message, Unsupported, calls, messages
 from gossipnode.client.attempts import Attempts
-from gossipnode.client.hearing import Asking, Listening
-from gossipnode.client.nodes import Nodes
+from gossipnode.client.hearing import QueryStream, Subscriber
+from gossipnode.client.nodes import NodeSelector
 from tests.client.answers import answer, refused
 from tests.client.test_following import event
 from tests.client.virtual import Clock, respond
@@ -17,42 +17,44 @@ SLOW = b'event: end\ndata: {"reason":"slow","message":"Too slow"}\n\n'
 
 
 def test_a_congested_node_is_asked_again_after_its_time_and_never_left() -> None:
-    attempts = Attempts(Nodes(2), 2, 10.0, is_read=False)
+    attempts = Attempts(NodeSelector(2), 2, 10.0, is_read=False)
     with pytest.raises(Congested) as refusal:
-        messages.send("t", 1, None).answered(answer(429, {}, "POST", **{"Retry-After": "3"}))
+        messages.send("t", 1, None).parse_response(answer(429, {}, "POST", **{"Retry-After": "3"}))
     for _ in range(2):
-        assert (attempts.begin(), attempts.pause_after(refusal.value)) == (0, 3.0)
+        assert (attempts.begin(), attempts.retry_delay(refusal.value)) == (0, 3.0)
     with pytest.raises(Congested):
-        attempts.pause_after(refusal.value)
+        attempts.retry_delay(refusal.value)
 
 
 def test_an_older_node_is_not_taken_for_one_without_the_member_or_the_tag() -> None:
     for call in (messages.send("t", 1, "id"), calls.untag("role"), calls.tags()):
         with pytest.raises(Unsupported):
-            call.answered(refused(404, "Cannot POST /gossip/messages"))
+            call.parse_response(refused(404, "Cannot POST /gossip/messages"))
     with pytest.raises(Unsupported):
-        calls.members("active", "role").answered(answer(200, {"success": True, "peers": [{}]}))
+        calls.members("active", "role").parse_response(
+            answer(200, {"success": True, "peers": [{}]})
+        )
 
 
 def test_a_slow_listener_returns_to_its_node_and_reports_a_gap() -> None:
-    listening = Listening("", ["http://a", "http://b"], 0, 10.0)
+    listening = Subscriber("", ["http://a", "http://b"], 0, 10.0)
     assert listening.begin() == 0
     gap = b'event: gap\ndata: {"from":"b"}\n\n'
     assert list(listening.receive(HELLO + gap)) == [None, Gap("b")]
     with pytest.raises(Exception, match="Too slow") as ended:
         list(listening.receive(SLOW))
-    listening.pause_after(ended.value)
+    listening.retry_delay(ended.value)
     assert listening.begin() == 0
     assert list(listening.receive(HELLO)) == [Gap()]
 
 
 def test_a_query_that_the_node_cuts_short_is_not_sent_again() -> None:
-    asking = Asking("t", 1, None, 5.0, Attempts(Nodes(2), 2, 10.0, is_read=False))
+    asking = QueryStream("t", 1, None, 5.0, Attempts(NodeSelector(2), 2, 10.0, is_read=False))
     asking.begin()
     with pytest.raises(Exception, match="Too slow") as ended:
         list(asking.receive(SLOW))
     with pytest.raises(AnswerLost):
-        asking.pause_after(ended.value)
+        asking.retry_delay(ended.value)
 
 
 def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> None:
@@ -66,7 +68,7 @@ def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> Non
         _, *new = listening.receive(HELLO + text.encode())
         return [tuple(each.value) for each in new if isinstance(each, Message)]
 
-    listening = Listening("", ["http://a", "http://b"], 0, 10.0)
+    listening = Subscriber("", ["http://a", "http://b"], 0, 10.0)
     assert heard((7, 1, 0), (7, 2, 0)) == [(7, 1, 0), (7, 2, 0)]
     assert heard((7, 1, 0), (7, 2, 0), (7, 2, 1), (9, 1, 0)) == [(7, 2, 1), (9, 1, 0)]
 
@@ -79,7 +81,7 @@ class Listener:
         self.step = 0.0
         """Seconds by which the wall clock has been set."""
         urls = ["http://a", "http://b"]
-        self.listening = Listening("", urls, 0, 10.0, clock=self.clock, wall_clock=self.wall_clock)
+        self.listening = Subscriber("", urls, 0, 10.0, clock=self.clock, wall_clock=self.wall_clock)
         self.listening.begin()
         assert self.receive(hello) == [None]
 
@@ -111,11 +113,11 @@ def test_a_listener_that_moves_delivers_its_backlog_and_nothing_twice() -> None:
     listener = Listener()
     listener.receive(b": minority\n\n")
     assert listener.receive(numbered(1, 2), busy=1) == [1, 2]
-    assert not listener.listening.is_due()
+    assert not listener.listening.should_reconnect()
     # The caller gets this one later, so that no message is lost while it works on it.
     assert listener.receive(numbered(3), after=1) == []
-    assert listener.listening.is_due()
-    assert (listener.listening.pause_after(None), listener.listening.begin()) == (0, 1)
+    assert listener.listening.should_reconnect()
+    assert (listener.listening.retry_delay(None), listener.listening.begin()) == (0, 1)
     assert listener.receive(HELLO + numbered(2, 3, 4)) == [3, Gap(), 4]
 
 
@@ -142,4 +144,4 @@ def test_no_live_query_is_skipped_after_a_clock_was_set(
     for n in range(1, 200):
         query = message(n, deadline=(5_000 + at_node + n * pause + 5) * 1000)
         assert listener.receive(query, after=pause) == [n]
-    assert not listener.listening.is_due()
+    assert not listener.listening.should_reconnect()

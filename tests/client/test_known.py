@@ -5,10 +5,10 @@ from collections.abc import Mapping
 import pytest
 
 from gossipnode.client import Change, Member, Unavailable, Unreachable
-from gossipnode.client.calls import Page, Roster
-from gossipnode.client.following import Following
-from gossipnode.client.nodes import Nodes
-from gossipnode.client.subjects import Keys, Members
+from gossipnode.client.calls import KeyPage, Roster
+from gossipnode.client.following import Watcher
+from gossipnode.client.nodes import NodeSelector
+from gossipnode.client.subjects import KeysTarget, MembersTarget
 from tests.client.test_following import event, written
 from tests.client.virtual import SILENT, Clock, respond
 
@@ -28,20 +28,20 @@ def values(changes: tuple[Change, ...] | list[Change]) -> dict[str, object]:
     return {key: change.value for key, change in last.items() if not change.deleted}
 
 
-class Watcher:
+class WatchHarness:
     """Drives a watch as a client does, at nodes whose states and marks the test sets."""
 
     def __init__(self, *states: tuple[Change, ...], is_busy: bool = False) -> None:
         self.clock, self.states = Clock(), list(states)
         self.marks: Mapping[int, str] = {}
         self.reported: list[Change] = []
-        keys = Keys("", current=True, exact=False, clock=self.clock)
-        self.following = Following(keys, Nodes(len(states), self.clock), retries=0)
+        keys = KeysTarget("", current=True, exact=False, clock=self.clock)
+        self.following = Watcher(keys, NodeSelector(len(states), self.clock), retries=0)
         self._is_busy = is_busy
         self._connect()
 
     def fail(self) -> None:
-        self.following.pause_after(Unavailable("gone"))
+        self.following.retry_delay(Unavailable("gone"))
         self._connect()
 
     def run(self, seconds: int) -> dict[str, object]:
@@ -64,22 +64,22 @@ class Watcher:
         while following.to_read is not None:
             node = following.attempts(10).begin()
             if self.marks.get(node) == SILENT:
-                assert following.pause_after(Unreachable("gone")) == 0
+                assert following.retry_delay(Unreachable("gone")) == 0
                 self._connect(resumed=True)
                 return
-            page = Page(self.states[node], None, self.marks.get(node, ""))
+            page = KeyPage(self.states[node], None, self.marks.get(node, ""))
             self.reported += following.take(page)
         respond(following.probes(), self.marks)
-        if following.is_due():
+        if following.should_reconnect():
             node = following.node
-            following.pause_after(None)
+            following.retry_delay(None)
             self._connect(resumed=following.node == node)
 
 
 @pytest.mark.parametrize("is_busy", [False, True])
 @pytest.mark.parametrize("count", [1, 3])
 def test_a_watch_goes_back_half_a_minute_after_a_restore(count: int, is_busy: bool) -> None:
-    watcher = Watcher(*[NEW] * count, is_busy=is_busy)
+    watcher = WatchHarness(*[NEW] * count, is_busy=is_busy)
     watcher.states = [OLD] * count
     for _ in range(count):
         watcher.fail()
@@ -92,7 +92,7 @@ def test_a_watch_goes_back_half_a_minute_after_a_restore(count: int, is_busy: bo
 
 
 def test_a_mark_or_a_failure_lets_the_half_minute_begin_anew() -> None:
-    watcher = Watcher(NEW)
+    watcher = WatchHarness(NEW)
     watcher.states = [OLD]
     watcher.fail()
     watcher.run(26)
@@ -106,7 +106,7 @@ def test_a_mark_or_a_failure_lets_the_half_minute_begin_anew() -> None:
 
 
 def test_a_node_that_catches_up_in_time_causes_no_report() -> None:
-    watcher = Watcher(NEW)
+    watcher = WatchHarness(NEW)
     before = list(watcher.reported)
     for _ in range(3):
         watcher.states = [OLD]
@@ -118,7 +118,7 @@ def test_a_node_that_catches_up_in_time_causes_no_report() -> None:
 
 @pytest.mark.parametrize("marks", [{}, {1: SILENT}, {1: "minority"}])
 def test_a_node_that_never_showed_a_version_cannot_take_it_back(marks: dict[int, str]) -> None:
-    watcher = Watcher(OLD, NEW)
+    watcher = WatchHarness(OLD, NEW)
     watcher.fail()
     watcher.run(12)
     if marks:
@@ -128,7 +128,7 @@ def test_a_node_that_never_showed_a_version_cannot_take_it_back(marks: dict[int,
 
 
 def test_a_watch_that_has_returned_goes_back_once_the_witness_has_lost_the_version() -> None:
-    watcher = Watcher(OLD, NEW)
+    watcher = WatchHarness(OLD, NEW)
     watcher.fail()
     assert (watcher.run(12), watcher.following.node) == (values(NEW), 0)
     watcher.states[1] = ()
@@ -137,7 +137,7 @@ def test_a_watch_that_has_returned_goes_back_once_the_witness_has_lost_the_versi
 
 
 def test_an_older_event_that_stays_is_reported_after_half_a_minute() -> None:
-    watcher = Watcher(NEW, is_busy=True)
+    watcher = WatchHarness(NEW, is_busy=True)
     watcher.states = [(Change("changed", "older", 3),)]
     assert list(watcher.following.receive(written("changed", "older", 3, 1))) == []
     assert watcher.run(64) == {"changed": "older"}
@@ -145,7 +145,7 @@ def test_an_older_event_that_stays_is_reported_after_half_a_minute() -> None:
 
 @pytest.mark.parametrize("is_busy", [False, True])
 def test_a_watch_leaves_a_node_in_doubt_if_it_can_and_returns(is_busy: bool) -> None:
-    watcher = Watcher(NEW, NEW, NEW, is_busy=is_busy)
+    watcher = WatchHarness(NEW, NEW, NEW, is_busy=is_busy)
     before = list(watcher.reported)
     for marks, node in (({0, 1, 2}, 0), ({0, 1}, 2), (set(), 0)):
         watcher.marks = dict.fromkeys(marks, "minority")
@@ -155,7 +155,7 @@ def test_a_watch_leaves_a_node_in_doubt_if_it_can_and_returns(is_busy: bool) -> 
 
 
 def test_a_marked_list_of_members_removes_nobody() -> None:
-    member, members = Member("a", "active", None, None, "", "", None), Members(current=False)
+    member, members = Member("a", "active", None, None, "", "", None), MembersTarget(current=False)
     assert list(members.take(Roster([member], stale=""))) == []
     for _ in range(3):
         assert list(members.take(Roster([], stale="minority"))) == []

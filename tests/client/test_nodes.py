@@ -6,7 +6,7 @@ import pytest
 
 from gossipnode.client import ConditionFailed
 from gossipnode.client.attempts import Attempts
-from gossipnode.client.nodes import PROBES, Nodes
+from gossipnode.client.nodes import PROBES, NodeSelector
 from tests.client.virtual import SILENT, Clock, respond
 
 
@@ -15,7 +15,7 @@ class Caller:
 
     def __init__(self, count: int = 3) -> None:
         self.clock = Clock()
-        self.nodes = Nodes(count, self.clock)
+        self.nodes = NodeSelector(count, self.clock)
         self.probed: list[int] = []
 
     def call(
@@ -28,7 +28,7 @@ class Caller:
             node = attempts.begin()
             self.nodes.note(node, marks.get(node, ""))
             attempts.succeed()
-            self.probed += respond(attempts.second_opinion(), marks)
+            self.probed += respond(attempts.probes_after_response(), marks)
             if not attempts.must_repeat:
                 return node
 
@@ -91,7 +91,7 @@ def test_the_read_after_a_failed_condition_gets_the_version_of_that_node() -> No
     attempts = Attempts(caller.nodes, 0, 10.0, is_read=False, only=0)
     attempts.begin()
     with pytest.raises(ConditionFailed):
-        attempts.pause_after(ConditionFailed())
+        attempts.retry_delay(ConditionFailed())
     assert [caller.call({0: "minority"}) for _ in range(2)] == [0, 1]
 
 
@@ -121,7 +121,7 @@ def test_a_read_goes_where_the_write_before_it_went_while_a_client_returns() -> 
 
 
 def test_calls_at_the_same_time_share_one_probe() -> None:
-    nodes = Nodes(2, Clock())
+    nodes = NodeSelector(2, Clock())
     nodes.note(0, "minority")
     pending = [list(Attempts(nodes, 0, 10.0, is_read=False).probes()) for _ in range(3)]
     assert [len(probes) for probes in pending] == [1, 0, 0]

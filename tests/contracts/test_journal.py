@@ -14,12 +14,12 @@ from pytest_django import DjangoDbBlocker
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.runtime.history import MOST, Record
 from gossip.runtime.ports import Committed, EpochOver, Failed, Journal
 from gossip.stores.backlog import RECORDS
 from gossip.stores.journal import DatabaseJournal
-from gossip.stores.loading import begin_life, load_entries, load_history, load_peers
+from gossip.stores.loading import begin_epoch, load_entries, load_history, load_peers
 from gossip.stores.migrating import prepare_database
 from tests.stores.databases import database_at, emptied, locked, locked_on, node_row, until
 from tests.support.frames import entry
@@ -49,7 +49,7 @@ class Store(Protocol):
     async def incarnation(self) -> int:
         """Return the stored incarnation."""
 
-    async def standing(self) -> Standing:
+    async def sync_status(self) -> SyncStatus:
         """Return the standing that the next start finds. Open journals end."""
 
 
@@ -57,13 +57,13 @@ class DatabaseStore:
     def __init__(self, alias: str, failing: Callable[[], AbstractContextManager[object]]) -> None:
         self._alias = alias
         self.failing = failing
-        self._epoch = begin_life("me", 1, alias=alias).epoch
+        self._epoch = begin_epoch("me", 1, alias=alias).epoch
 
     def open(self, committed: Committed, failed: Failed, bound: int) -> Journal:
         return DatabaseJournal(committed, failed, epoch=self._epoch, alias=self._alias, bound=bound)
 
     async def take_over(self) -> None:
-        self._epoch = (await asyncio.to_thread(begin_life, "me", 1, alias=self._alias)).epoch
+        self._epoch = (await asyncio.to_thread(begin_epoch, "me", 1, alias=self._alias)).epoch
 
     async def entries(self) -> dict[str, Entry]:
         batches = await asyncio.to_thread(lambda: list(load_entries(alias=self._alias)))
@@ -78,8 +78,8 @@ class DatabaseStore:
     async def incarnation(self) -> int:
         return (await asyncio.to_thread(node_row, self._alias)).incarnation
 
-    async def standing(self) -> Standing:
-        return (await asyncio.to_thread(begin_life, "me", 1, alias=self._alias)).standing
+    async def sync_status(self) -> SyncStatus:
+        return (await asyncio.to_thread(begin_epoch, "me", 1, alias=self._alias)).sync_status
 
 
 class Writers:
@@ -195,30 +195,30 @@ async def test_learned_entries_and_members_are_stored_in_the_background(store: S
 async def test_a_standing_is_reported_once_it_and_all_earlier_entries_are_stored(
     store: Store,
 ) -> None:
-    writers, standing = Writers(store), Standing(floor=7, contact=9, withheld=("a\x00", "ü"))
-    reported: list[tuple[Standing, int]] = []
+    writers, sync_status = Writers(store), SyncStatus(floor=7, contact=9, withheld=("a\x00", "ü"))
+    reported: list[tuple[SyncStatus, int]] = []
     for number in range(2_500):
         writers.journal.store_entry(entry(f"key-{number}"))
-    writers.journal.store_standing(
-        standing, lambda stored: reported.append((stored, writers.journal.backlog))
+    writers.journal.store_sync_status(
+        sync_status, lambda stored: reported.append((stored, writers.journal.backlog))
     )
     await until(lambda: bool(reported))
     await writers.journal.close()
-    assert reported == [(standing, 0)]
-    assert await store.standing() == standing
+    assert reported == [(sync_status, 0)]
+    assert await store.sync_status() == sync_status
 
 
 async def test_the_latest_standing_is_stored_once_the_store_works_again(store: Store) -> None:
     writers = Writers(store)
-    reported: list[Standing] = []
+    reported: list[SyncStatus] = []
     with store.failing():
         for request in (1, 2):
-            writers.journal.store_standing(Standing(floor=request), reported.append)
+            writers.journal.store_sync_status(SyncStatus(floor=request), reported.append)
             writers.commit(request, entry("mine"))
             await writers.answered(request)
         assert reported == []
     await writers.journal.close()
-    assert reported[-1] == await store.standing() == Standing(floor=2)
+    assert reported[-1] == await store.sync_status() == SyncStatus(floor=2)
 
 
 async def test_a_forgotten_member_is_removed(store: Store) -> None:

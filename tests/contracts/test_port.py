@@ -25,12 +25,12 @@ from gossip.host.backends import open_layer
 from gossip.host.lease_election import LeaseElection
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
-from gossip.runtime.engine import Engine, Parts
+from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.ports import STEP, DialRefused, Hub, NodePort
 from gossip.runtime.senders import SendRefused
-from gossip.runtime.watch import ChangeKind, Interest, WatchRefused
-from gossip.stores.lease import worker_place
+from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
+from gossip.stores.lease import worker_address
 from gossip.stores.redis_client import open_redis
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_port import FakePort
@@ -90,10 +90,10 @@ async def in_process(
     journal = MemoryJournal()
     node = Node(config, Random(1))
     engine = Engine(
-        Parts(
+        EngineComponents(
             config=config,
             node=node,
-            past=EmptyPast(),
+            stored_state=EmptyPast(),
             journal=journal,
             dialer=nobody,
             fetcher=no_fetcher,
@@ -129,7 +129,7 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
         settings = load({"GOSSIP_REDIS_URL": server.url}, path)
         layer = await held.enter_async_context(open_layer(settings))
         election = LeaseElection(settings, redis, layer, "me")
-        assert await election.stand()
+        assert await election.campaign()
 
         async def share(engine: Engine) -> None:
             await held.enter_async_context(election.lead(engine, 1))
@@ -137,12 +137,12 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
         made = await held.enter_async_context(in_process(share))
 
         async def find() -> Address | None:
-            found = await worker_place(redis, "gossip")
+            found = await worker_address(redis, "gossip")
             return None if found is None else msgspec.msgpack.decode(found, type=Address)
 
         node = RemoteNode(find, "default")
         await node.client.begin()
-        await node.client.wait_found(5)
+        await node.client.wait_connected(5)
         yield Subject(node, made.hold, made.waiting, made.release, node.add_reason)
         made.release()
         await node.close()
@@ -359,7 +359,7 @@ async def test_other_threads_can_read_ready_stale_for_and_watch_counts(port: Nod
 
 
 async def test_a_watcher_gets_each_write_and_delete_with_its_entry(port: NodePort) -> None:
-    watch = await port.watch(Interest(), None, port.loop)
+    watch = await port.watch(ChangeFilter(), None, port.loop)
     written = [(await port.write("k", value)).result for value in (b"1", None)]
     changes = [await anext(watch) for _ in range(2)]
     assert [change.entry for change in changes] == written
@@ -373,7 +373,7 @@ async def test_a_watcher_gets_each_write_and_delete_with_its_entry(port: NodePor
 async def test_a_watcher_gets_a_write_only_once_it_is_durable(
     subject: Subject, port: NodePort
 ) -> None:
-    watch = await port.watch(Interest(), None, port.loop)
+    watch = await port.watch(ChangeFilter(), None, port.loop)
     subject.hold()
     writing = asyncio.create_task(port.write("k", b"1"))
     await until(subject.waiting)
@@ -425,11 +425,11 @@ async def test_in_the_same_process_the_first_step_has_the_keys_from_its_start() 
 
 async def test_a_stopped_node_ends_its_watches_and_refuses_new_ones() -> None:
     async with in_process() as made:
-        watch = await made.port.watch(Interest(), None, made.port.loop)
+        watch = await made.port.watch(ChangeFilter(), None, made.port.loop)
         await made.port.write("k", b"1")
     assert [change.subject async for change in watch] == ["k"]
     with pytest.raises(WatchRefused):
-        await made.port.watch(Interest(), None, made.port.loop)
+        await made.port.watch(ChangeFilter(), None, made.port.loop)
 
 
 async def test_a_stopped_node_refuses_writes_and_is_not_ready() -> None:

@@ -12,7 +12,7 @@ from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
 from gossip.core.members.record import NATIVE, NodeKey, bound_id
 from gossip.core.members.rules import Admission
-from gossip.core.posts import CAPABILITY, Gap, Outgoing
+from gossip.core.posts import CAPABILITY, DeliveryGap, Outgoing
 from gossip.core.posts.posts import signed_text
 from gossip.core.posts.senders import FRESH
 from gossip.core.wire.encoding import framed
@@ -52,7 +52,10 @@ def signed(subject: Subject, plain: Post, key: NodeKey | None = None, **fields: 
 def heard(effects: Iterable[Effect]) -> list[object]:
     """The values that listeners got, and "gap" for each gap."""
     items = (item for each in effects if isinstance(each, Deliver) for item in each.items)
-    return ["gap" if isinstance(item, Gap) else msgspec.json.decode(item.value) for item in items]
+    return [
+        "gap" if isinstance(item, DeliveryGap) else msgspec.json.decode(item.value)
+        for item in items
+    ]
 
 
 def posts(effects: Iterable[Effect], link: int) -> list[Frame]:
@@ -84,7 +87,7 @@ def query(n: int, sent_at: int) -> Post:
 def time_left(subject: Subject, effects: Iterable[Effect]) -> int | None:
     """Milliseconds until the deadline of the only message that listeners got."""
     [item] = (item for each in effects if isinstance(each, Deliver) for item in each.items)
-    assert not isinstance(item, Gap)
+    assert not isinstance(item, DeliveryGap)
     return item.deadline and item.deadline - subject.wall
 
 
@@ -256,7 +259,7 @@ def test_a_blocked_link_makes_senders_wait_until_it_drains() -> None:
 
 
 def held_up(subject: Subject) -> list[str]:
-    return [to for to in ("", "a", "b", ME) if subject.node.holds_up(to)]
+    return [to for to in ("", "a", "b", ME) if subject.node.must_wait(to)]
 
 
 def slow_reasons(subject: Subject) -> list[str]:
@@ -307,9 +310,9 @@ def test_messages_for_another_member_go_round_a_slow_forwarder() -> None:
     subject.receive(1, signed(subject, post(1), key_of("far"), origin="far"))
     pass_time(subject, 1)
     congest(subject, 1, "far")
-    assert subject.node.holds_up("far")
+    assert subject.node.must_wait("far")
     pass_time(subject, 3)
-    assert not subject.node.holds_up("far")
+    assert not subject.node.must_wait("far")
     assert [each["flood"] for each in posts(send(subject, to="far"), 2)] == [True]
 
 

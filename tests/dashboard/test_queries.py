@@ -3,18 +3,18 @@ from django.http import QueryDict
 
 from gossip.core.replica.entries import Entry
 from gossip.dashboard import queries
-from gossip.dashboard.queries import ROWS, TEXT, Query
+from gossip.dashboard.queries import ROWS, TEXT, PageParams
 from tests.support.fake_port import NOW, FakePort
 
 
 def test_a_parsed_query_gives_the_same_link_again() -> None:
     given = "prefix=a%2F&after=a%2F1&member=B&status=suspected&sort=name&page=3&before=9"
     query = queries.parse(QueryDict(given))
-    assert query == Query("a/", "a/1", "B", "suspected", "name", 3, 9)
+    assert query == PageParams("a/", "a/1", "B", "suspected", "name", 3, 9)
     assert query.link(page=4) == f"?{given.replace('page=3', 'page=4')}"
     cleared = query.link(after="", status="all", sort="trouble", page=1, before=0)
     assert cleared == "?prefix=a%2F&member=B"
-    assert Query().link() == "?"
+    assert PageParams().link() == "?"
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ def test_a_parsed_query_gives_the_same_link_again() -> None:
     ],
 )
 def test_an_invalid_parameter_counts_as_not_given(given: str) -> None:
-    assert queries.parse(QueryDict(given)) == Query()
+    assert queries.parse(QueryDict(given)) == PageParams()
 
 
 def test_texts_in_a_query_are_cut_to_their_bound() -> None:
@@ -47,15 +47,15 @@ async def test_members_are_selected_by_status_text_and_page(port: FakePort) -> N
         port.know(f"0xA{number:03}", status, api_endpoint=f"http://host-{number}.example")
     everybody = await port.members()
 
-    def ids(query: Query) -> list[str]:
+    def ids(query: PageParams) -> list[str]:
         return [row.node_id for row in queries.members(query, everybody, NOW).rows]
 
-    assert ids(Query(status="suspected")) == ids(Query(member="HOST-7.")) == ["0xA007"]
-    assert ids(Query(member="0xa00", sort="name")) == [f"0xA00{digit}" for digit in range(10)]
-    first, last = (queries.members(Query(page=page), everybody, NOW) for page in (1, 99))
+    assert ids(PageParams(status="suspected")) == ids(PageParams(member="HOST-7.")) == ["0xA007"]
+    assert ids(PageParams(member="0xa00", sort="name")) == [f"0xA00{digit}" for digit in range(10)]
+    first, last = (queries.members(PageParams(page=page), everybody, NOW) for page in (1, 99))
     assert (first.first, first.last, first.found, first.pages) == (1, ROWS, 51, 3)
     assert (last.first, last.last) == (51, 51)
-    nobody = queries.members(Query(member="?"), everybody, NOW)
+    nobody = queries.members(PageParams(member="?"), everybody, NOW)
     assert (nobody.first, nobody.last, nobody.found) == (0, 0, 0)
 
 
@@ -65,7 +65,7 @@ async def test_members_in_trouble_come_first_unless_another_order_is_chosen(port
     everybody = await port.members()
 
     def ids(sort: str) -> str:
-        rows = queries.members(Query(sort=sort), everybody, NOW).rows
+        rows = queries.members(PageParams(sort=sort), everybody, NOW).rows
         return "".join(row.node_id for row in rows)
 
     assert (ids("trouble"), ids("name"), ids("seen")) == ("dcab", "abcd", "dcba")
@@ -74,9 +74,9 @@ async def test_members_in_trouble_come_first_unless_another_order_is_chosen(port
 async def test_data_is_selected_by_prefix_and_page(port: FakePort) -> None:
     port.hold(*(Entry(f"k{number:02}", 1, b"1") for number in range(ROWS + 2)))
     port.hold(Entry("k00", 2, None), Entry("a", 1, b"1"))
-    first = await queries.data(Query(prefix="k"), 1)
+    first = await queries.data(PageParams(prefix="k"), 1)
     assert [row.key for row in first.rows] == [f"k{number:02}" for number in range(1, ROWS + 1)]
     assert first.next_after == "k25"
-    second = await queries.data(Query(prefix="k", after=first.next_after), 1)
+    second = await queries.data(PageParams(prefix="k", after=first.next_after), 1)
     assert [row.key for row in second.rows] == ["k26"]
     assert second.next_after == ""

@@ -51,7 +51,7 @@ async def tell_until_heard(layer: Any, *listeners: Ears) -> None:
     before = [each.heard for each in listeners]
     async with asyncio.timeout(30):
         while any(each.heard == was for each, was in zip(listeners, before, strict=True)):
-            await news.tell(layer)
+            await news.announce(layer)
             await asyncio.sleep(0.05)
 
 
@@ -73,7 +73,7 @@ async def test_a_listener_waits_for_redis_and_logs_that_once(server: Valkey) -> 
         async with layer_at(server.url) as layer, listening(server.url) as ears:
             await until(lambda: logs != [])
             # Nobody waits for it.
-            await news.tell(layer)
+            await news.announce(layer)
             await asyncio.sleep(2 * news.RETRY)
             server.start()
             await tell_until_heard(layer, ears)

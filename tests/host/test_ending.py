@@ -11,9 +11,9 @@ from tests.support.process import ROOT
 WAITING = """
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
-from gossip.host.ending import end
+from gossip.host.ending import force_exit
 ThreadPoolExecutor().submit(Event().wait, {seconds})
-end(3)
+force_exit(3)
 """
 
 

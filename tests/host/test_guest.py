@@ -149,8 +149,8 @@ async def served(site, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         asked.put_nowait({"type": "lifespan.shutdown"})
 
     monkeypatch.setattr(guest, "is_tested", lambda: False)
-    monkeypatch.setattr(guest.Guest, "_node", node)
-    await guest.Guest(site)({"type": "lifespan"}, asked.get, send)
+    monkeypatch.setattr(guest.EmbeddedApplication, "_node", node)
+    await guest.EmbeddedApplication(site)({"type": "lifespan"}, asked.get, send)
     return happened
 
 
@@ -204,8 +204,8 @@ async def test_no_node_starts_while_django_tests_the_project(
 ) -> None:
     monkeypatch.setattr(serving, "_runs_itself", False)
     with pytest.raises(ValueError, match="as Django's handler does"):
-        await guest.Guest(refuses)({"type": "lifespan"}, asyncio.Queue().get, print)
-    assert not serving.runs_itself()
+        await guest.EmbeddedApplication(refuses)({"type": "lifespan"}, asyncio.Queue().get, print)
+    assert not serving.has_own_node()
 
 
 def test_a_test_that_overrides_the_allowed_hosts_is_still_a_test() -> None:

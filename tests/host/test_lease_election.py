@@ -21,9 +21,9 @@ from gossip.host.lease_election import LeaseElection
 from gossip.rpc.calls import RemotePort
 from gossip.rpc.client import RpcClient
 from gossip.rpc.server import Address
-from gossip.runtime.engine import Engine, Parts
+from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.ports import DialRefused, Hub, TakenOver, Unavailable
-from gossip.stores.lease import Lease, worker_place
+from gossip.stores.lease import Lease, worker_address
 from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
 from tests.support.valkey import Valkey
 
@@ -41,10 +41,10 @@ class World:
         config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
         self.node = Node(config, Random(1))
         self.engine = Engine(
-            Parts(
+            EngineComponents(
                 config=config,
                 node=self.node,
-                past=EmptyPast(),
+                stored_state=EmptyPast(),
                 journal=MemoryJournal(),
                 dialer=nobody,
                 fetcher=no_fetcher,
@@ -56,7 +56,7 @@ class World:
 
     async def start(self) -> None:
         """Run the node, and let other processes reach it."""
-        assert await self.election.stand()
+        assert await self.election.campaign()
         await self.engine.prepare()
         self.served = self.election.lead(self.engine, EPOCH)
         await self.served.__aenter__()
@@ -73,7 +73,7 @@ class World:
         return self.epoch_holds
 
     async def find(self) -> Address | None:
-        found = await worker_place(self.redis, "p")
+        found = await worker_address(self.redis, "p")
         return None if found is None else msgspec.msgpack.decode(found, type=Address)
 
 

@@ -19,7 +19,7 @@ from gossip.core.errors import ConfigurationError, WriteRefused
 from gossip.host import client
 from gossip.host import runner as running_nodes
 from gossip.host.election import Role
-from gossip.host.guest import Guest
+from gossip.host.guest import EmbeddedApplication
 from gossip.host.parts import prepare_tables
 from gossip.host.runner import NodeFailed, Runner
 from gossip.runtime import serving
@@ -27,7 +27,7 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.ports import EpochOver, NodePort
 from gossip.runtime.serving import running
 from gossip.stores.admission import member_line
-from gossip.stores.loading import begin_life
+from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
 from tests.stores.databases import locked
 from tests.support.runtime import until
@@ -118,7 +118,7 @@ async def test_a_node_that_is_taken_over_ends_and_loses_no_acknowledged_write(
 ) -> None:
     async with started(settings) as task:
         written = (await port().write("k", b"1")).result
-        life = await asyncio.to_thread(begin_life, "me", 1)
+        life = await asyncio.to_thread(begin_epoch, "me", 1)
         with pytest.raises(
             WriteRefused, match=f"the epoch is {life.epoch}, ours was {life.epoch - 1}"
         ):
@@ -144,7 +144,7 @@ async def test_a_guest_starts_its_node_again_after_a_failure(
                 while running() is None:
                     await asyncio.sleep(0.01)
             first = running()
-            await asyncio.to_thread(begin_life, "me", 1)
+            await asyncio.to_thread(begin_epoch, "me", 1)
             with pytest.raises(WriteRefused):
                 await port().write("k", b"1")
             await until(lambda: running() not in (None, first))
@@ -285,7 +285,7 @@ async def test_a_worker_stops_without_the_drain_time(settings: NodeSettings) -> 
 async def test_a_process_that_takes_over_while_it_drains_stays_unready(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client, "patience", lambda _: 0.0)
+    monkeypatch.setattr(client, "startup_timeout", lambda _: 0.0)
     settings.data_dir.mkdir()
     sibling = EngineLock(settings.data_dir)
     sibling.acquire(settings.port)
@@ -309,7 +309,7 @@ async def test_the_end_of_daphne_breaks_off_the_start_of_a_guest(
 
     monkeypatch.setattr(Engine, "prepare", load_for_ever)
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
-    living = asyncio.create_task(Guest(get_asgi_application()).live_until(ending))
+    living = asyncio.create_task(EmbeddedApplication(get_asgi_application()).run_until(ending))
     await asyncio.wait_for(loading.wait(), 30)
     ending.set()
     await asyncio.wait_for(living, 10)
@@ -353,8 +353,8 @@ async def test_a_site_does_not_wait_for_ever_for_its_node(
     monkeypatch.setattr(Engine, "prepare", load_for_ever)
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
     monkeypatch.setattr("gossip.host.guest.START_WITHIN", 1.0)
-    guest = Guest(site)
-    living = asyncio.create_task(guest.live_until(ending))
+    guest = EmbeddedApplication(site)
+    living = asyncio.create_task(guest.run_until(ending))
     await asyncio.wait_for(loading.wait(), 30)
     await asyncio.wait_for(guest({"type": "http"}, None, None), 10)
     assert served == ["http"]

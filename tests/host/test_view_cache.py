@@ -13,7 +13,7 @@ from gossip.core.config import Config
 from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
 from gossip.host import view_cache
-from gossip.runtime.engine import Engine, Parts
+from gossip.runtime.engine import Engine, EngineComponents
 from tests.host.test_lease_election import nobody
 from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
 
@@ -25,7 +25,7 @@ class Past(EmptyPast):
 
 @pytest.fixture
 async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
-    monkeypatch.setattr(view_cache, "LOOK", 0.001)
+    monkeypatch.setattr(view_cache, "POLL_INTERVAL", 0.001)
     monkeypatch.setattr(view_cache, "REFRESH", 3600.0)
     caches["node"].delete("view")
     config = Config(
@@ -34,10 +34,10 @@ async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     node = Node(config, Random(1))
     journal = MemoryJournal()
     made = Engine(
-        Parts(
+        EngineComponents(
             config=config,
             node=node,
-            past=Past(),
+            stored_state=Past(),
             journal=journal,
             dialer=nobody,
             fetcher=no_fetcher,
@@ -66,7 +66,7 @@ class Looks:
 
 
 async def test_a_change_of_a_member_is_written_before_the_next_round(engine: Engine) -> None:
-    async with view_cache.keeping(settings.GOSSIP, engine):
+    async with view_cache.publish_snapshots(settings.GOSSIP, engine):
         await until(lambda: caches["node"].get("view", {}).get("members"))
         await engine.port.forget("other")
         await until(lambda: caches["node"].get("view")["members"] == [])
@@ -75,25 +75,25 @@ async def test_a_change_of_a_member_is_written_before_the_next_round(engine: Eng
 async def test_an_unchanged_view_is_written_only_now_and_then(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with view_cache.keeping(settings.GOSSIP, engine, looks := Looks()):
+    async with view_cache.publish_snapshots(settings.GOSSIP, engine, looks := Looks()):
         await looks.some()
         assert caches["node"].delete("view")
         await engine.port.write("key", b"1")
         await looks.some()
         assert caches["node"].get("view") is None
     monkeypatch.setattr(view_cache, "REFRESH", 0.01)
-    async with view_cache.keeping(settings.GOSSIP, engine):
+    async with view_cache.publish_snapshots(settings.GOSSIP, engine):
         for _ in range(2):
             await until(lambda: caches["node"].delete("view"))
 
 
 async def test_a_worker_that_may_have_been_replaced_writes_nothing(engine: Engine) -> None:
-    async with view_cache.keeping(settings.GOSSIP, engine, looks := Looks(in_doubt=True)):
+    async with view_cache.publish_snapshots(settings.GOSSIP, engine, looks := Looks(in_doubt=True)):
         await looks.some()
     assert caches["node"].get("view") is None
 
 
 async def test_a_site_without_redis_keeps_no_view(engine: Engine) -> None:
     before = asyncio.all_tasks()
-    async with view_cache.keeping(replace(settings.GOSSIP, embedded=True), engine):
+    async with view_cache.publish_snapshots(replace(settings.GOSSIP, embedded=True), engine):
         assert asyncio.all_tasks() == before

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.management.transfer.targets import replacing
+from gossip.management.transfer.targets import atomic_write
 from tests.support.process import ROOT, NodeProcess
 from tests.support.warm import run
 
@@ -78,12 +78,12 @@ def test_an_export_replaces_neither_a_link_nor_a_pipe(tmp_path: Path) -> None:
     file, link, pipe = (tmp_path / name for name in ("state", "link", "pipe"))
     file.write_bytes(b"old")
     link.symlink_to(file)
-    with replacing(str(link)) as target:
+    with atomic_write(str(link)) as target:
         target.write(b"new")
     assert (link.is_symlink(), file.read_bytes()) == (True, b"new")
     os.mkfifo(pipe)
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
-    with replacing(str(pipe)) as target:
+    with atomic_write(str(pipe)) as target:
         target.write(b"new")
     assert os.read(reader, 9) == b"new"
     os.close(reader)

@@ -11,7 +11,7 @@ import pytest
 from jsonschema_rs import validate
 
 from gossip.api.schema import document
-from gossipnode.client.events import COMMENT, Event, EventReader
+from gossipnode.client.events import COMMENT, EventReader, ServerSentEvent
 from tests.support.client import Client
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
@@ -34,7 +34,7 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Client]:
             yield scaled.clients[0]
 
 
-def events(node: Client, path: str) -> Iterator[Event]:
+def events(node: Client, path: str) -> Iterator[ServerSentEvent]:
     """Yield the events through a small buffer, so that the node feels how slowly they are read."""
     connection, reader = HTTPConnection("127.0.0.1", node.port, timeout=30), EventReader()
     try:

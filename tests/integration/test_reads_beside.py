@@ -135,8 +135,8 @@ def test_a_fork_has_a_cache_of_its_own(reader: Shell) -> None:
 
 
 ENGINE = """
-from gossip.runtime.counters import Counters
-counters = Counters()
+from gossip.runtime.counters import ChangeCounters
+counters = ChangeCounters()
 location = counters.location()
 counters.extend(lambda: float("inf"))
 if (child := os.fork()) == 0:
@@ -302,10 +302,10 @@ def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
 
 
 WITHHOLD = """
-from gossip.core.replica.standing import Standing
-from gossip.stores.standing import write_standing
+from gossip.core.replica.standing import SyncStatus
+from gossip.stores.standing import write_sync_status
 from django.db import connection
-write_standing("default", Standing(contact=time.time_ns() // 1_000_000, withheld=("k",)))
+write_sync_status("default", SyncStatus(contact=time.time_ns() // 1_000_000, withheld=("k",)))
 connection.cursor().execute("UPDATE gossip_entry SET version = version + 1 WHERE key = 'damaged'")
 connection.close()
 """

@@ -171,7 +171,7 @@ class Attack:
     def look(self) -> None:
         """Assert that no table of the node has outgrown its bound."""
         node = self.node
-        state, table = node._replica.share.state, node._table.share.state
+        state, table = node._replica.broadcaster.state, node._table.broadcaster.state
         # This includes its own row, and the old rows of legacy nodes that were native.
         assert len(table) <= 2 * LIMITS.members + 1
         assert set(self._subject.statuses().values()) <= {"active", "suspected", "inactive", "lost"}

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from gossip.core.events import LinkId
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.outbox import Outbox
+from gossip.core.replica.outbox import BroadcastQueue
 from gossip.core.wire.encoding import encode_entry
 from tests.property.strategies import entries
 
@@ -17,7 +17,7 @@ links = st.integers(1, 3).map(LinkId)
 def test_each_link_gets_the_last_entry_of_each_key_once(
     added: list[tuple[Entry, LinkId]], writable: set[LinkId]
 ) -> None:
-    outbox = Outbox(Limits(outbox_entries=2, outbox_bytes=100))
+    outbox = BroadcastQueue(Limits(outbox_entries=2, outbox_bytes=100))
     model: dict[LinkId, dict[str, Entry]] = {}
     for entry, link in added:
         outbox.add(entry, 0, [link])

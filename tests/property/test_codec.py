@@ -23,10 +23,10 @@ from gossip.core.wire.messages import (
     Body,
     Cells,
     Entries,
+    EntryPage,
     Exchange,
     Greeting,
     Join,
-    Page,
     PageRequest,
     Ping,
     RootExchange,
@@ -137,7 +137,7 @@ def test_each_probe_message_decodes_to_what_was_encoded(target: str, asker: str)
 
 @given(st.lists(entries, max_size=3), st.just(b"") | elements)
 def test_a_page_decodes_to_what_was_encoded(each: list[Entry], following: bytes) -> None:
-    page = Page(tuple(Raw(encode_entry(entry)) for entry in each), following)
+    page = EntryPage(tuple(Raw(encode_entry(entry)) for entry in each), following)
     assert said(page) == page
 
 

@@ -163,7 +163,7 @@ class NodeMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.links)
     @rule(
         data=st.data(),
-        told=st.lists(st.tuples(keys, offsets, small_values), max_size=4),
+        notified=st.lists(st.tuples(keys, offsets, small_values), max_size=4),
         junk=st.lists(garbled, max_size=2),
         hops=st.none() | st.integers(0, 3),
     )
@@ -265,7 +265,7 @@ class NodeMachine(RuleBasedStateMachine):
         assert set(self.subject.statuses()) <= PEERS.keys()
 
     def teardown(self) -> None:
-        state = self.subject.node._replica.share.state
+        state = self.subject.node._replica.broadcaster.state
         hashes = [msgspec.structs.replace(entry, _hashes=None).hash for entry in state.entries()]
         assert state.root.equals(Root(len(hashes), f"{sum(hashes) % MODULUS:x}"))
 

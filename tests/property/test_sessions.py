@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from gossip.core.effects import Effect, More, Send
+from gossip.core.effects import Effect, ScheduleResume, Send
 from gossip.core.events import (
     FrameReceived,
     LinkBlocked,
@@ -55,7 +55,7 @@ class Side:
         for effect in effects:
             if isinstance(effect, Send):
                 self.other.incoming.append(effect.frame)
-            elif isinstance(effect, More):
+            elif isinstance(effect, ScheduleResume):
                 self.owed = True
 
     def fire(self) -> None:
@@ -166,7 +166,7 @@ class Chaos:
     @property
     def equal(self) -> bool:
         nodes = [side.subject.node for side in self.sides]
-        one, two = ([*node.entries(), *node._table.share.state.entries()] for node in nodes)
+        one, two = ([*node.entries(), *node._table.broadcaster.state.entries()] for node in nodes)
         return one == two
 
 

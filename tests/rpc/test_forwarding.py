@@ -252,7 +252,7 @@ async def test_calls_wait_for_the_process_that_takes_over(lonely: World) -> None
 async def test_a_node_that_does_not_answer_is_lost(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(upstream, "SILENT", 0.05)
+    monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 0.05)
     answering = asyncio.Event()
     monkeypatch.setattr(world.door, "_check", answering.wait)
     asking = asyncio.create_task(world.client.call(*WRITE))
@@ -260,15 +260,15 @@ async def test_a_node_that_does_not_answer_is_lost(
         await asking
     assert not world.client.connected
     answering.set()
-    await world.client.wait_found(5)
+    await world.client.wait_connected(5)
 
 
 async def test_a_busy_process_does_not_take_the_node_for_lost(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(upstream, "SILENT", 1.5)
+    monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 1.5)
     # A check that began with the longer patience ends here.
-    world.client.look_now()
+    world.client.reconnect_now()
     await world.client.call(*WRITE)
     stalls = [1.6]
 
@@ -344,7 +344,7 @@ async def test_news_of_another_worker_end_the_wait_for_a_paused_one(
     lonely.place = Address(1, "127.0.0.1", paused.sockets[0].getsockname()[1], "secret")
     await until(lambda: waiting)
     await lonely.open(epoch=2)
-    lonely.client.look_now()
-    await lonely.client.wait_found(5)
+    lonely.client.reconnect_now()
+    await lonely.client.wait_connected(5)
     waiting[0].close()
     paused.close()

@@ -12,7 +12,7 @@ from pytest_django.plugin import DjangoDbBlocker
 
 from gossip.core.errors import WriteUnanswered, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.core.stats import Stats
 from gossip.rpc import client as upstream
 from gossip.rpc import remote
@@ -24,9 +24,9 @@ from gossip.rpc.stored import StoredEntries
 from gossip.rpc.view import parse, take
 from gossip.runtime.ports import STEP, Unavailable
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import Interest, WatchEnded
+from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
-from gossip.stores.standing import write_standing
+from gossip.stores.standing import write_sync_status
 from tests.stores.databases import database_at
 from tests.support.fake_port import FakePort
 from tests.support.hub import Listening
@@ -63,7 +63,7 @@ class World:
 def alias(tmp_path: Path, django_db_blocker: DjangoDbBlocker) -> Iterator[str]:
     with django_db_blocker.unblock(), database_at(tmp_path / "gossip.sqlite3") as alias:
         upsert_entries(alias, [*STORED, Entry("x", 1, None)])
-        write_standing(alias, Standing())
+        write_sync_status(alias, SyncStatus())
         yield alias
 
 
@@ -112,8 +112,8 @@ async def test_the_database_answers_while_no_process_runs_the_node(world: World)
 async def test_the_database_answers_while_the_node_is_paused(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(remote, "SILENT", 0.05)
-    monkeypatch.setattr(upstream, "SILENT", 0.05)
+    monkeypatch.setattr(remote, "RESPONSE_TIMEOUT", 0.05)
+    monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 0.05)
     monkeypatch.setattr(upstream, "BEAT", 0.05)
     resumed = asyncio.Event()
 
@@ -188,7 +188,7 @@ async def test_the_newer_of_the_cached_view_and_the_last_answer_is_served(world:
 
 async def test_a_watch_ends_with_the_reason_that_the_node_gives(world: World) -> None:
     first, second = [
-        await world.remote.watch(Interest(), None, world.remote.loop) for _ in range(2)
+        await world.remote.watch(ChangeFilter(), None, world.remote.loop) for _ in range(2)
     ]
     first.close()
     await until(lambda: world.node.watch_counts.watching == 1)
@@ -200,7 +200,7 @@ async def test_a_watch_ends_with_the_reason_that_the_node_gives(world: World) ->
 
 
 async def test_a_watch_ends_when_its_process_stops(world: World) -> None:
-    watch = await world.remote.watch(Interest(), None, world.remote.loop)
+    watch = await world.remote.watch(ChangeFilter(), None, world.remote.loop)
     await world.remote.close()
     async with asyncio.timeout(5):
         assert [change async for change in watch] == []

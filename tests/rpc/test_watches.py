@@ -9,7 +9,7 @@ from gossip.core import posts
 from gossip.core.replica.entries import Entry
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.timers import instant
-from gossip.runtime.watch import Interest, WatchEnded
+from gossip.runtime.watch import ChangeFilter, WatchEnded
 from tests.rpc.test_remote import World, alias, world
 from tests.support.runtime import until
 
@@ -18,7 +18,7 @@ __all__ = ["alias", "world"]
 
 async def test_watchers_share_one_copy_of_a_change(world: World) -> None:
     first, second = [
-        await world.remote.watch(Interest(key="k"), None, world.remote.loop) for _ in range(2)
+        await world.remote.watch(ChangeFilter(key="k"), None, world.remote.loop) for _ in range(2)
     ]
     world.node.hold(Entry("k2", 1, b"1"), Entry("k", 1, b"1"))
     await until(lambda: first.has_changes and second.has_changes)
@@ -30,7 +30,7 @@ async def test_watchers_share_one_copy_of_a_change(world: World) -> None:
 
 async def test_listeners_share_a_message_and_learn_that_the_worker_is_lost(world: World) -> None:
     first, second = [await world.remote.listen(Topics(), world.remote.loop) for _ in range(2)]
-    world.node.listeners.deliver([posts.Message("b", "a", b"1"), posts.Gap("b")])
+    world.node.listeners.deliver([posts.DeliveredMessage("b", "a", b"1"), posts.DeliveryGap("b")])
     await until(lambda: first.has_changes and second.has_changes)
     one, other = await first.batch(), await second.batch()
     assert one == [Message("b", "a", b"1"), Gap("b")]
@@ -53,7 +53,7 @@ async def test_a_query_expires_by_the_clock_of_the_worker(world: World, skew: in
     listener = await world.remote.listen(Topics(), world.remote.loop)
     now = tell_time()
     world.node.listeners.deliver(
-        posts.Message("b", topic, b"1", "", "r", deadline=now + left)
+        posts.DeliveredMessage("b", topic, b"1", "", "r", deadline=now + left)
         for topic, left in (("first", 60_000), ("abandoned", 300), ("wanted", 60_000))
     )
     assert (await anext(listener)).key == "first"

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Show, StoreEntry
+from gossip.core.effects import NotifyWatchers, StoreEntry
 from gossip.core.events import LinksWanted, StopRequested
 from gossip.core.replica.entries import Entry
 from gossip.runtime.counters import CounterReader
@@ -30,21 +30,21 @@ class World:
 async def world() -> AsyncIterator[World]:
     made, tasks = World(), Tasks()
     tasks.start(made.driver.run())
-    made.driver.post(LinksWanted())
+    made.driver.enqueue(LinksWanted())
     await until(lambda: made.count("any"))
     yield made
-    made.driver.post(StopRequested())
+    made.driver.enqueue(StopRequested())
     await tasks.stop()
     made.driver.counters.close()
 
 
 async def test_all_keys_of_an_event_are_counted_before_the_first_is_announced(world: World) -> None:
     first, second = Entry("a", 1, b"1"), Entry("b", 1, b"1")
-    world.node.script = lambda _: [Show(first), StoreEntry(second, told=True)]
+    world.node.script = lambda _: [NotifyWatchers(first), StoreEntry(second, notified=True)]
     before, seen = world.count("any"), []
     feed: Any = world.driver.feed
     feed.watched, feed.entry = True, lambda _: seen.extend(map(world.count, "abc"))
-    world.driver.post(LinksWanted())
+    world.driver.enqueue(LinksWanted())
     await until(lambda: seen)
     assert seen == [before + 1, before + 1, before]
 
@@ -53,5 +53,5 @@ async def test_all_keys_of_an_event_are_counted_before_the_first_is_announced(wo
 async def test_a_new_doubt_counts_for_every_key(world: World, doubt: str, value: object) -> None:
     before = world.count("any")
     setattr(world.node, doubt, value)
-    world.driver.post(LinksWanted())
+    world.driver.enqueue(LinksWanted())
     await until(lambda: world.count("any") > before)

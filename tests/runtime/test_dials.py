@@ -4,7 +4,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.effects import Dial
 from gossip.core.events import DialFailed
-from gossip.runtime.dials import Dials
+from gossip.runtime.dials import DialRunner
 from gossip.runtime.ports import Dialer, DialRefused, Hub, OpenLink, Wire
 from gossip.runtime.tasks import cancel
 from tests.support.runtime import MemoryWire, until
@@ -46,7 +46,7 @@ class RecordingHub:
 async def dialed(dialer: Dialer) -> tuple[RecordingHub, list[DialFailed]]:
     """Run one dial; return what the hub saw, and the failures."""
     hub, failures = RecordingHub(), list[DialFailed]()
-    await Dials(dialer, hub, failures.append).run(DIAL)
+    await DialRunner(dialer, hub, failures.append).run(DIAL)
     return hub, failures
 
 
@@ -93,7 +93,7 @@ async def test_a_cancelled_dial_closes_its_link() -> None:
         await asyncio.Event().wait()
 
     hub, failures = RecordingHub(), list[DialFailed]()
-    dialing = asyncio.create_task(Dials(dialer, hub, failures.append).run(DIAL))
+    dialing = asyncio.create_task(DialRunner(dialer, hub, failures.append).run(DIAL))
     await until(lambda: hub.dialed)
     await cancel(dialing)
     assert (hub.closed_with, failures) == ([None], [])

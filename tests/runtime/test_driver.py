@@ -16,10 +16,10 @@ from gossip.core.effects import (
     Fetch,
     ForgetEntry,
     ForgetPeer,
-    More,
     Notice,
     NoticeKind,
     Reply,
+    ScheduleResume,
     Send,
     SetTimer,
     StoreEntry,
@@ -51,7 +51,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import SLICE_EVENTS, Driver
 from gossip.runtime.outbound import HIGH_WATER
 from gossip.runtime.ports import DialRefused, Hub, TakenOver
-from gossip.runtime.watch import ChangeKind, Interest, Watch
+from gossip.runtime.watch import ChangeFilter, ChangeKind, Watch
 from tests.support.runtime import (
     MemoryJournal,
     MemoryWire,
@@ -216,7 +216,7 @@ async def test_a_link_waits_until_the_work_of_its_frame_is_done() -> None:
         if isinstance(event, Resumed):
             left -= 1
         big = isinstance(event, FrameReceived) and event.data == "big"
-        return [More()] if big or (isinstance(event, Resumed) and left) else []
+        return [ScheduleResume()] if big or (isinstance(event, Resumed) and left) else []
 
     node = ScriptedNode(script)
     driver = make(node)
@@ -238,7 +238,7 @@ async def test_a_busy_link_does_not_wait_for_the_work_of_another() -> None:
         if isinstance(event, Resumed):
             left -= 1
         big = isinstance(event, FrameReceived) and event.data == "big"
-        return [More()] if big or (isinstance(event, Resumed) and left) else []
+        return [ScheduleResume()] if big or (isinstance(event, Resumed) and left) else []
 
     node = ScriptedNode(script)
     driver = make(node)
@@ -484,7 +484,7 @@ async def test_each_notice_is_one_line_in_the_log() -> None:
 
 
 def watching(driver: Driver) -> Watch:
-    return driver.feed.watch(Interest(), None, asyncio.get_running_loop())
+    return driver.feed.watch(ChangeFilter(), None, asyncio.get_running_loop())
 
 
 async def test_watchers_get_the_changes_of_entries_and_members() -> None:

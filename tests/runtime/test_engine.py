@@ -23,7 +23,7 @@ from gossip.core.events import (
 )
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.runtime.engine import Engine, Parts
+from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.history import Record
 from gossip.runtime.ports import EpochOver, Hub
 from gossip.runtime.serving import running
@@ -61,7 +61,7 @@ class MemoryPast(EmptyPast):
     def history(self) -> tuple[Record, ...]:
         return (Record(5, 1, "stopped"),)
 
-    def begin_life(self, wall: int) -> int:
+    def begin_epoch(self, wall: int) -> int:
         self._note("life")
         return 7
 
@@ -88,11 +88,11 @@ class World:
         self.ended: list[str] = []
         self.node = ScriptedNode(script)
         self.journal = MemoryJournal()
-        self.past = MemoryPast()
-        self.parts = Parts(
+        self.stored_state = MemoryPast()
+        self.parts = EngineComponents(
             config=Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint=""),
             node=self.node,
-            past=self.past,
+            stored_state=self.stored_state,
             journal=self.journal,
             dialer=nobody,
             fetcher=no_fetcher,
@@ -125,13 +125,13 @@ async def test_the_state_is_loaded_before_the_node_starts(world: World) -> None:
 
 async def test_the_store_is_read_outside_the_event_loop(world: World) -> None:
     await world.engine.prepare()
-    assert world.past.threads
-    assert threading.get_ident() not in world.past.threads
+    assert world.stored_state.threads
+    assert threading.get_ident() not in world.stored_state.threads
 
 
 async def test_a_new_epoch_begins_before_the_state_is_read(world: World) -> None:
     await world.engine.prepare()
-    assert world.past.asked == ["life", "entries", "entries", "peers"]
+    assert world.stored_state.asked == ["life", "entries", "entries", "peers"]
 
 
 @pytest.mark.parametrize(("error", "reasons"), [("disk full", ("journal: disk full",)), (None, ())])
@@ -226,7 +226,7 @@ async def test_a_cancelled_finish_completes_in_the_background(world: World) -> N
 
 async def test_an_unreadable_store_prevents_the_start() -> None:
     world = World()
-    engine = Engine(replace(world.parts, past=UnreadablePast()))
+    engine = Engine(replace(world.parts, stored_state=UnreadablePast()))
     with pytest.raises(ConfigurationError, match="damaged"):
         await engine.prepare()
     await engine.finish()
@@ -382,13 +382,13 @@ async def test_a_cancelled_start_does_not_wait_for_a_slow_store() -> None:
     answers, asked = threading.Event(), threading.Event()
 
     class SlowPast(MemoryPast):
-        def begin_life(self, wall: int) -> int:
+        def begin_epoch(self, wall: int) -> int:
             asked.set()
             answers.wait(20)
-            return super().begin_life(wall)
+            return super().begin_epoch(wall)
 
     world = World()
-    engine = Engine(replace(world.parts, past=SlowPast()))
+    engine = Engine(replace(world.parts, stored_state=SlowPast()))
     preparing = asyncio.create_task(engine.prepare())
     try:
         await asyncio.to_thread(asked.wait, 5)

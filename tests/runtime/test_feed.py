@@ -9,8 +9,8 @@ from gossip.runtime.watch import (
     QUEUED,
     RECORD,
     Change,
+    ChangeFilter,
     ChangeKind,
-    Interest,
     Watch,
     WatchEnded,
     WatchRefused,
@@ -19,10 +19,10 @@ from gossip.runtime.watchers import INTERNAL, WATCHERS, WatchCounts
 from tests.support.runtime import until
 
 JOINED = Notice(NoticeKind.PEER_JOINED, "0xpeer", "ws://peer/ws")
-EVERYTHING = Interest()
+EVERYTHING = ChangeFilter()
 
 
-def begin(feed: Feed, interest: Interest = EVERYTHING, after: str | None = None) -> Watch:
+def begin(feed: Feed, interest: ChangeFilter = EVERYTHING, after: str | None = None) -> Watch:
     return feed.watch(interest, after, asyncio.get_running_loop())
 
 
@@ -74,7 +74,7 @@ async def test_a_watcher_gets_the_tags_of_a_member_and_cannot_change_the_record(
 async def test_an_interest_selects_kinds_and_its_prefix_selects_keys_only() -> None:
     feed = Feed()
     kinds = frozenset({ChangeKind.DATA_SET, ChangeKind.PEER_JOINED})
-    watch = begin(feed, Interest(kinds, "k1"))
+    watch = begin(feed, ChangeFilter(kinds, "k1"))
     for number in range(3):
         feed.entry(written(number))
     feed.entry(written(1, None))
@@ -122,7 +122,7 @@ async def test_a_watcher_that_returns_gets_the_changes_it_missed() -> None:
     feed.entry(written(1))
     feed.member(JOINED)
     feed.entry(written(2))
-    again = begin(feed, Interest(prefix="k2"), after=seen.id)
+    again = begin(feed, ChangeFilter(prefix="k2"), after=seen.id)
     assert again.resumed
     assert again.start == seen.id
     assert told(await again.batch()) == [
@@ -195,20 +195,20 @@ async def test_one_watcher_past_the_bound_is_refused() -> None:
 
 
 async def test_internal_watchers_have_their_own_bound_and_are_not_counted() -> None:
-    feed, internal = Feed(), Interest(internal=True)
+    feed, internal = Feed(), ChangeFilter(internal=True)
     for _ in range(INTERNAL):
         begin(feed, internal)
     with pytest.raises(WatchRefused):
         begin(feed, internal)
     for _ in range(WATCHERS):
-        begin(feed, Interest(prefix="other"))
+        begin(feed, ChangeFilter(prefix="other"))
     feed.entry(written(0, b"1" * QUEUED))
     assert feed.counts == WatchCounts(watching=WATCHERS, refused=0, dropped=0)
 
 
 async def test_only_a_slow_watcher_is_dropped() -> None:
     feed = Feed()
-    slow, idle, quick = begin(feed), begin(feed, Interest(prefix="other")), begin(feed)
+    slow, idle, quick = begin(feed), begin(feed, ChangeFilter(prefix="other")), begin(feed)
     value = b'"%b"' % (b"x" * 131_000)
     most = QUEUED // written_size(value)
     for number in range(most):

@@ -4,7 +4,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.effects import Fetch
 from gossip.core.events import Fetched
-from gossip.runtime.fetches import PARALLEL, Fetches
+from gossip.runtime.fetches import PARALLEL, FetchRunner
 from gossip.runtime.ports import Fetcher, FetchRefused
 from gossip.runtime.tasks import Tasks
 from tests.support.runtime import until
@@ -17,7 +17,7 @@ def fetch(host: str = "peer.example") -> Fetch:
 async def answers(fetcher: Fetcher) -> tuple[str, bytes | None, str]:
     """Return the one answer of a fetch."""
     answered: list[Fetched] = []
-    await Fetches(fetcher, answered.append).run(fetch())
+    await FetchRunner(fetcher, answered.append).run(fetch())
     [answer] = answered
     return answer.url, answer.body, answer.detail
 
@@ -58,7 +58,7 @@ class Gate:
 
 async def test_fetches_past_the_bound_wait_and_then_run_in_order() -> None:
     gate, answered, under_way = Gate(), list[Fetched](), Tasks()
-    fetches = Fetches(gate, answered.append)
+    fetches = FetchRunner(gate, answered.append)
     urls = [fetch(f"peer-{number}").url for number in range(PARALLEL + 2)]
     for number in range(PARALLEL + 2):
         under_way.start(fetches.run(fetch(f"peer-{number}")))

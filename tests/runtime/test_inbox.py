@@ -56,7 +56,7 @@ def test_urgent_events_go_first() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 2))
     assert links([inbox.next() or Resumed()]) == [1]
-    inbox.post(TimerFired("round", 1))
+    inbox.enqueue(TimerFired("round", 1))
     assert inbox.next() == TimerFired("round", 1)
 
 
@@ -84,7 +84,7 @@ def test_writes_and_urgent_events_pass_while_links_are_paused() -> None:
     inbox.enlist(Frames(1, 1))
     inbox.pause_links()
     inbox.write(write(1))
-    inbox.post(Resumed())
+    inbox.enqueue(Resumed())
     assert drain(inbox) == [Resumed(), write(1)]
     assert not inbox.waiting
     inbox.resume_links()
@@ -119,7 +119,7 @@ def test_hold_after_an_urgent_event_holds_no_link() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 2))
     inbox.next()
-    inbox.post(Resumed())
+    inbox.enqueue(Resumed())
     inbox.next()
     inbox.hold()
     assert links(drain(inbox)) == [1]

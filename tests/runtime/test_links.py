@@ -5,7 +5,7 @@ import pytest_asyncio
 
 from gossip.core.events import Event, FrameReceived, LinkClosed, LinkId, LinkOpened
 from gossip.runtime.inbox import Inbox
-from gossip.runtime.links import WAITING_FRAMES, WAITING_SIZE, Link
+from gossip.runtime.links import WAITING_FRAMES, WAITING_SIZE, LinkConnection
 from tests.support.runtime import MemoryWire, until
 
 ID = LinkId(7)
@@ -17,8 +17,8 @@ def inbox() -> Inbox:
 
 
 @pytest_asyncio.fixture
-async def link(inbox: Inbox) -> Link:
-    return Link(LinkOpened(ID), MemoryWire(), inbox)
+async def link(inbox: Inbox) -> LinkConnection:
+    return LinkConnection(LinkOpened(ID), MemoryWire(), inbox)
 
 
 def drain(inbox: Inbox) -> list[Event]:
@@ -28,7 +28,7 @@ def drain(inbox: Inbox) -> list[Event]:
     return events
 
 
-async def test_the_events_of_a_link_keep_their_order(inbox: Inbox, link: Link) -> None:
+async def test_the_events_of_a_link_keep_their_order(inbox: Inbox, link: LinkConnection) -> None:
     link.received("a")
     link.received(b"b")
     link.closed(1001)
@@ -40,14 +40,16 @@ async def test_the_events_of_a_link_keep_their_order(inbox: Inbox, link: Link) -
     ]
 
 
-async def test_a_closed_link_has_no_more_events(inbox: Inbox, link: Link) -> None:
+async def test_a_closed_link_has_no_more_events(inbox: Inbox, link: LinkConnection) -> None:
     link.closed(None)
     link.closed(1000)
     link.received("late")
     assert drain(inbox) == [LinkOpened(ID), LinkClosed(ID, None)]
 
 
-async def test_the_socket_waits_one_frame_past_the_bound(inbox: Inbox, link: Link) -> None:
+async def test_the_socket_waits_one_frame_past_the_bound(
+    inbox: Inbox, link: LinkConnection
+) -> None:
     inbox.next()
     for _ in range(WAITING_FRAMES):
         assert link.received("x")
@@ -59,7 +61,7 @@ async def test_the_socket_waits_one_frame_past_the_bound(inbox: Inbox, link: Lin
     await asyncio.wait_for(over, 5)
 
 
-async def test_the_socket_waits_one_byte_past_the_bound(inbox: Inbox, link: Link) -> None:
+async def test_the_socket_waits_one_byte_past_the_bound(inbox: Inbox, link: LinkConnection) -> None:
     assert link.received("x" * WAITING_SIZE)
     assert not link.received("x")
     over = asyncio.create_task(link.room())
@@ -69,7 +71,9 @@ async def test_the_socket_waits_one_byte_past_the_bound(inbox: Inbox, link: Link
     await asyncio.wait_for(over, 5)
 
 
-async def test_a_waiting_socket_continues_when_its_link_closes(inbox: Inbox, link: Link) -> None:
+async def test_a_waiting_socket_continues_when_its_link_closes(
+    inbox: Inbox, link: LinkConnection
+) -> None:
     assert not link.received("x" * (WAITING_SIZE + 1))
     over = asyncio.create_task(link.room())
     await asyncio.sleep(0)
@@ -79,14 +83,14 @@ async def test_a_waiting_socket_continues_when_its_link_closes(inbox: Inbox, lin
     assert len(drain(inbox)) == 2
 
 
-async def test_the_socket_does_not_wait_while_its_link_has_room(link: Link) -> None:
+async def test_the_socket_does_not_wait_while_its_link_has_room(link: LinkConnection) -> None:
     link.received("x")
     await asyncio.wait_for(link.room(), 5)
 
 
 async def test_a_lost_link_sends_no_more_frames(inbox: Inbox) -> None:
     wire = MemoryWire(stuck=True)
-    link = Link(LinkOpened(ID), wire, inbox)
+    link = LinkConnection(LinkOpened(ID), wire, inbox)
     link.send("a")
     await asyncio.sleep(0)
     link.closed(None)

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
-from gossip.core.posts import Message
+from gossip.core.posts import DeliveredMessage
 from gossip.runtime.listeners import QUEUED, Listeners, Topics
 from gossip.runtime.watch import WatchRefused
 from gossip.runtime.watchers import HELD
@@ -17,7 +17,7 @@ async def test_stalled_listeners_are_bounded_together_and_a_prompt_one_stays() -
     prompt = listeners.listen(Topics(), loop)
     assert HELD / len(stalled) < QUEUED, "none reaches its own bound"
     for topic in "abcdefgh" * (HELD // len(value) // len(stalled) + 1):
-        listeners.deliver([Message("b", topic, value)])
+        listeners.deliver([DeliveredMessage("b", topic, value)])
         assert (await anext(prompt)).key == topic
     assert (listeners.counts.watching, listeners.counts.dropped) == (1, len(stalled))
 
@@ -29,8 +29,8 @@ async def test_expired_queries_are_logged_at_a_bounded_rate(
     listener = listeners.listen(Topics(), asyncio.get_running_loop())
     for pause in 0.0, 1e9:
         monkeypatch.setattr("gossip.runtime.listeners.LOG_EVERY", pause)
-        listeners.deliver([Message("b", "late", b"1", "", "r", deadline=1)] * 3)
-        listeners.deliver([Message("b", "of an earlier release", b"1", "", "r")])
+        listeners.deliver([DeliveredMessage("b", "late", b"1", "", "r", deadline=1)] * 3)
+        listeners.deliver([DeliveredMessage("b", "of an earlier release", b"1", "", "r")])
         with capture_logs() as logged:
             assert (await anext(listener)).key == "of an earlier release"
         lines.append([(line["event"], line["topic"]) for line in logged])
@@ -40,7 +40,7 @@ async def test_expired_queries_are_logged_at_a_bounded_rate(
 async def test_at_a_stop_listeners_get_what_waits_and_new_ones_are_refused() -> None:
     listeners, loop = Listeners(), asyncio.get_running_loop()
     listener = listeners.listen(Topics(), loop)
-    listeners.deliver([Message("b", "a", b"1")])
+    listeners.deliver([DeliveredMessage("b", "a", b"1")])
     listeners.close()
     assert [item.key async for item in listener] == ["a"]
     with pytest.raises(WatchRefused):

@@ -6,12 +6,12 @@ from contextlib import ExitStack
 
 import pytest
 
-from gossip.runtime.reading import BUDGET, SharedReads
+from gossip.runtime.reading import BUDGET, BudgetedReads
 
 STREAM = bytes(range(256)) * 256
 
 
-class Reader(SharedReads, asyncio.BufferedProtocol):
+class Reader(BudgetedReads, asyncio.BufferedProtocol):
     def __init__(self) -> None:
         self.reads: list[bytes] = []
         self.closed = asyncio.Event()

@@ -49,7 +49,7 @@ def recorder(clock: Clock) -> Recorder:
     """The recorder of a node that has met its cluster."""
     recorder = Recorder(History(lambda _: None))
     recorder.begin("0.1.0")
-    recorder.look(clock.wait(MEETING), ())
+    recorder.poll(clock.wait(MEETING), ())
     return recorder
 
 
@@ -60,13 +60,13 @@ def told(recorder: Recorder) -> list[tuple[str, str, str]]:
 
 
 def test_the_history_records_a_notice_with_the_name_of_the_member(recorder: Recorder) -> None:
-    recorder.told(JOINED)
+    recorder.on_notice(JOINED)
     assert told(recorder) == [("peer_joined", "0xa", "ws://a/ws")]
     assert recorder.history.page(limit=1)[0].name == "node1"
 
 
 def test_the_history_leaves_out_silent_bootstrap_peers(recorder: Recorder) -> None:
-    recorder.told(Notice(NoticeKind.BOOTSTRAP_SILENT, "ws://a/ws", "connection refused"))
+    recorder.on_notice(Notice(NoticeKind.BOOTSTRAP_SILENT, "ws://a/ws", "connection refused"))
     assert told(recorder) == []
 
 
@@ -74,11 +74,11 @@ def test_members_met_after_a_start_are_one_record_with_their_number(clock: Clock
     recorder = Recorder(History(lambda _: None))
     recorder.begin("0.1.0")
     for _ in range(999):
-        recorder.told(JOINED)
-    recorder.look(clock.wait(5.0), ())
+        recorder.on_notice(JOINED)
+    recorder.poll(clock.wait(5.0), ())
     assert told(recorder) == []
-    recorder.look(clock.wait(5.0), ())
-    recorder.look(clock.wait(5.0), ())
+    recorder.poll(clock.wait(5.0), ())
+    recorder.poll(clock.wait(5.0), ())
     assert told(recorder) == [("met", "", "999")]
 
 
@@ -98,7 +98,7 @@ def test_the_history_records_when_a_health_reason_appears_and_disappears(
     recorder: Recorder, clock: Clock
 ) -> None:
     for reasons in (("clock: 2 s",), ("clock: 3 s",), ("lost: node3 since …",), ()):
-        recorder.look(clock.wait(5.0), reasons)
+        recorder.poll(clock.wait(5.0), reasons)
     assert told(recorder) == [
         ("trouble", "clock", "clock: 2 s"),
         ("trouble_over", "clock", ""),
@@ -112,13 +112,13 @@ def test_the_history_records_when_a_health_reason_appears_and_disappears(
 def test_a_paused_process_or_sleeping_machine_is_recorded_as_a_pause(
     recorder: Recorder, clock: Clock, monotonic: float, up: float
 ) -> None:
-    recorder.look(clock.wait(monotonic, up=up), ())
-    recorder.look(clock.wait(5.0), ())
+    recorder.poll(clock.wait(monotonic, up=up), ())
+    recorder.poll(clock.wait(5.0), ())
     assert told(recorder) == [("paused", "", "42")]
 
 
 def test_a_clock_that_is_set_is_no_pause(recorder: Recorder, clock: Clock) -> None:
-    recorder.look(clock.wait(5.0, wall=3_600.0), ())
+    recorder.poll(clock.wait(5.0, wall=3_600.0), ())
     assert told(recorder) == []
 
 
@@ -126,17 +126,17 @@ def test_a_flood_of_notices_leaves_room_for_what_else_happened(
     recorder: Recorder, clock: Clock
 ) -> None:
     for _ in range(3 * AN_HOUR):
-        recorder.told(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
+        recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
     assert len(told(recorder)) == AN_HOUR
-    recorder.told(JOINED)
+    recorder.on_notice(JOINED)
     clock.wait(3_600.0)
-    recorder.told(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
+    recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
     assert len(told(recorder)) == AN_HOUR + 2
 
 
 def test_tags_that_change_all_the_time_take_little_of_the_history(recorder: Recorder) -> None:
     for _ in range(TAGS_AN_HOUR + 1):
-        recorder.told(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
+        recorder.on_notice(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
     assert len(told(recorder)) == TAGS_AN_HOUR
 
 

@@ -24,7 +24,7 @@ class Node:
     def unreachable(self, to: str) -> str | None:
         return "gone" if to in self.gone else None
 
-    def holds_up(self, to: str) -> bool:
+    def must_wait(self, to: str) -> bool:
         return to not in self.free
 
     async def waiting(self, topic: str, to: str = "", value: bytes = b"1") -> asyncio.Task[None]:
@@ -48,7 +48,7 @@ async def refusal(sending: asyncio.Task[None]) -> str:
 async def test_messages_of_one_turn_are_one_event_of_bounded_size() -> None:
     node = Node()
     await node.senders.send([Outgoing("a", b"1")])
-    await node.senders.send([Outgoing("b", b"1" * senders.TURN)])
+    await node.senders.send([Outgoing("b", b"1" * senders.BATCH_BYTES)])
     later = await node.waiting("c")
     assert len(node.announced) == 1
     assert [node.taken(), node.taken()] == [["a", "b"], ["c"]]
@@ -75,7 +75,7 @@ async def test_senders_wait_only_for_their_own_destinations() -> None:
     slow = await node.waiting("slow", "c", b"1" * (senders.WAITING - 2_000))
     both = asyncio.create_task(node.senders.send([Outgoing("both", b"1", to) for to in "bc"]))
     await until(lambda: len(node.senders) == 2)
-    await node.senders.send([Outgoing("long", b"1" * senders.TURN, "b")])
+    await node.senders.send([Outgoing("long", b"1" * senders.BATCH_BYTES, "b")])
     short = await node.waiting("short", "b", b"1" * 5_000)
     assert [node.taken(), node.taken(), node.taken()] == [["long"], ["short"], []]
     node.congested = False
@@ -86,7 +86,7 @@ async def test_senders_wait_only_for_their_own_destinations() -> None:
 async def test_destinations_take_turns() -> None:
     node = Node()
     node.congested = True
-    waiting = [await node.waiting(to, to, b"1" * senders.TURN) for to in "bbbc"]
+    waiting = [await node.waiting(to, to, b"1" * senders.BATCH_BYTES) for to in "bbbc"]
     node.congested = False
     assert [node.taken() for _ in waiting] == [["b"], ["c"], ["b"], ["b"]]
     await asyncio.gather(*waiting)
@@ -104,7 +104,7 @@ async def test_the_senders_for_all_destinations_are_bounded_together() -> None:
 
 
 async def test_a_sender_that_waits_too_long_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(senders, "PATIENCE", 0.01)
+    monkeypatch.setattr(senders, "SEND_TIMEOUT", 0.01)
     node = Node()
     node.congested = True
     sending = asyncio.create_task(node.senders.send([Outgoing("a", b"1")]))

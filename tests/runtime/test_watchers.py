@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.replica.entries import Entry
 from gossip.runtime.feed import Feed
-from gossip.runtime.watch import Interest, WatchEnded, WatchRefused
+from gossip.runtime.watch import ChangeFilter, WatchEnded, WatchRefused
 from gossip.runtime.watchers import AT_ONCE
 from gossip.services import LIMITS
 from tests.runtime.test_feed import begin
@@ -19,15 +19,15 @@ VALUE = b"1" * 10_000
 async def test_each_watcher_gets_its_own_keys_while_others_come_and_go() -> None:
     feed = Feed()
     wanted = {
-        Interest(): ["a", "ab", "abc", "b"],
-        Interest(prefix="ab"): ["ab", "abc"],
-        Interest(key="ab"): ["ab"],
-        Interest(key="b"): ["b"],
+        ChangeFilter(): ["a", "ab", "abc", "b"],
+        ChangeFilter(prefix="ab"): ["ab", "abc"],
+        ChangeFilter(key="ab"): ["ab"],
+        ChangeFilter(key="b"): ["b"],
     }
     watches = [begin(feed, interest) for interest in wanted]
     for interest in wanted:
         begin(feed, interest).close()
-    for key in wanted[Interest()]:
+    for key in wanted[ChangeFilter()]:
         feed.entry(Entry(key, 1, b"1"))
     for watch in watches:
         assert [change.subject for change in await watch.batch()] == wanted[watch.interest]
@@ -58,7 +58,7 @@ async def test_stalled_watchers_of_different_keys_share_one_bound() -> None:
     held = 20 * len(VALUE)
     feed = Feed(held=held)
     prompt = begin(feed)
-    stalled = [begin(feed, Interest(key=f"k{number}")) for number in range(100)]
+    stalled = [begin(feed, ChangeFilter(key=f"k{number}")) for number in range(100)]
     for number in range(100):
         feed.entry(Entry(f"k{number}", 1, VALUE))
         assert len(await prompt.batch()) == 1
@@ -69,7 +69,7 @@ async def test_stalled_watchers_of_different_keys_share_one_bound() -> None:
 
 async def test_a_watcher_that_holds_little_outlasts_a_flood_of_other_keys() -> None:
     feed = Feed(held=20 * len(VALUE))
-    watch = begin(feed, Interest(key="quiet"))
+    watch = begin(feed, ChangeFilter(key="quiet"))
     for key in ("quiet", *["busy"] * 100):
         feed.entry(Entry(key, 1, VALUE))
     assert len(await watch.batch()) == 1

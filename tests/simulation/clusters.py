@@ -68,4 +68,4 @@ def written(cluster: Cluster, keys: int = 10) -> Cluster:
 def tables(cluster: Cluster) -> int:
     """Return the number of different member tables: one as soon as all nodes agree."""
     nodes = [host.node for host in cluster.up]
-    return len({tuple(node._table.share.state.entries()) for node in nodes})  # type: ignore[attr-defined]
+    return len({tuple(node._table.broadcaster.state.entries()) for node in nodes})  # type: ignore[attr-defined]

@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator, Sequence
 
 from gossip.sim.conditions import Conditions
-from gossip.sim.study import Plan, Study, study
+from gossip.sim.study import Study, StudyPlan, study
 from tests.benchmarks.load import percentile
 from tests.support import proof
 
@@ -62,11 +62,11 @@ class Run(proof.Run, frozen=True, kw_only=True):
     """The peak memory of the process that simulated all nodes."""
 
 
-def plan(seed: int) -> Plan:
+def plan(seed: int) -> StudyPlan:
     """Return the plan of the case with this number, which starts at 1, with default settings."""
     nodes, loss = CASES[seed - 1]
     conditions = Conditions(latency=LATENCY, jitter=0.0, loss=loss, resend=RESEND)
-    return Plan(nodes=nodes, seed=seed, conditions=conditions, writes=WRITES)
+    return StudyPlan(nodes=nodes, seed=seed, conditions=conditions, writes=WRITES)
 
 
 def prove(seed: int, at: str) -> Run:
@@ -74,7 +74,7 @@ def prove(seed: int, at: str) -> Run:
     return measure(plan(seed), at)
 
 
-def measure(planned: Plan, at: str) -> Run:
+def measure(planned: StudyPlan, at: str) -> Run:
     """Carry out a plan, and return the figures that the tables of the documentation show."""
     begun = time.monotonic()
     result = study(planned, lambda line: print(f"  {planned.nodes} nodes: {line}", flush=True))

@@ -5,7 +5,7 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from gossip.core.posts import Gap, Message, Outgoing
+from gossip.core.posts import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.sim.cluster import Cluster
 from gossip.sim.process import Process
 
@@ -16,14 +16,14 @@ class Talk:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self._numbers = count()
-        self._owed: defaultdict[Process, list[Message]] = defaultdict(list)
+        self._owed: defaultdict[Process, list[DeliveredMessage]] = defaultdict(list)
         """The messages that were sent while each listener was there."""
-        self._sent: set[Message] = set()
+        self._sent: set[DeliveredMessage] = set()
         self._positions = {}
         for host in cluster.up:
             self.heard(host.name).clear()
 
-    def heard(self, name: str) -> list[Message | Gap]:
+    def heard(self, name: str) -> list[DeliveredMessage | DeliveryGap]:
         """Return what the listener on this host got since its node started."""
         process = self.cluster.hosts[name].process
         assert process is not None
@@ -34,7 +34,7 @@ class Talk:
         host = self.cluster.hosts[sender]
         if not host.up or host.node.unreachable(to):
             return
-        message = Message(sender, "topic", b"%d" % next(self._numbers), to)
+        message = DeliveredMessage(sender, "topic", b"%d" % next(self._numbers), to)
         self._sent.add(message)
         for other in self.cluster.up:
             if to in ("", other.name) and other.process is not None:
@@ -47,7 +47,7 @@ class Talk:
 
     def _judge(self, process: Process) -> int:
         heard, lost = process.messages, 0
-        messages = [each for each in heard if isinstance(each, Message)]
+        messages = [each for each in heard if isinstance(each, DeliveredMessage)]
         for each in messages:
             content = replace(each, position=None)
             assert content in self._sent, f"{process.name} got what nobody sent"
@@ -57,7 +57,7 @@ class Talk:
             places = {
                 int(each.value): place
                 for place, each in enumerate(heard)
-                if isinstance(each, Message) and (each.sender, each.to) == (sender, to)
+                if isinstance(each, DeliveredMessage) and (each.sender, each.to) == (sender, to)
             }
             got = [int(each.value) for each in messages if (each.sender, each.to) == (sender, to)]
             assert got == sorted(places), f"{process.name} got {got} from {sender}"
@@ -66,10 +66,10 @@ class Talk:
                     lost += 1
                     start = max((at for n, at in places.items() if n < int(each.value)), default=0)
                     end = min((at for n, at in places.items() if n > int(each.value)), default=None)
-                    assert Gap(sender) in heard[start:end], f"{process.name} missed {each}"
+                    assert DeliveryGap(sender) in heard[start:end], f"{process.name} missed {each}"
         return lost
 
     def gaps(self) -> int:
         """Return how many gaps all listeners got."""
         heard = (each for host in self.cluster.up for each in self.heard(host.name))
-        return sum(isinstance(each, Gap) for each in heard)
+        return sum(isinstance(each, DeliveryGap) for each in heard)

@@ -7,7 +7,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
 from gossip.core.members.record import bound_id
 from gossip.core.members.rules import Admission
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.simulation.asking import denied, reasons, value, words
@@ -275,7 +275,7 @@ def test_a_node_that_had_to_forget_its_own_deletes_still_revives_nothing() -> No
 def test_a_late_delete_of_an_owned_key_keeps_its_signature() -> None:
     cluster = Cluster(1, 3, settings={"admission": rules(Admission.REQUIRE, KEY)})
     for host in cluster.hosts.values():
-        host.disk.standing = Standing()
+        host.disk.sync_status = SyncStatus()
     cluster.start(apart=1.0)
     owner = cluster.hosts["n001"]
     key = f"@{bound_id(bytes.fromhex(owner.node.overview(owner.clock()).me.node_key))}/status"

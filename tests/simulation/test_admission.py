@@ -5,7 +5,7 @@ import pytest
 from gossip.core.effects import NoticeKind
 from gossip.core.events import RulesChanged
 from gossip.core.members.rules import Admission, Rules
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.support.meeting import KEY, OTHER_KEY, rules
@@ -93,7 +93,7 @@ def test_two_clusters_with_different_names_never_merge(keys: tuple) -> None:
     names = {name: "ab"[number % 2] for number, name in enumerate(cluster.hosts)}
     for name, host in cluster.hosts.items():
         # A node without the state founds nothing beside a bootstrap peer that refuses it.
-        host.disk.standing = Standing()
+        host.disk.sync_status = SyncStatus()
         cluster.start(name)
         change(cluster, name, Rules(cluster=names[name], mode=mode, keys=keys))
     cluster.run(60)

@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
-from gossip.core.replica.catching_up import PATIENCE
+from gossip.core.replica.catching_up import CATCH_UP_TIMEOUT
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.founding import LONGEST_SEARCH
-from gossip.core.replica.standing import ESTABLISHED, Standing
+from gossip.core.replica.standing import ESTABLISHED, SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH, Host
@@ -72,7 +72,10 @@ def test_a_node_whose_source_died_serves_after_a_minute_and_says_so() -> None:
     new.start()
     cluster.wait_for(lambda: any(new.node.entries()), within=5)
     cluster.kill("n000", dark=True)
-    assert cluster.wait_for(lambda: not new.node.catching_up, within=70, every=1) >= PATIENCE - 2
+    assert (
+        cluster.wait_for(lambda: not new.node.catching_up, within=70, every=1)
+        >= CATCH_UP_TIMEOUT - 2
+    )
     assert "behind" in words(new)
     cluster.restart("n000")
     cluster.wait_for(lambda: not words(new), within=60, every=1)
@@ -122,7 +125,7 @@ def joined_by_a_fuller_stranger(after: float) -> Cluster:
     cluster.write("n000", "own", b"1")
     cluster.run(after)
     stranger = cluster.hosts["n003"]
-    stranger.disk.standing = Standing()
+    stranger.disk.sync_status = SyncStatus()
     for key in KEYS:
         stranger.disk.upsert(Entry(key, EPOCH, b"1"))
     stranger.start()
@@ -141,7 +144,7 @@ def test_young_nodes_do_not_wait_for_ever_for_a_stranger_that_died() -> None:
     cluster = joined_by_a_fuller_stranger(after=10)
     cluster.wait_for(lambda: all(host.node.catching_up for host in cluster.up[:3]), within=5)
     cluster.kill("n003")
-    cluster.run(PATIENCE + 20)
+    cluster.run(CATCH_UP_TIMEOUT + 20)
     assert [words(host) for host in cluster.up] == [["lost"]] * 3
 
 

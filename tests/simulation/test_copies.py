@@ -5,7 +5,7 @@ import pytest
 from gossip.core.effects import NoticeKind
 from gossip.core.events import Copies, KeyWrite
 from gossip.sim.cluster import Cluster
-from gossip.sim.history import Answered
+from gossip.sim.history import WriteCompleted
 
 
 def started(size: int) -> Cluster:
@@ -15,7 +15,7 @@ def started(size: int) -> Cluster:
     return cluster
 
 
-def write(cluster: Cluster, copies: Copies) -> tuple[Answered, list[str]]:
+def write(cluster: Cluster, copies: Copies) -> tuple[WriteCompleted, list[str]]:
     """Write `k` at the first node. Returns the answer, and whose disks have it at that moment."""
     disks: list[str] = []
 
@@ -24,7 +24,7 @@ def write(cluster: Cluster, copies: Copies) -> tuple[Answered, list[str]]:
 
     cluster.hosts["n000"].batch(KeyWrite("k", b"1"), copies=copies, then=look)
     cluster.wait_for(lambda: bool(disks), within=6.0)
-    [answer] = [each for each in cluster.world.history.records if isinstance(each, Answered)]
+    [answer] = [each for each in cluster.world.history.records if isinstance(each, WriteCompleted)]
     return answer, disks
 
 

@@ -8,9 +8,9 @@ from gossip.core.effects import Commit
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, Standing
+from gossip.core.replica.standing import NEW, SyncStatus
 from gossip.sim.conditions import Conditions
-from gossip.sim.disk import Disk, Journal
+from gossip.sim.disk import Disk, SimJournal
 from gossip.sim.scheduler import Scheduler
 
 
@@ -22,7 +22,7 @@ class Bench:
         self.disk = Disk()
         self.done: list[tuple[int, ...]] = []
         self.failed: list[tuple[int, ...]] = []
-        self.journal = Journal(
+        self.journal = SimJournal(
             self.disk,
             self.scheduler,
             Conditions(fsync=0.001, write_behind=0.25),
@@ -119,29 +119,29 @@ def test_the_disk_keeps_the_entry_with_the_later_version() -> None:
 
 
 def test_a_standing_is_reported_once_it_and_all_earlier_entries_are_stored() -> None:
-    bench, standing = Bench(), Standing(floor=7)
-    reported: list[tuple[Standing, list[str]]] = []
+    bench, sync_status = Bench(), SyncStatus(floor=7)
+    reported: list[tuple[SyncStatus, list[str]]] = []
     bench.journal.store_entry(Entry("learned", 1, b"1"))
-    bench.journal.store_standing(
-        standing, lambda stored: reported.append((stored, list(bench.disk.entries)))
+    bench.journal.store_sync_status(
+        sync_status, lambda stored: reported.append((stored, list(bench.disk.entries)))
     )
-    assert bench.disk.standing == NEW
+    assert bench.disk.sync_status == NEW
     bench.run(1)
-    assert reported == [(standing, ["learned"])]
-    assert bench.disk.standing == standing
+    assert reported == [(sync_status, ["learned"])]
+    assert bench.disk.sync_status == sync_status
 
 
 def test_the_latest_standing_is_stored_once_the_store_works_again() -> None:
     bench = Bench()
-    reported: list[Standing] = []
+    reported: list[SyncStatus] = []
     bench.disk.failing = True
     for floor in (1, 2):
-        bench.journal.store_standing(Standing(floor=floor), reported.append)
+        bench.journal.store_sync_status(SyncStatus(floor=floor), reported.append)
         bench.run(1)
     assert reported == []
     bench.disk.failing = False
     bench.run(1)
-    assert reported == [bench.disk.standing] == [Standing(floor=2)]
+    assert reported == [bench.disk.sync_status] == [SyncStatus(floor=2)]
 
 
 def test_a_commit_in_doubt_is_repeated_while_later_ones_are_refused() -> None:
@@ -174,7 +174,7 @@ def test_a_damaged_row_is_named_until_its_key_has_a_sound_row(
 
 
 def test_a_backup_does_not_change_with_its_disk() -> None:
-    disk = Disk(standing=Standing(floor=1))
+    disk = Disk(sync_status=SyncStatus(floor=1))
     backup = disk.copy()
     disk.upsert(Entry("key", 1, b"1"))
-    assert backup == Disk(standing=Standing(floor=1))
+    assert backup == Disk(sync_status=SyncStatus(floor=1))

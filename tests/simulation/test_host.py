@@ -8,10 +8,10 @@ from gossip.core.config import Config
 from gossip.core.events import LinkId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, Standing
+from gossip.core.replica.standing import NEW, SyncStatus
 from gossip.core.stats import MemberView, Overview
 from gossip.sim.conditions import Conditions
-from gossip.sim.history import Heard
+from gossip.sim.history import WatchNotified
 from gossip.sim.host import EPOCH, Host
 from gossip.sim.ledger import InvariantBroken
 from gossip.sim.world import World
@@ -170,7 +170,9 @@ def test_a_timer_fires_when_due_unless_a_later_one_replaced_it() -> None:
 def test_several_more_effects_cause_one_later_resumed_event() -> None:
     stage = Stage()
     script = stage.start(stage.a)
-    stage.make_it(script, events.StopRequested(), effects.More(), effects.More())
+    stage.make_it(
+        script, events.StopRequested(), effects.ScheduleResume(), effects.ScheduleResume()
+    )
     assert given(script, events.Resumed) == []
     stage.run()
     assert len(given(script, events.Resumed)) == 1
@@ -179,7 +181,7 @@ def test_several_more_effects_cause_one_later_resumed_event() -> None:
 def test_a_node_gets_no_frame_before_its_remaining_work_is_done() -> None:
     stage = Stage()
     a, b = stage.connect()
-    b.answers[events.FrameReceived] = [effects.More()]
+    b.answers[events.FrameReceived] = [effects.ScheduleResume()]
     sends = [effects.Send((LinkId(1),), frame) for frame in (b"1", b"2", b"3")]
     stage.make_it(a, events.Resumed(), *sends)
     stage.run()
@@ -231,7 +233,7 @@ def test_a_write_is_requested_committed_and_acknowledged() -> None:
 def test_a_killed_node_gets_no_events_and_takes_no_writes() -> None:
     stage = Stage()
     a, b = stage.connect()
-    stage.make_it(a, events.Resumed(), timer(1, at=3.0), effects.More())
+    stage.make_it(a, events.Resumed(), timer(1, at=3.0), effects.ScheduleResume())
     stage.make_it(b, events.Resumed(), effects.Send((LinkId(1),), b"too late"))
     stage.a.kill(dark=False)
     last = len(a.given)
@@ -275,17 +277,17 @@ def test_a_node_is_asked_to_stop_only_when_it_has_handed_over() -> None:
 
 
 def test_the_next_process_gets_the_standing_and_the_damaged_keys() -> None:
-    stage, standing = Stage(), Standing(floor=7)
+    stage, sync_status = Stage(), SyncStatus(floor=7)
     script = stage.start(stage.a)
-    stored = effects.StoreEntry(Entry("key", 1, b"1")), effects.StoreStanding(standing)
+    stored = effects.StoreEntry(Entry("key", 1, b"1")), effects.StoreSyncStatus(sync_status)
     stage.make_it(script, events.Resumed(), *stored)
     stage.run()
-    assert script.given[-1] == events.StandingStored(standing)
+    assert script.given[-1] == events.SyncStatusStored(sync_status)
     stage.a.kill(dark=False)
     stage.a.damage("key")
     assert stage.start(stage.a).given == [
         events.Restored(()),
-        events.Started(EPOCH + 1_000, (), standing, ("key",)),
+        events.Started(EPOCH + 1_000, (), sync_status, ("key",)),
     ]
 
 
@@ -299,10 +301,12 @@ def test_a_watcher_hears_what_the_node_stores_or_shows_unless_it_was_told() -> N
         script,
         events.Resumed(),
         effects.StoreEntry(entry),
-        effects.Show(entry.ended()),
-        effects.StoreEntry(entry.ended(), told=True),
+        effects.NotifyWatchers(entry.ended()),
+        effects.StoreEntry(entry.ended(), notified=True),
     )
-    heard = [record.value for record in stage.world.history.records if isinstance(record, Heard)]
+    heard = [
+        record.value for record in stage.world.history.records if isinstance(record, WatchNotified)
+    ]
     assert heard == [b"1", None]
 
 

@@ -6,17 +6,17 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.sim.history import (
-    Answered,
-    Asked,
-    Fault,
-    Health,
-    Heard,
-    History,
-    Kind,
+    ClientHistory,
+    FaultKind,
+    HealthChecked,
+    InjectedFault,
     Logged,
+    ProcessStarted,
     Read,
-    Started,
     Watching,
+    WatchNotified,
+    WriteCompleted,
+    WriteInvoked,
 )
 from gossip.sim.judge import judge
 
@@ -28,7 +28,7 @@ class Tale:
     """A history of the key `k`, told step by step. The nodes have been ready for a while."""
 
     def __init__(self, nodes: str = "ab") -> None:
-        self.history = History()
+        self.history = ClientHistory()
         self.now = 0.0
         self.nodes = nodes
         for node in nodes:
@@ -40,32 +40,32 @@ class Tale:
         return self
 
     def start(self, node: str) -> "Tale":
-        self.history.add(Started(self.now, node, tuple(self.nodes.replace(node, ""))))
+        self.history.add(ProcessStarted(self.now, node, tuple(self.nodes.replace(node, ""))))
         return self
 
     def fault(
-        self, node: str, kind: Kind, lasts: float = inf, amount: float = 0.0, key: str = ""
+        self, node: str, kind: FaultKind, lasts: float = inf, amount: float = 0.0, key: str = ""
     ) -> "Tale":
-        sides = (frozenset(node), frozenset(self.nodes) - {node}) if kind is Kind.CUT else ()
-        where = "" if kind in {Kind.CUT, Kind.LOSS} else node
-        self.history.add(Fault(self.now, where, kind, self.now + lasts, amount, key, sides))
+        sides = (frozenset(node), frozenset(self.nodes) - {node}) if kind is FaultKind.CUT else ()
+        where = "" if kind in {FaultKind.CUT, FaultKind.LOSS} else node
+        self.history.add(InjectedFault(self.now, where, kind, self.now + lasts, amount, key, sides))
         return self
 
-    def restart(self, node: str, disk: Kind | None = None, amount: float = 0.0) -> "Tale":
-        self.fault(node, Kind.KILLED)
+    def restart(self, node: str, disk: FaultKind | None = None, amount: float = 0.0) -> "Tale":
+        self.fault(node, FaultKind.KILLED)
         if disk is not None:
             self.fault(node, disk, 0, amount, "k")
         return self.start(node)
 
     def ask(
         self, node: str, value: bytes | None, ttl: float | None = None, *, if_absent: bool = False
-    ) -> Asked:
-        asked = Asked(self.now, node, "k", value, ttl, if_absent)
+    ) -> WriteInvoked:
+        asked = WriteInvoked(self.now, node, "k", value, ttl, if_absent)
         self.history.add(asked)
         return asked
 
-    def answer(self, asked: Asked, refused: str | None = None) -> "Tale":
-        self.history.add(Answered(self.now, asked.node, asked, refused))
+    def answer(self, asked: WriteInvoked, refused: str | None = None) -> "Tale":
+        self.history.add(WriteCompleted(self.now, asked.node, asked, refused))
         return self
 
     def write(
@@ -74,9 +74,11 @@ class Tale:
         return self.answer(self.ask(node, value, ttl, if_absent=if_absent))
 
     def copy(self, node: str, value: bytes, copies, stated: int, members: str = "") -> "Tale":
-        asked = Asked(self.now, node, "k", value, copies=copies)
+        asked = WriteInvoked(self.now, node, "k", value, copies=copies)
         self.history.add(asked)
-        self.history.add(Answered(self.now, node, asked, copies=stated, members=tuple(members)))
+        self.history.add(
+            WriteCompleted(self.now, node, asked, copies=stated, members=tuple(members))
+        )
         return self
 
     def read(self, nodes: str, value: bytes | None, stale: str | None = None) -> "Tale":
@@ -91,7 +93,7 @@ class Tale:
     def says(
         self, node: str, *reasons: str, ready: bool = True, stale: str | None = None
     ) -> "Tale":
-        self.history.add(Health(self.now, node, ready, not reasons, reasons, stale))
+        self.history.add(HealthChecked(self.now, node, ready, not reasons, reasons, stale))
         return self
 
     def logs(self, node: str, kind: NoticeKind, text: str = "") -> "Tale":
@@ -104,7 +106,7 @@ class Tale:
 
     def hear(self, node: str, *values: bytes | None) -> "Tale":
         for value in values:
-            self.history.add(Heard(self.now, node, "k", value))
+            self.history.add(WatchNotified(self.now, node, "k", value))
         return self
 
     def found(self) -> set[str]:
@@ -124,7 +126,7 @@ class TestOrder:
     def test_a_write_must_not_lose_to_one_that_it_follows_whatever_the_clock(
         self, ahead: float
     ) -> None:
-        tale = spread().fault("b", Kind.CLOCK, amount=ahead).write("b", b"2")
+        tale = spread().fault("b", FaultKind.CLOCK, amount=ahead).write("b", b"2")
         assert tale.read("ab", b"1").found() == {"lost"}
 
     def test_following_is_transitive(self) -> None:
@@ -140,11 +142,11 @@ class TestOrder:
         assert tale.read("ab", b"1").found() == {"lost"}
 
     def test_a_version_from_the_future_may_beat_a_later_write_that_did_not_follow_it(self) -> None:
-        tale = Tale().fault("a", Kind.CLOCK, 1, amount=180).write("a", b"1").wait(5)
+        tale = Tale().fault("a", FaultKind.CLOCK, 1, amount=180).write("a", b"1").wait(5)
         assert tale.write("b", b"2").read("ab", b"1").found() == set()
 
     def test_a_write_must_not_lose_to_a_delete_that_its_node_showed(self) -> None:
-        tale = spread().fault("b", Kind.CLOCK, amount=-180).write("a", None).read("b", None)
+        tale = spread().fault("b", FaultKind.CLOCK, amount=-180).write("a", None).read("b", None)
         assert tale.write("b", b"2").read("ab", None).found() == {"lost"}
 
     def test_a_deleted_key_must_not_come_back(self) -> None:
@@ -195,20 +197,22 @@ class TestForgetting:
         assert tale.read("b", None).read("ab", b"1").found() == found
 
     def test_it_may_forget_what_it_learned_while_its_disk_failed(self) -> None:
-        tale = Tale().fault("b", Kind.DISK).write("a", b"1").read("b", b"1").wait(20).restart("b")
+        tale = (
+            Tale().fault("b", FaultKind.DISK).write("a", b"1").read("b", b"1").wait(20).restart("b")
+        )
         assert tale.read("b", None).read("ab", b"1").found() == set()
 
-    @pytest.mark.parametrize("disk", [Kind.WIPED, Kind.DAMAGED, Kind.RESTORED])
+    @pytest.mark.parametrize("disk", [FaultKind.WIPED, FaultKind.DAMAGED, FaultKind.RESTORED])
     @pytest.mark.parametrize(("shown_at", "found"), [("a", set()), ("ab", {"lost"})])
     def test_a_write_is_lost_with_a_disk_only_if_no_other_node_had_it(
-        self, disk: Kind, shown_at: str, found: set[str]
+        self, disk: FaultKind, shown_at: str, found: set[str]
     ) -> None:
         tale = spread().write("a", b"2").read(shown_at, b"2").wait(2).restart("a", disk, amount=5)
         assert tale.read("ab", b"1").found() == found
 
     def test_a_damaged_row_answers_503_and_never_absent(self) -> None:
         def damaged() -> Tale:
-            return spread("a").restart("a", Kind.DAMAGED).says("a", "damaged: 'k'")
+            return spread("a").restart("a", FaultKind.DAMAGED).says("a", "damaged: 'k'")
 
         assert damaged().unsure("a").found() == set()
         assert damaged().read("a", None).found() == {"denied"}
@@ -222,7 +226,7 @@ class TestForgetting:
     ) -> None:
         tale = Tale("a")
         for key, value in ("k", b"1"), ("other", b"2"):
-            tale.history.add(Asked(tale.now, "a", key, value, batch=1))
+            tale.history.add(WriteInvoked(tale.now, "a", key, value, batch=1))
         tale.restart("a").history.add(Read(tale.now, "a", {"k": b"1", "other": other}))
         assert tale.found() == found
 
@@ -234,7 +238,7 @@ class TestCopies:
     ) -> None:
         tale = Tale("abc").copy("a", b"1", 2, 2).wait(0.01)
         for node in lost:
-            tale.restart(node, Kind.WIPED)
+            tale.restart(node, FaultKind.WIPED)
         assert tale.read("abc", None).found() == found
 
     def test_a_confirmed_write_has_the_copies_that_the_client_asked_for(self) -> None:
@@ -247,16 +251,22 @@ class TestCopies:
         tale = spread("abc").copy("a", b"2", "all", len(active) + 1, active).read("c", b"1")
         assert tale.wait(1).read("abc", b"2").found() == found
 
-    @pytest.mark.parametrize("fault", [Kind.DISK, Kind.CUT])
+    @pytest.mark.parametrize("fault", [FaultKind.DISK, FaultKind.CUT])
     @pytest.mark.parametrize("warns", [True, False])
-    def test_a_node_that_stops_hands_over_or_warns(self, fault: Kind, warns: bool) -> None:
-        tale = spread().fault("b", fault, 60).write("a", b"2").wait(1).fault("a", Kind.STOPPED)
+    def test_a_node_that_stops_hands_over_or_warns(self, fault: FaultKind, warns: bool) -> None:
+        tale = spread().fault("b", fault, 60).write("a", b"2").wait(1).fault("a", FaultKind.STOPPED)
         if warns:
             tale.wait(1).logs("a", NoticeKind.NOT_HANDED_OVER)
         assert tale.wait(6).read("b", b"1").found() == (set() if warns else {"dropped"})
 
     def test_nobody_expects_a_hand_over_from_the_last_node_that_stops(self) -> None:
-        tale = spread().fault("b", Kind.STOPPED).wait(10).write("a", b"2").fault("a", Kind.STOPPED)
+        tale = (
+            spread()
+            .fault("b", FaultKind.STOPPED)
+            .wait(10)
+            .write("a", b"2")
+            .fault("a", FaultKind.STOPPED)
+        )
         assert tale.wait(10).start("b").read("b", b"1").found() == set()
 
 
@@ -272,24 +282,28 @@ class TestExpiry:
     def test_a_fast_clock_hides_a_key_only_at_its_own_node(
         self, where: str, found: set[str]
     ) -> None:
-        tale = spread(ttl=60).fault("b", Kind.CLOCK, 5, amount=180).read(where, None)
+        tale = spread(ttl=60).fault("b", FaultKind.CLOCK, 5, amount=180).read(where, None)
         assert tale.wait(10).read("ab", b"1").found() == found
 
     @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("abc", {"early"})])
     def test_a_slow_writer_shortens_a_ttl_only_without_a_right_majority(
         self, nodes: str, found: set[str]
     ) -> None:
-        tale = Tale(nodes).fault("a", Kind.CLOCK, 5, amount=-180).write("a", b"1", ttl=60)
+        tale = Tale(nodes).fault("a", FaultKind.CLOCK, 5, amount=-180).write("a", b"1", ttl=60)
         assert tale.wait(10).read(nodes, None).found() == found
 
     def test_the_key_of_a_fast_writer_ends_by_its_stopwatch(self) -> None:
-        tale = Tale().fault("a", Kind.CLOCK, amount=180).write("a", b"1", ttl=10).read("ab", b"1")
+        tale = (
+            Tale().fault("a", FaultKind.CLOCK, amount=180).write("a", b"1", ttl=10).read("ab", b"1")
+        )
         assert tale.wait(20).read("ab", b"1").found() == {"late"}
 
     @pytest.mark.parametrize(("age", "found"), [(65, set()), (80, {"late"})])
     def test_without_that_writer_it_ends_a_minute_later(self, age: int, found: set[str]) -> None:
-        tale = Tale().fault("a", Kind.CLOCK, amount=180).write("a", b"1", ttl=10).read("ab", b"1")
-        assert tale.fault("a", Kind.KILLED).wait(age).read("b", b"1").found() == found
+        tale = (
+            Tale().fault("a", FaultKind.CLOCK, amount=180).write("a", b"1", ttl=10).read("ab", b"1")
+        )
+        assert tale.fault("a", FaultKind.KILLED).wait(age).read("b", b"1").found() == found
 
 
 class TestLeases:
@@ -307,50 +321,63 @@ class TestLeases:
     def test_a_fast_node_that_must_hear_right_clocks_gives_no_held_lease_away(
         self, nodes: str, found: set[str]
     ) -> None:
-        tale = spread(nodes, ttl=60).fault("b", Kind.CLOCK, amount=180)
+        tale = spread(nodes, ttl=60).fault("b", FaultKind.CLOCK, amount=180)
         if nodes == "ab":
-            tale.fault("b", Kind.CUT, 5)
+            tale.fault("b", FaultKind.CUT, 5)
         assert tale.write("b", b"2", 60, if_absent=True).read(nodes, b"2").found() == found
 
 
 class TestNewNodes:
     def test_a_new_node_may_answer_503_until_it_is_ready(self) -> None:
-        tale = spread().restart("b", Kind.WIPED).says("b", "catching-up", ready=False).unsure("b")
+        tale = (
+            spread().restart("b", FaultKind.WIPED).says("b", "catching-up", ready=False).unsure("b")
+        )
         assert tale.wait(1).says("b").read("b", b"1").found() == set()
 
     def test_it_must_not_deny_a_key_that_its_cluster_has(self) -> None:
-        tale = spread().restart("b", Kind.WIPED).says("b").read("b", None)
+        tale = spread().restart("b", FaultKind.WIPED).says("b").read("b", None)
         assert tale.read("b", b"1").found() == {"denied"}
 
     def test_it_must_not_overwrite_such_a_key_as_absent(self) -> None:
-        tale = spread().restart("b", Kind.WIPED).write("b", b"2", if_absent=True)
+        tale = spread().restart("b", FaultKind.WIPED).write("b", b"2", if_absent=True)
         assert tale.read("ab", b"2").found() == {"denied"}
 
     def test_it_may_deny_a_key_with_a_mark(self) -> None:
-        tale = spread().restart("b", Kind.WIPED).says("b", ready=False, stale="provisional")
+        tale = spread().restart("b", FaultKind.WIPED).says("b", ready=False, stale="provisional")
         assert tale.read("b", None, "provisional").says("b").read("b", b"1").found() == set()
 
     @pytest.mark.parametrize(
         ("fault", "after", "found"),
-        [(Kind.CUT, 5, {"denied"}), (Kind.CUT, 60, set()), (Kind.WRONG_KEY, 60, {"denied"})],
+        [
+            (FaultKind.CUT, 5, {"denied"}),
+            (FaultKind.CUT, 60, set()),
+            (FaultKind.WRONG_KEY, 60, {"denied"}),
+        ],
     )
     def test_it_founds_a_cluster_only_after_a_long_silence(
-        self, fault: Kind, after: float, found: set[str]
+        self, fault: FaultKind, after: float, found: set[str]
     ) -> None:
-        tale = spread().fault("b", fault, 70).restart("b", Kind.WIPED).wait(after).says("b")
+        tale = spread().fault("b", fault, 70).restart("b", FaultKind.WIPED).wait(after).says("b")
         assert tale.read("b", None).wait(70).read("b", b"1").found() == found
 
     def test_it_waits_for_a_cluster_that_is_off(self) -> None:
-        tale = spread().fault("a", Kind.KILLED).wait(10).restart("b", Kind.WIPED).wait(5).says("b")
+        tale = (
+            spread()
+            .fault("a", FaultKind.KILLED)
+            .wait(10)
+            .restart("b", FaultKind.WIPED)
+            .wait(5)
+            .says("b")
+        )
         assert tale.read("b", None).start("a").read("ab", b"1").found() == {"denied"}
 
     def test_it_does_not_make_the_only_complete_node_unready(self) -> None:
-        tale = spread().restart("b", Kind.WIPED)
+        tale = spread().restart("b", FaultKind.WIPED)
         tale.says("b", ready=False, stale="behind").says("a", ready=False, stale="behind")
         assert tale.wait(5).says("a").says("b").read("ab", b"1").found() == {"unready"}
 
     def test_a_ready_node_is_as_good_as_the_one_that_is_replaced_next(self) -> None:
-        tale = spread().restart("b", Kind.WIPED).says("b").restart("a", Kind.WIPED)
+        tale = spread().restart("b", FaultKind.WIPED).says("b").restart("a", FaultKind.WIPED)
         assert "denied" in tale.wait(5).says("a").read("ab", None).found()
 
 
@@ -395,7 +422,7 @@ class TestAgreement:
     def test_a_node_that_is_cut_off_from_most_marks_its_answers(
         self, stale: str | None, found: set[str]
     ) -> None:
-        tale = Tale("abc").fault("c", Kind.CUT, 100).write("a", b"1").read("ab", b"1")
+        tale = Tale("abc").fault("c", FaultKind.CUT, 100).write("a", b"1").read("ab", b"1")
         for _ in range(10):
             tale.read("c", None, stale).wait(10).says("c", "lost: a, b", stale=stale)
         assert tale.read("c", b"1").found() == found
@@ -412,7 +439,7 @@ class TestAgreement:
     def test_only_a_node_that_was_away_for_long_and_says_so_may_keep_a_deleted_key(
         self, away: float, reason: str, named: str, found: set[str]
     ) -> None:
-        tale = spread().fault("b", Kind.KILLED).write("a", None).wait(away).start("b")
+        tale = spread().fault("b", FaultKind.KILLED).write("a", None).wait(away).start("b")
         tale.logs("b", NoticeKind.KEYS_WITHHELD, named).says("b", reason)
         assert tale.read("a", None).read("b", b"1").found() == found
 

@@ -65,7 +65,7 @@ class Liar(Node):
     def _lie(self, wall: int) -> Iterator[bytes]:
         name = self._chance.choice(sorted(self.rows))
         # A member knows the latest incarnation, so its lies are never out of date.
-        subject = self._table.share.state.get(name) or self.rows[name]
+        subject = self._table.broadcaster.state.get(name) or self.rows[name]
         row = next(self._lies)(subject, wall)
         yield from rows([encode_entry(row)], 9, self._config.limits)
         if self._config.admission == STRANGE:
@@ -139,7 +139,7 @@ def lied_to(liars: Rules) -> tuple[Cluster, float]:
     cluster.start(apart=0.05)
     cluster.run(30)
     before = cluster.rate(20)
-    state = cluster.hosts["n000"].node._table.share.state  # type: ignore[attr-defined]
+    state = cluster.hosts["n000"].node._table.broadcaster.state  # type: ignore[attr-defined]
     Liar.rows = {name: row for name in HONEST if (row := state.get(name)) is not None}
     # Leave out the first seconds, in which all liars lie at once.
     cluster.run(10)

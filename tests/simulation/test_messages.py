@@ -9,7 +9,7 @@ import pytest
 from gossip.core.config import Config
 from gossip.core.members.record import NATIVE
 from gossip.core.node import Node
-from gossip.core.posts import Gap, Message
+from gossip.core.posts import DeliveredMessage, DeliveryGap
 from gossip.core.posts.posts import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
@@ -183,7 +183,7 @@ def test_an_earlier_release_between_two_nodes_gets_nothing_and_a_gap_follows() -
     cluster.heal()
     cluster.wait_for(lambda: meshed(cluster), within=60, every=0.5)
     cluster.run(4)
-    assert (talk.heard("n000"), talk.heard("n002")) == ([], [Gap("n001")])
+    assert (talk.heard("n000"), talk.heard("n002")) == ([], [DeliveryGap("n001")])
 
 
 class Liar(Node):
@@ -236,6 +236,6 @@ def test_no_member_speaks_as_another_under_require() -> None:
     cluster.run(3)
     talk.send("n001")
     cluster.run(3)
-    [message] = [each for each in talk.heard("n003") if each != Gap("n001")]
-    assert isinstance(message, Message)
+    [message] = [each for each in talk.heard("n003") if each != DeliveryGap("n001")]
+    assert isinstance(message, DeliveredMessage)
     assert talk.judge() == 0

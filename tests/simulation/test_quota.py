@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from gossip.core.replica.agreement import LONG
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH
@@ -89,7 +89,7 @@ def test_a_new_node_that_lacks_room_is_not_ready_at_once() -> None:
 def test_the_default_leaves_room_above_an_upgraded_state_but_does_not_grow_with_restarts() -> None:
     cluster = Cluster(1, 1, settings={"max_state_bytes": QUOTA})
     host = cluster.hosts["n000"]
-    host.disk.standing = Standing()
+    host.disk.sync_status = SyncStatus()
     for key in KEYS[:12]:
         host.disk.upsert(Entry(key, EPOCH, LARGE))
     for _ in range(2):

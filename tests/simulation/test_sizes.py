@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from gossip.sim.conditions import Conditions
-from gossip.sim.study import Plan
+from gossip.sim.study import StudyPlan
 from tests.simulation.sizes import CASES, KEPT, measure, plan
 
 pytestmark = pytest.mark.full
@@ -26,6 +26,6 @@ def test_ten_nodes_lose_no_write_and_notice_every_failure(seed: int) -> None:
 
 def test_the_outcome_of_a_run_names_its_faults() -> None:
     nothing = Conditions(loss=1.0)
-    run = measure(Plan(nodes=3, conditions=nothing, quiet=1.0, writes=2, kills=0), "here")
+    run = measure(StudyPlan(nodes=3, conditions=nothing, quiet=1.0, writes=2, kills=0), "here")
     assert run.outcome == "not formed, 2 writes not everywhere"
     assert (run.formed, run.write_p50, run.dark_p50) == (None, None, None)

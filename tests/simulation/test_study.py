@@ -16,11 +16,11 @@ from gossip.management.commands import simulategossip
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import Host
 from gossip.sim.report import lines, picture
-from gossip.sim.study import Plan, Study, Tell, _Run, study
+from gossip.sim.study import ProgressCallback, Study, StudyPlan, _Run, study
 
 SVG = "{http://www.w3.org/2000/svg}"
 STEADY = Conditions(latency=0.05, jitter=0.0)
-SMALL = Plan(nodes=8, conditions=STEADY, quiet=30.0, writes=3, kills=2)
+SMALL = StudyPlan(nodes=8, conditions=STEADY, quiet=30.0, writes=3, kills=2)
 
 
 def quiet(_: str) -> None:
@@ -106,14 +106,14 @@ def test_the_traffic_at_rest_includes_the_headers_of_frames(small: Study) -> Non
 
 @pytest.mark.full
 def test_a_write_takes_several_hops_in_a_larger_cluster() -> None:
-    plan = Plan(nodes=50, conditions=STEADY, quiet=1.0, writes=2, kills=0)
+    plan = StudyPlan(nodes=50, conditions=STEADY, quiet=1.0, writes=2, kills=0)
     larger = study(plan, quiet)
     assert sum(larger.links) / 50 < 20
     assert sum(larger.hops.values()) == 100
     assert 2 <= max(larger.hops) <= 4
 
 
-CHURNED = Plan(nodes=8, conditions=STEADY, quiet=60.0, churn=4.0, writes=1, kills=0)
+CHURNED = StudyPlan(nodes=8, conditions=STEADY, quiet=60.0, churn=4.0, writes=1, kills=0)
 
 
 def test_only_the_first_arrival_of_a_write_counts_for_its_hops() -> None:
@@ -191,7 +191,7 @@ def test_churn_leaves_at_least_two_nodes_running() -> None:
 
 
 def test_a_network_that_loses_everything_forms_no_cluster() -> None:
-    plan = Plan(nodes=3, conditions=Conditions(loss=1.0), quiet=1.0, writes=1, kills=1)
+    plan = StudyPlan(nodes=3, conditions=Conditions(loss=1.0), quiet=1.0, writes=1, kills=1)
     lonely = study(plan, quiet)
     assert lonely.formed is None
     assert lonely.everywhere == [None]
@@ -236,7 +236,7 @@ def test_a_curve_ends_at_the_share_of_nodes_that_ever_noticed() -> None:
         hosts_noticed=[0.8, 0.9],
         hosts_missed=6,
     )
-    root = ET.fromstring(picture(Plan(nodes=4), partly))  # our own
+    root = ET.fromstring(picture(StudyPlan(nodes=4), partly))  # our own
     _, top, bottom, *_ = re.findall(r"\d+", root.findall(f"{SVG}path")[0].attrib["d"])
     curves = root.findall(f"{SVG}polyline")
     last = [float(curve.attrib["points"].split(",")[-1]) for curve in curves]
@@ -246,12 +246,12 @@ def test_a_curve_ends_at_the_share_of_nodes_that_ever_noticed() -> None:
 
 def test_the_report_names_failures_that_no_list_ever_showed() -> None:
     blind = Study(nodes=4, links=[1], missed=1, hosts_missed=6)
-    told = "\n".join(lines(Plan(nodes=4), blind))
+    told = "\n".join(lines(StudyPlan(nodes=4), blind))
     assert "end of a process seen on a list: never\n" in told
     assert "end of a host seen on a list: never\n" in told
     assert "stayed active: 7" in told
     assert "not measured" in told  # off a list
-    root = ET.fromstring(picture(Plan(nodes=4), blind))  # our own
+    root = ET.fromstring(picture(StudyPlan(nodes=4), blind))  # our own
     for curve in root.findall(f"{SVG}polyline"):
         heights = {point.split(",")[1] for point in curve.attrib["points"].split()}
         assert len(heights) == 1
@@ -260,7 +260,7 @@ def test_the_report_names_failures_that_no_list_ever_showed() -> None:
 
 @pytest.mark.parametrize(("loss", "told"), [(0.005, "0.5%"), (0.05, "5%"), (0.0, "0%")])
 def test_a_small_loss_is_not_rounded_away(loss: float, told: str) -> None:
-    plan = Plan(nodes=4, conditions=Conditions(loss=loss))
+    plan = StudyPlan(nodes=4, conditions=Conditions(loss=loss))
     nothing = Study(nodes=4, links=[1])
     assert f" {told} of the frames lost" in next(lines(plan, nothing))
     assert f", {told} loss, seed 1" in picture(plan, nothing)
@@ -311,9 +311,9 @@ def test_the_command_refuses_an_impossible_option_in_one_line(
 def test_the_options_of_the_command_have_the_units_of_the_variables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    plans: list[Plan] = []
+    plans: list[StudyPlan] = []
 
-    def noting(plan: Plan, tell: Tell) -> Study:
+    def noting(plan: StudyPlan, tell: ProgressCallback) -> Study:
         plans.append(plan)
         return Study(nodes=plan.nodes, links=[1])
 

@@ -22,7 +22,7 @@ def listing(cluster: Cluster) -> set[str]:
 
 def row_of(cluster: Cluster, name: str) -> Entry:
     """Return the row of a member as another node has it."""
-    row = cluster.hosts["n001"].node._table.share.state.get(name)  # type: ignore[attr-defined]
+    row = cluster.hosts["n001"].node._table.broadcaster.state.get(name)  # type: ignore[attr-defined]
     assert isinstance(row, Entry)
     return row
 

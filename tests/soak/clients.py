@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from gossip.sim.history import Answered, Asked, Health, Read
+from gossip.sim.history import HealthChecked, Read, WriteCompleted, WriteInvoked
 from tests.soak.nodes import SoakNode
 from tests.soak.recorder import Recorder
 from tests.support.client import Answer, Client
@@ -101,7 +101,7 @@ class SoakClient:
         name = self._node.name
         life, asked = (
             self._recorder.life(name),
-            Asked(0.0, name, key, _short(value), ttl, bool(ttl)),
+            WriteInvoked(0.0, name, key, _short(value), ttl, bool(ttl)),
         )
         if not self._recorder.add(asked, life):
             return
@@ -111,11 +111,11 @@ class SoakClient:
             body = {"key": key, "value": value} | ({"ttl": ttl, "ifVersion": 0} if ttl else {})
             answer = self._client.request("POST", "/gossip/data", msgspec.json.encode(body))
         if answer.status in {200, 201}:
-            self._recorder.add(Answered(0.0, name, asked), life)
+            self._recorder.add(WriteCompleted(0.0, name, asked), life)
         elif answer.status == 503 and "may still happen" in answer.json["message"]:
             return
         elif answer.status in {503, 404 if value is None else 409}:
-            self._recorder.add(Answered(0.0, name, asked, str(answer.status)), life)
+            self._recorder.add(WriteCompleted(0.0, name, asked, str(answer.status)), life)
         else:
             self._complain(key, answer)
 
@@ -126,7 +126,9 @@ class SoakClient:
         if answer.status == 200:
             health = answer.json["health"]
             healthy, reasons = health["status"] == "healthy", tuple(health["reasons"])
-            self._recorder.add(Health(0.0, name, ready, healthy, reasons, _mark(answer)), life)
+            self._recorder.add(
+                HealthChecked(0.0, name, ready, healthy, reasons, _mark(answer)), life
+            )
 
     def _complain(self, key: str, answer: Answer) -> None:
         self.odd.append(f"{key} at node {self._node.index}: {answer}")

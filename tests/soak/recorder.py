@@ -6,16 +6,16 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from gossip.sim.history import Fault, History, Kind, Record, Started
+from gossip.sim.history import ClientHistory, FaultKind, InjectedFault, Observation, ProcessStarted
 
-_INTERRUPTIONS = (Kind.KILLED, Kind.STOPPED, Kind.STALLED)
+_INTERRUPTIONS = (FaultKind.KILLED, FaultKind.STOPPED, FaultKind.STALLED)
 
 
 class Recorder:
     """Gives each record its time, and keeps a node's answers on the right side of its faults."""
 
     def __init__(self) -> None:
-        self.history = History()
+        self.history = ClientHistory()
         self._lock = threading.Lock()
         self._began = time.monotonic()
         self._lives = Counter[str]()
@@ -30,7 +30,7 @@ class Recorder:
         """Return a number that changes when the node starts, ends or freezes."""
         return self._lives[node]
 
-    def add(self, record: Record, life: int | None = None) -> bool:
+    def add(self, record: Observation, life: int | None = None) -> bool:
         """Add a record at the present time; return whether it was added.
 
         A client passes the `life` from before its request. Its record is dropped if the node is
@@ -41,18 +41,18 @@ class Recorder:
             if life is not None and (life != self._lives[node] or node in self._down):
                 return False
             record.at = self.now
-            if isinstance(record, Started):
+            if isinstance(record, ProcessStarted):
                 self._lives[node] += 1
                 self._down.discard(node)
-            elif isinstance(record, Fault) and record.kind in _INTERRUPTIONS:
+            elif isinstance(record, InjectedFault) and record.kind in _INTERRUPTIONS:
                 self._lives[node] += 1
-                if record.kind is not Kind.STALLED:
+                if record.kind is not FaultKind.STALLED:
                     self._down.add(node)
             self.history.add(record)
             return True
 
     @contextmanager
-    def lasting(self, fault: Fault) -> Iterator[None]:
+    def lasting(self, fault: InjectedFault) -> Iterator[None]:
         """Record a fault that lasts as long as the block."""
         self.add(fault)
         try:

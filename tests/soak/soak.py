@@ -11,7 +11,14 @@ from pathlib import Path
 
 import msgspec
 
-from gossip.sim.history import Answered, Asked, Fault, Kind, Read, Started
+from gossip.sim.history import (
+    FaultKind,
+    InjectedFault,
+    ProcessStarted,
+    Read,
+    WriteCompleted,
+    WriteInvoked,
+)
 from gossip.sim.judge import judge
 from tests.benchmarks.load import percentile
 from tests.soak.clients import LEASES, SoakClient
@@ -144,7 +151,7 @@ class Soak:
 
     def _begin(self) -> None:
         for node in self._nodes:
-            self._recorder.add(Started(0.0, node.name))
+            self._recorder.add(ProcessStarted(0.0, node.name))
             node.start()
         self._cluster.wait_whole(60)
         for node in self._nodes:
@@ -269,19 +276,21 @@ class Soak:
                 self._fail(f"node {node.index} has another state on its disk")
 
     def _judge_logs(self) -> None:
-        faults = [each for each in self._recorder.history.records if isinstance(each, Fault)]
+        faults = [
+            each for each in self._recorder.history.records if isinstance(each, InjectedFault)
+        ]
         for node in self._nodes:
-            damaged = [f.key for f in faults if (f.kind, f.node) == (Kind.DAMAGED, node.name)]
+            damaged = [f.key for f in faults if (f.kind, f.node) == (FaultKind.DAMAGED, node.name)]
             for line in complaints(node.output, damaged):
                 self._fail(f"node {node.index} logged: {line}")
 
     def _count(self) -> None:
         records = self._recorder.history.records
         kinds = Counter(map(type, records))
-        refused = sum(isinstance(each, Answered) and bool(each.refused) for each in records)
-        self.report.acknowledged = kinds[Answered] - refused
+        refused = sum(isinstance(each, WriteCompleted) and bool(each.refused) for each in records)
+        self.report.acknowledged = kinds[WriteCompleted] - refused
         self.report.refused = refused
-        self.report.unanswered = kinds[Asked] - kinds[Answered]
+        self.report.unanswered = kinds[WriteInvoked] - kinds[WriteCompleted]
         self.report.reads = kinds[Read]
 
     def _fail(self, line: str) -> None:

@@ -9,7 +9,7 @@ from datetime import datetime
 from random import Random
 
 from gossip.core.effects import NoticeKind
-from gossip.sim.history import Fault, Kind, Logged, Started
+from gossip.sim.history import FaultKind, InjectedFault, Logged, ProcessStarted
 from tests.soak.nodes import SoakNode
 from tests.soak.plan import STEPS, Disorder, Mishap, Wrong
 from tests.soak.recorder import Recorder
@@ -82,16 +82,16 @@ class Torment:
         lasting = self._recorder.lasting
         match mishap.wrong:
             case Wrong.FREEZE:
-                with lasting(Fault(0.0, node.name, Kind.STALLED)), node.frozen():
+                with lasting(InjectedFault(0.0, node.name, FaultKind.STALLED)), node.frozen():
                     self._stop.wait(mishap.seconds)
             case Wrong.FULL:
-                with lasting(Fault(0.0, node.name, Kind.DISK)):
+                with lasting(InjectedFault(0.0, node.name, FaultKind.DISK)):
                     with node.full_disk():
                         self._stop.wait(mishap.seconds)
                     eventually(node.client.is_ready, within=RECOVERS_WITHIN)
             case Wrong.CLOCK:
                 ahead = Random(mishap.seed).choice(STEPS)
-                with lasting(Fault(0.0, node.name, Kind.CLOCK, amount=ahead)):
+                with lasting(InjectedFault(0.0, node.name, FaultKind.CLOCK, amount=ahead)):
                     node.set_clock(ahead)
                     self._stop.wait(mishap.seconds)
                     node.set_clock(0)
@@ -100,7 +100,7 @@ class Torment:
                 with node.away():
                     self._end_process(node, mishap)
                     self._stop.wait(mishap.seconds)
-                    self._recorder.add(Started(0.0, node.name, self._seeds))
+                    self._recorder.add(ProcessStarted(0.0, node.name, self._seeds))
                     node.start()
                     node.wait_ready(READY_WITHIN)
         self.done[mishap.wrong.value] += 1
@@ -108,19 +108,23 @@ class Torment:
     def _end_process(self, node: SoakNode, mishap: Mishap) -> None:
         add = self._recorder.add
         if mishap.wrong is Wrong.STOP:
-            add(Fault(0.0, node.name, Kind.STOPPED))
+            add(InjectedFault(0.0, node.name, FaultKind.STOPPED))
             logged = node.output.stat().st_size
             assert node.stop(STOPS_WITHIN) == 0, f"node {node.index} did not stop in order"
             if b"not_handed_over" in node.output.read_bytes()[logged:]:
                 add(Logged(0.0, node.name, NoticeKind.NOT_HANDED_OVER))
             return
-        add(Fault(0.0, node.name, Kind.KILLED))
+        add(InjectedFault(0.0, node.name, FaultKind.KILLED))
         node.kill()
         if mishap.wrong is Wrong.WIPE:
             node.forget()
-            add(Fault(0.0, node.name, Kind.WIPED))
+            add(InjectedFault(0.0, node.name, FaultKind.WIPED))
         elif mishap.wrong is Wrong.FLIP:
-            add(Fault(0.0, node.name, Kind.DAMAGED, key=node.flip_a_bit(Random(mishap.seed))))
+            add(
+                InjectedFault(
+                    0.0, node.name, FaultKind.DAMAGED, key=node.flip_a_bit(Random(mishap.seed))
+                )
+            )
 
     # Connections
 
@@ -133,7 +137,7 @@ class Torment:
             if not self._wait_until(disorder.at):
                 break
             disturbed = ExitStack()
-            disturbed.enter_context(self._recorder.lasting(Fault(0.0, "", Kind.LOSS)))
+            disturbed.enter_context(self._recorder.lasting(InjectedFault(0.0, "", FaultKind.LOSS)))
             disturbed.callback(self._begin(disorder).end)
             under_way.append((disorder.at + disorder.seconds, disturbed))
         while under_way:

@@ -29,12 +29,12 @@ def main(step: str) -> None:
 
     from gossip.stores import journal
     from gossip.stores.directory import prepare_directory
-    from gossip.stores.loading import begin_life
+    from gossip.stores.loading import begin_epoch
     from gossip.stores.migrating import prepare_database
 
     prepare_directory(settings.GOSSIP.data_dir)
     prepare_database()
-    life = begin_life("me", 1)
+    life = begin_epoch("me", 1)
     reach = _Reach(step)
     reach.replace_transaction()
     asyncio.run(_write(partial(journal.DatabaseJournal, epoch=life.epoch), reach))

@@ -14,8 +14,8 @@ from gossip.stores.admission import (
     KEYS,
     MEMBERS,
     AdmissionFiles,
-    concerns,
     member_line,
+    startup_warnings,
 )
 from gossip.stores.identity import resolve
 
@@ -54,7 +54,7 @@ class Operator:
 
     def concerns(self) -> list[str]:
         node = load(self.variables, Path("/"))
-        return list(concerns(node, self.identity, AdmissionFiles(node).rules))
+        return list(startup_warnings(node, self.identity, AdmissionFiles(node).rules))
 
     def refusal(self) -> str:
         with pytest.raises(ConfigurationError) as caught:
@@ -191,16 +191,16 @@ def test_a_missing_file_a_directory_and_a_pipe_are_refused(
 def test_a_changed_file_takes_effect_once_two_reads_agree(operator: Operator) -> None:
     operator.writes_keys(f"{OLD}\n")
     files = operator.start()
-    assert files.look() is None
+    assert files.poll() is None
     operator.writes_keys(f"{NEW}\n")
-    assert files.look() is None
+    assert files.poll() is None
     # The first change was half written.
     operator.writes_keys(f"{NEW}\n{OLD}\n")
-    assert files.look() is None
-    changed = files.look()
+    assert files.poll() is None
+    changed = files.poll()
     assert changed is files.rules
     assert changed.keys == (key(NEW), key(OLD))
-    assert files.look() is None
+    assert files.poll() is None
     assert files.problems == ()
 
 
@@ -208,7 +208,7 @@ def test_a_changed_comment_does_not_change_the_rules(operator: Operator) -> None
     operator.writes_keys(OLD)
     files = operator.start()
     operator.writes_keys(f"# ours\n{OLD}")
-    assert (files.look(), files.look()) == (None, None)
+    assert (files.poll(), files.poll()) == (None, None)
 
 
 def test_a_keys_file_replaced_through_a_symbolic_link_takes_effect(
@@ -224,8 +224,8 @@ def test_a_keys_file_replaced_through_a_symbolic_link_takes_effect(
     files = operator.start()
     (tmp_path / "next").symlink_to("second")
     (tmp_path / "next").replace(current)
-    files.look()
-    changed = files.look()
+    files.poll()
+    changed = files.poll()
     assert changed is not None
     assert changed.keys == (key(NEW),)
 
@@ -246,19 +246,19 @@ def test_a_keys_file_that_breaks_later_leaves_its_old_keys_in_force(
         operator.writes_keys(content)
     # Changes of the other file still take effect.
     operator.writes_members(f"node-1 {NODE_KEY}\n")
-    files.look()
-    changed = files.look()
+    files.poll()
+    changed = files.poll()
     assert changed is not None
     assert changed.keys == (key(OLD),)
     assert changed.members == {("node-1", NODE_KEY)}
     [problem] = files.problems
     assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: ")
     assert problem.endswith("; what it held before stays in force")
-    assert files.look() is None
+    assert files.poll() is None
     assert files.problems == (problem,)
 
     operator.writes_keys(OLD)
-    assert (files.look(), files.look()) == (None, None)
+    assert (files.poll(), files.poll()) == (None, None)
     assert files.problems == ()
 
 

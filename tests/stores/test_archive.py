@@ -11,8 +11,8 @@ from pytest_django import DjangoDbBlocker
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.stores.archive import BATCH, LINE, ArchiveFault, Taken, read, written
-from gossip.stores.loading import begin_life, load_entries
+from gossip.stores.archive import BATCH, LINE, ArchiveFault, ImportProgress, export_chunks, read
+from gossip.stores.loading import begin_epoch, load_entries
 from gossip.stores.rows import stored_epoch, upsert_entries
 from gossip.utils.texts import lines
 from tests.stores.databases import database_at
@@ -26,10 +26,10 @@ ENTRIES = [
 
 
 def exported(alias: str) -> list[bytes]:
-    return b"".join(part for _, part in written(alias=alias)).splitlines(keepends=True)
+    return b"".join(part for _, part in export_chunks(alias=alias)).splitlines(keepends=True)
 
 
-def imported(alias: str, lines: Iterable[bytes]) -> Taken:
+def imported(alias: str, lines: Iterable[bytes]) -> ImportProgress:
     [*_, taken] = read(lines, Limits(), LATEST, alias=alias)
     return taken
 
@@ -81,7 +81,7 @@ def test_an_export_has_a_header_a_json_line_per_entry_and_a_count(archive: list[
 def test_many_entries_are_exported_in_batches(alias: str) -> None:
     many = [Entry(f"{number:05}", 1, b"1") for number in range(2 * BATCH + 1)]
     upsert_entries(alias, many)
-    assert [count for count, _ in written(alias=alias)] == [
+    assert [count for count, _ in export_chunks(alias=alias)] == [
         0,
         BATCH,
         2 * BATCH,
@@ -160,7 +160,7 @@ def test_exporting_a_missing_database_fails_and_does_not_create_it(
 
 
 def test_only_a_complete_import_takes_the_epoch_from_a_running_node(alias: str) -> None:
-    epoch = begin_life("me", 1, alias=alias).epoch
+    epoch = begin_epoch("me", 1, alias=alias).epoch
     lines = exported(alias)
     with pytest.raises(ArchiveFault):
         imported(alias, lines[:-1])

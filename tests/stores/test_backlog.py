@@ -1,7 +1,7 @@
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, Standing
-from gossip.stores.backlog import Backlog, QueuedStanding
+from gossip.core.replica.standing import NEW, SyncStatus
+from gossip.stores.backlog import Backlog, QueuedSyncStatus
 
 
 def entry(key: str, version: int = 1) -> Entry:
@@ -76,26 +76,26 @@ def test_putting_back_a_member_keeps_its_later_change() -> None:
 
 
 def test_a_standing_waits_for_earlier_entries_but_not_for_later_ones() -> None:
-    backlog, queued = Backlog(), QueuedStanding(NEW, print)
+    backlog, queued = Backlog(), QueuedSyncStatus(NEW, print)
     for key in "abc":
         backlog.add_entry(entry(key))
-    backlog.add_standing(queued)
+    backlog.add_sync_status(queued)
     for key in "axyz":
         backlog.add_entry(entry(key, 2))
-    assert [backlog.take(2).standing for _ in range(3)] == [None, queued, None]
+    assert [backlog.take(2).sync_status for _ in range(3)] == [None, queued, None]
 
 
 def test_a_standing_stays_behind_entries_that_were_put_back() -> None:
-    backlog, later = Backlog(), QueuedStanding(Standing(), print)
+    backlog, later = Backlog(), QueuedSyncStatus(SyncStatus(), print)
     for key in "ab":
         backlog.add_entry(entry(key))
-    backlog.add_standing(QueuedStanding(NEW, print))
+    backlog.add_sync_status(QueuedSyncStatus(NEW, print))
     failed = backlog.take(2)
-    backlog.add_standing(later)
+    backlog.add_sync_status(later)
     backlog.add_entry(entry("x"))
     backlog.put_back(failed)
     taken = [backlog.take(1) for _ in range(3)]
-    assert [(*each.entries, each.standing) for each in taken] == [
+    assert [(*each.entries, each.sync_status) for each in taken] == [
         ("a", None),
         ("b", later),
         ("x", None),

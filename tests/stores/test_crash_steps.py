@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from pytest_django import DjangoDbBlocker
 
-from gossip.stores.loading import begin_life, load_entries, load_peers
+from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
 from tests.stores.crashing import DIES_IN, STEPS
 from tests.stores.databases import database_at
@@ -41,7 +41,7 @@ def test_a_crash_around_a_commit_leaves_whole_transactions(
     acknowledged = crash(step, tmp_path)
     with django_db_blocker.unblock(), database_at(tmp_path / "gossip.sqlite3") as alias:
         prepare_database(alias=alias)
-        begin_life("me", 1, alias=alias)
+        begin_epoch("me", 1, alias=alias)
         entries = {entry.key for batch in load_entries(alias=alias) for entry in batch}
         peers = {peer.node_id for peer in load_peers(alias=alias)}
     assert set(acknowledged) <= entries

@@ -17,16 +17,16 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.events import RequestId
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.core.replica.values import normalise
 from gossip.models import DamagedRow
 from gossip.rpc.stored import StoredEntries
 from gossip.runtime.ports import Unavailable
 from gossip.stores import archive
 from gossip.stores.checking import entry_from_row
-from gossip.stores.loading import begin_life, load_damaged, load_entries, restore_entries
+from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries
 from gossip.stores.rows import entry_to_row, upsert_entries
-from gossip.stores.standing import write_standing
+from gossip.stores.standing import write_sync_status
 from tests.stores.test_journal import execute, running
 
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")
@@ -78,8 +78,8 @@ def start(alias: str, batch: int = 2) -> tuple[list[Entry], tuple[str, ...]]:
 
 def damage(alias: str, change: str = "version = 1099511627781") -> None:
     """Fill a complete store with `A`, `K` and `Z`, and change the row of `K`."""
-    begin_life("me", 1, alias=alias)
-    write_standing(alias, Standing())
+    begin_epoch("me", 1, alias=alias)
+    write_sync_status(alias, SyncStatus())
     upsert_entries(alias, [A, K, Z])
     execute(alias, f"UPDATE gossip_entry SET {change} WHERE key = 'k'")
 
@@ -107,7 +107,7 @@ def test_rows_with_old_spellings_and_unusual_texts_are_sound(either: str) -> Non
 
 def _is_moved_aside(alias: str) -> None:
     with pytest.raises(ConfigurationError, match="the row of key 'k' is damaged"):
-        list(archive.written(alias=alias))
+        list(archive.export_chunks(alias=alias))
     with capture_logs() as logs:
         assert [start(alias), start(alias)] == [([A, Z], ("k",))] * 2
     assert [(line["event"], line["key"]) for line in logs] == [("row_damaged", "k")]
@@ -215,7 +215,7 @@ async def test_a_version_that_flips_upward_swallows_no_acknowledged_write(either
 
 def test_an_import_replaces_a_damaged_row(either: str) -> None:
     upsert_entries(either, [A, K, Z])
-    lines = b"".join(part for _, part in archive.written(alias=either)).splitlines()
+    lines = b"".join(part for _, part in archive.export_chunks(alias=either)).splitlines()
     execute(either, "UPDATE gossip_entry SET value = '1' WHERE key = 'k'")
     [*_, taken] = archive.read(lines, Limits(), 10, alias=either)
     assert (taken.newer, list(load_entries(alias=either))) == (1, [(A, K, Z)])
@@ -245,7 +245,7 @@ async def test_a_reader_without_a_worker_denies_no_key_while_the_store_is_not_co
 ) -> None:
     def fill() -> None:
         upsert_entries(either, [A])
-        begin_life("me", 1, alias=either)
+        begin_epoch("me", 1, alias=either)
 
     await asyncio.to_thread(fill)
     with closing(StoredEntries(either)) as stored:

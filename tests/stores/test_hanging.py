@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 from gossip.core.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.stores import hanging
-from gossip.stores.hanging import LOOKS, Lookout
+from gossip.stores.hanging import LOOKS, Watchdog
 from tests.stores.databases import locked, until
 from tests.stores.test_journal import running, stored
 
@@ -21,7 +21,7 @@ from tests.stores.test_journal import running, stored
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Check the journal's thread often."""
-    monkeypatch.setattr(hanging, "LOOK_EVERY", 0.01)
+    monkeypatch.setattr(hanging, "POLL_INTERVAL", 0.01)
 
 
 @pytest.fixture
@@ -100,7 +100,7 @@ class Thread:
 
     async def watched(self, looks: int) -> None:
         """Let a lookout check the thread so many times."""
-        lookout = Lookout(self.asked, self.found.append)
+        lookout = Watchdog(self.asked, self.found.append)
         await until(lambda: self.looks >= looks)
         lookout.stop()
 

@@ -13,12 +13,12 @@ from structlog.testing import capture_logs
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.runtime.ports import EpochOver
 from gossip.stores import journal as module
 from gossip.stores import transactions
 from gossip.stores.journal import DatabaseJournal
-from gossip.stores.loading import begin_life, load_entries
+from gossip.stores.loading import begin_epoch, load_entries
 from gossip.stores.rows import upsert_entries
 from tests.stores.databases import (
     every_connection,
@@ -66,7 +66,7 @@ class Answers:
 
 async def opened(alias: str, answers: Answers, bound: int = module.BOUND) -> DatabaseJournal:
     """Open the journal of a new epoch."""
-    life = await asyncio.to_thread(begin_life, "me", 1, alias=alias)
+    life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
     return DatabaseJournal(
         answers.took, answers.refused, epoch=life.epoch, alias=alias, bound=bound
     )
@@ -176,8 +176,8 @@ async def test_after_a_burst_learned_entries_gather_until_a_standing_or_the_end(
         journal.store_entry(Entry("second", 1, b"1"))
         assert set(await stored(alias)) == {"first"}
         assert journal.backlog == 1
-        durable: list[Standing] = []
-        journal.store_standing(Standing(), durable.append)
+        durable: list[SyncStatus] = []
+        journal.store_sync_status(SyncStatus(), durable.append)
         await until(lambda: bool(durable))
         assert set(await stored(alias)) == {"first", "second"}
         journal.store_entry(Entry("last", 1, b"1"))
@@ -295,7 +295,7 @@ async def test_a_takeover_waits_for_a_running_transaction_and_finds_its_entries(
     async with running(alias) as (journal, answers):
         journal.commit(RequestId(1), Entry("k", 1, b"1"))
         await asyncio.to_thread(within.wait, 10)
-        taking_over = asyncio.create_task(asyncio.to_thread(begin_life, "me", 1, alias=alias))
+        taking_over = asyncio.create_task(asyncio.to_thread(begin_epoch, "me", 1, alias=alias))
         journal.commit(RequestId(2), Entry("late", 1, b"1"))
         # The takeover must wait: the store itself blocks it.
         done, _ = await asyncio.wait((taking_over,), timeout=0.1)
@@ -338,7 +338,7 @@ async def test_a_journal_ends_when_the_database_has_lost_its_epoch(alias: str) -
 async def test_entries_lost_to_a_takeover_are_not_logged_as_store_errors(alias: str) -> None:
     with capture_logs() as logs:
         async with running(alias) as (journal, _):
-            await asyncio.to_thread(begin_life, "me", 1, alias=alias)
+            await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
             journal.store_entry(Entry("k", 1, b"1"))
             with pytest.raises(EpochOver):
                 await journal.wait_ended()
@@ -352,7 +352,7 @@ async def test_an_idle_journal_notices_a_takeover_after_a_store_failure(
         with locked(file):
             journal.commit(RequestId(1), Entry("k", 1, b"1"))
             await answers.wait(1)
-        await asyncio.to_thread(begin_life, "me", 1, alias=alias)
+        await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
         with pytest.raises(EpochOver):
             await asyncio.wait_for(journal.wait_ended(), 10)
 

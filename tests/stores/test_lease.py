@@ -8,7 +8,7 @@ import pytest
 from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
-from gossip.stores.lease import Lease, worker_place
+from gossip.stores.lease import Lease, worker_address
 from gossip.stores.redis_client import RedisUnavailable
 from tests.support.valkey import Valkey
 
@@ -203,7 +203,7 @@ async def test_a_worker_of_an_earlier_epoch_neither_renews_nor_publishes(
     await redis.delete(LEASE)
     assert not await active.renew(b"old", 4)
     assert await redis.exists(LEASE) == 0
-    assert await worker_place(redis, "p") == b"new"
+    assert await worker_address(redis, "p") == b"new"
     assert await redis.get(EPOCH) == b"5"
 
 

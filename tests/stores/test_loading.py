@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
-from gossip.stores.loading import begin_life, load_entries, load_peers
+from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
 from gossip.stores.rows import upsert_entries
 
@@ -45,19 +45,19 @@ def test_a_different_thread_may_load_each_batch(either: str) -> None:
 
 
 def test_an_incarnation_is_the_wall_time_or_one_more_than_the_last(either: str) -> None:
-    incarnations = [begin_life("me", wall, alias=either)[0] for wall in (1_000, 1_000, 900, 5_000)]
+    incarnations = [begin_epoch("me", wall, alias=either)[0] for wall in (1_000, 1_000, 900, 5_000)]
     assert incarnations == [1_000, 1_001, 1_002, 5_000]
 
 
 def test_each_start_increments_the_epoch_whatever_the_clock_and_the_node_id(either: str) -> None:
     lives = [("me", 1_000), ("me", 900), ("you", 10**15), ("me", 1)]
-    epochs = [begin_life(name, wall, alias=either).epoch for name, wall in lives]
+    epochs = [begin_epoch(name, wall, alias=either).epoch for name, wall in lives]
     assert epochs == [1, 2, 3, 4]
 
 
 def test_the_epoch_is_greater_than_any_that_others_saw(either: str) -> None:
     seen = (0, 41, 7)
-    assert [begin_life("a", 1, after_epoch=it, alias=either).epoch for it in seen] == [1, 42, 43]
+    assert [begin_epoch("a", 1, after_epoch=it, alias=either).epoch for it in seen] == [1, 42, 43]
 
 
 def test_concurrent_first_starts_get_different_epochs(
@@ -65,7 +65,7 @@ def test_concurrent_first_starts_get_different_epochs(
 ) -> None:
     monkeypatch.setitem(connections.databases[alias]["OPTIONS"], "timeout", 60)
     with ThreadPoolExecutor(8) as pool:
-        lives = list(pool.map(lambda _: begin_life("me", 1_000, alias=alias), range(8)))
+        lives = list(pool.map(lambda _: begin_epoch("me", 1_000, alias=alias), range(8)))
     assert sorted(life.epoch for life in lives) == list(range(1, 9))
     assert sorted(life.incarnation for life in lives) == list(range(1_000, 1_008))
 
@@ -74,15 +74,15 @@ def test_a_database_from_before_epochs_keeps_its_incarnation(empty: str) -> None
     call_command("migrate", "gossip", "0001", database=empty, verbosity=0)
     execute(empty, "INSERT INTO gossip_node VALUES (1, 'me', 5000, 700)")
     prepare_database(alias=empty)
-    assert begin_life("me", 1_000, alias=empty)[:2] == (5_001, 1)
+    assert begin_epoch("me", 1_000, alias=empty)[:2] == (5_001, 1)
 
 
 def test_a_renamed_node_keeps_its_data_and_logs_the_change(either: str) -> None:
     upsert_entries(either, [Entry("k", 1, b"0")])
-    begin_life("old", 1_000, alias=either)
+    begin_epoch("old", 1_000, alias=either)
     with capture_logs() as logs:
-        assert begin_life("new", 900, alias=either).incarnation == 1_001
-        begin_life("new", 900, alias=either)
+        assert begin_epoch("new", 900, alias=either).incarnation == 1_001
+        begin_epoch("new", 900, alias=either)
     assert [(line["event"], line["before"], line["now"]) for line in logs] == [
         ("node_id_changed", "old", "new")
     ]
@@ -122,6 +122,6 @@ def test_a_truncated_file_stops_the_start_and_names_it(alias: str, file: Path, k
 
 
 def test_a_database_without_tables_stops_the_start_and_is_named(empty: str, file: Path) -> None:
-    for read in (load_peers, lambda alias: begin_life("me", 1, alias=alias)):
+    for read in (load_peers, lambda alias: begin_epoch("me", 1, alias=alias)):
         with pytest.raises(ConfigurationError, match=f"{file} cannot be used: no such table"):
             read(alias=empty)

@@ -6,7 +6,7 @@ import pytest
 from pytest_django import DjangoDbBlocker
 
 from gossip.core.replica.entries import Entry
-from gossip.stores.location import database_name, elsewhere, keep_location, unused_state
+from gossip.stores.location import database_name, external_database, keep_location, unused_state
 from gossip.stores.rows import upsert_entries
 from tests.stores.databases import database_at, database_on
 
@@ -30,11 +30,11 @@ def test_a_database_on_a_server_is_named_without_secrets(url: str, name: str) ->
 
 
 def test_the_data_directory_names_the_server_that_has_the_state(tmp_path: Path) -> None:
-    assert elsewhere(tmp_path) is None
+    assert external_database(tmp_path) is None
     for url in (SERVER, SERVER.replace("db", "new")):
         with database_on(url) as alias:
             keep_location(tmp_path, alias=alias)
-            assert elsewhere(tmp_path) == database_name(alias)
+            assert external_database(tmp_path) == database_name(alias)
 
 
 def test_with_sqlite_the_data_directory_records_no_location(tmp_path: Path) -> None:

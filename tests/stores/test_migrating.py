@@ -5,7 +5,7 @@ import pytest
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.directory import prepare_directory
-from gossip.stores.loading import begin_life, load_entries
+from gossip.stores.loading import begin_epoch, load_entries
 from gossip.stores.migrating import prepare_database
 from tests.stores.databases import locked
 
@@ -24,9 +24,9 @@ def test_only_its_owner_can_open_the_data_directory(tmp_path: Path) -> None:
 
 def test_preparing_the_database_again_keeps_its_data(empty: str) -> None:
     prepare_database(alias=empty)
-    first = begin_life("me", 1_000, alias=empty)
+    first = begin_epoch("me", 1_000, alias=empty)
     prepare_database(alias=empty)
-    assert begin_life("me", 1_000, alias=empty).incarnation == first.incarnation + 1
+    assert begin_epoch("me", 1_000, alias=empty).incarnation == first.incarnation + 1
 
 
 def test_a_data_directory_that_cannot_be_created_is_refused(tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import EpochOver
 from gossip.stores.journal import DatabaseJournal
-from gossip.stores.loading import begin_life, load_entries, load_peers
+from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database
 from gossip.stores.rows import upsert_entries, upsert_peers
 from gossip.stores.transactions import Transactions
@@ -50,7 +50,7 @@ def server(postgres_server: Postgres) -> Iterator[Postgres]:
 @asynccontextmanager
 async def running(alias: str) -> AsyncIterator[tuple[DatabaseJournal, Answers]]:
     answers = Answers()
-    life = await asyncio.to_thread(begin_life, "me", 1, alias=alias)
+    life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
     journal = DatabaseJournal(answers.took, answers.refused, epoch=life.epoch, alias=alias)
     try:
         yield journal, answers
@@ -196,7 +196,7 @@ async def test_a_write_whose_outcome_is_unknown_at_a_takeover_gets_no_answer(
 
             def take_over() -> None:
                 broken.wait(10)
-                begin_life("me", 1, alias=alias)
+                begin_epoch("me", 1, alias=alias)
 
             taking = threading.Thread(target=take_over)
             _second_attempt_waits(monkeypatch, taking)
@@ -217,7 +217,7 @@ async def test_a_process_stopped_in_a_transaction_does_not_block_a_takeover(
     async with running(alias) as (journal, answers):
         write(journal, 1)
         await asyncio.to_thread(within.wait, 10)
-        await asyncio.to_thread(begin_life, "me", 1, alias=alias)
+        await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
         go_on.set()
         with pytest.raises(EpochOver):
             await journal.wait_ended()
@@ -253,7 +253,7 @@ def test_the_second_of_two_concurrent_first_starts_waits_for_the_first(
     with psycopg.connect(postgres_url) as other:
         other.execute("INSERT INTO gossip_node VALUES (1, 'other', 7, 0, 1)")
         lives = []
-        second = threading.Thread(target=lambda: lives.append(begin_life("me", 1, alias=alias)))
+        second = threading.Thread(target=lambda: lives.append(begin_epoch("me", 1, alias=alias)))
         second.start()
         while not _waits_for_a_lock(postgres_url):
             assert second.is_alive()

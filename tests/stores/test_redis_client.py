@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from redis.asyncio import Redis
 
-from gossip.stores.redis_client import RedisUnavailable, answering, open_redis
+from gossip.stores.redis_client import RedisUnavailable, open_redis, redis_timeout
 from tests.support.certificate import certified
 from tests.support.ports import free_port
 from tests.support.valkey import Valkey, replicated, valkey
@@ -30,7 +30,7 @@ def with_password(url: str) -> str:
 
 
 async def ping(url: str) -> bool:
-    async with open_redis(url) as redis, answering():
+    async with open_redis(url) as redis, redis_timeout():
         return await redis.ping()
 
 
@@ -108,35 +108,35 @@ async def test_a_server_that_is_not_there_is_reported_with_its_address() -> None
 
 async def test_a_call_to_a_hanging_server_times_out(server: Valkey) -> None:
     async with open_redis(with_password(server.tcp_url)) as redis:
-        async with answering():
+        async with redis_timeout():
             await redis.ping()
         with server.paused():
             # First over the open connection, then over a new one.
             for _ in range(2):
                 with pytest.raises(RedisUnavailable, match="Timeout"):
-                    async with asyncio.timeout(GENEROUS), answering():
+                    async with asyncio.timeout(GENEROUS), redis_timeout():
                         await redis.ping()
-        async with answering():
+        async with redis_timeout():
             assert await redis.ping()
 
 
 async def test_a_call_that_takes_more_than_two_seconds_in_all_fails() -> None:
     with pytest.raises(RedisUnavailable, match="did not answer within 2 seconds"):
-        async with asyncio.timeout(GENEROUS), answering():
+        async with asyncio.timeout(GENEROUS), redis_timeout():
             await asyncio.Event().wait()
 
 
 async def test_a_client_reconnects_to_a_restarted_server() -> None:
     with valkey() as server:
         async with open_redis(server.url) as redis:
-            async with answering():
+            async with redis_timeout():
                 await redis.ping()
             server.kill()
             with pytest.raises(RedisUnavailable):
-                async with answering():
+                async with redis_timeout():
                     await redis.ping()
             server.start()
-            async with answering():
+            async with redis_timeout():
                 assert await redis.ping()
 
 
@@ -156,6 +156,6 @@ async def test_sentinels_lead_a_client_to_the_server_and_to_its_successor(tmp_pa
 async def port_of(redis: Redis) -> int | None:
     """Return the port of the server that a client reaches, or None."""
     with suppress(RedisUnavailable):
-        async with answering():
+        async with redis_timeout():
             return int((await redis.config_get("port"))["port"] or 0)
     return None

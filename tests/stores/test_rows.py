@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.stores.checking import entry_from_row
-from gossip.stores.loading import begin_life, load_entries, load_peers
+from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.rows import (
     delete_peers,
     entry_to_row,
@@ -146,11 +146,11 @@ def test_deleting_a_peer_leaves_the_others(either: str) -> None:
 def test_a_process_of_another_epoch_cannot_change_the_node_row(either: str) -> None:
     assert not lock_epoch(either, 0)
     assert stored_epoch(either) is None
-    epoch = begin_life("me", 1, alias=either).epoch
+    epoch = begin_epoch("me", 1, alias=either).epoch
     for other in (epoch - 1, epoch + 1):
         assert not lock_epoch(either, other)
     assert stored_epoch(either) == epoch
-    assert begin_life("me", 2, alias=either)[:2] == (2, epoch + 1)
+    assert begin_epoch("me", 2, alias=either)[:2] == (2, epoch + 1)
 
 
 def test_sqlite_sorts_keys_as_python_does(alias: str) -> None:

@@ -4,18 +4,18 @@ from msgspec.structs import replace
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, Standing
+from gossip.core.replica.standing import NEW, SyncStatus
 from gossip.models import NodeRow, StandingRow
 from gossip.runtime.history import Record
-from gossip.stores.loading import begin_life
+from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import insert_records, upsert_entries, upsert_peers
-from gossip.stores.standing import is_complete, write_standing
+from gossip.stores.standing import is_complete, write_sync_status
 
-SETTLED = Standing(together=3, floor=4, contact=5, withheld=("a", "b"), inherited=6)
+SETTLED = SyncStatus(together=3, floor=4, contact=5, withheld=("a", "b"), inherited=6)
 
 
-def started(alias: str, wall: int = 1_000_000) -> Standing:
-    return begin_life("me", wall, alias=alias).standing
+def started(alias: str, wall: int = 1_000_000) -> SyncStatus:
+    return begin_epoch("me", wall, alias=alias).sync_status
 
 
 def test_a_store_is_new_until_a_node_says_otherwise_even_if_an_import_filled_it(
@@ -25,7 +25,7 @@ def test_a_store_is_new_until_a_node_says_otherwise_even_if_an_import_filled_it(
     assert not is_complete(either)
     assert [started(either), started(either)] == [NEW, NEW]
     assert not is_complete(either)
-    write_standing(either, SETTLED)
+    write_sync_status(either, SETTLED)
     assert [started(either), started(either)] == [SETTLED, SETTLED]
     assert is_complete(either)
 
@@ -41,12 +41,12 @@ def test_a_store_of_an_earlier_release_had_contact_until_its_last_run_ended(
     insert_records(either, [Record(1, 50, "started"), Record(2, at["record"], "stopped")])
     upsert_peers(either, [PeerRecord(node_id="a", last_seen=at["peer"])])
     assert is_complete(either)
-    assert [started(either), started(either)] == [Standing(contact=900)] * 2
+    assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
 
 
 def test_a_run_of_an_earlier_release_in_between_counts_as_contact(either: str) -> None:
     started(either)
-    write_standing(either, SETTLED)
+    write_sync_status(either, SETTLED)
     NodeRow.objects.using(either).update(incarnation=2_000_000)
     expected = replace(SETTLED, contact=2_000_000, inherited=None)
     assert [started(either, 3_000_000), started(either, 4_000_000)] == [expected, expected]
@@ -60,18 +60,18 @@ def test_a_store_with_a_damaged_standing_starts_and_is_not_complete(
     alias: str, part: str, damage: str
 ) -> None:
     started(alias)
-    write_standing(alias, SETTLED)
+    write_sync_status(alias, SETTLED)
     with connections[alias].cursor() as cursor:
         cursor.execute(f"UPDATE gossip_standing SET {damage} WHERE part = %s", [part])
     assert not started(alias).complete
     assert not is_complete(alias)
-    write_standing(alias, SETTLED)
+    write_sync_status(alias, SETTLED)
     assert started(alias) == SETTLED
 
 
 def test_withheld_keys_that_did_not_change_are_not_written_again(alias: str) -> None:
-    write_standing(alias, SETTLED)
+    write_sync_status(alias, SETTLED)
     before = connections[alias].connection.total_changes
-    write_standing(alias, replace(SETTLED, contact=60_005))
+    write_sync_status(alias, replace(SETTLED, contact=60_005))
     assert connections[alias].connection.total_changes == before + 1
     assert StandingRow.objects.using(alias).count() == 2

@@ -8,7 +8,7 @@ import pytest
 
 from gossip.core.replica.entries import Entry
 from gossip.formats.spool import Spool
-from gossip.stores.archive import merge, with_stored, written
+from gossip.stores.archive import export_chunks, merge, with_stored
 from gossip.stores.loading import load_entries, restore_entries
 from gossip.stores.rows import upsert_entries
 
@@ -31,7 +31,7 @@ def spooled(_alias):
 
 WORK = {
     "start": lambda alias: restore_entries(alias=alias),
-    "export": lambda alias: written(alias=alias),
+    "export": lambda alias: export_chunks(alias=alias),
     "spool": spooled,
     "import": lambda alias: merge(large(3), alias=alias),
     "import of small, older values": lambda alias: merge(

@@ -17,10 +17,10 @@ from gossip.core.effects import (
     Dial,
     Effect,
     ForgetPeer,
-    More,
     Notice,
     NoticeKind,
     Reply,
+    ScheduleResume,
     Send,
     SetTimer,
     StoreEntry,
@@ -105,7 +105,7 @@ class Subject:
         """Handle an event, and resume until no work is left."""
         latest = self.step(event)
         effects = list(latest)
-        while any(isinstance(effect, More) for effect in latest):
+        while any(isinstance(effect, ScheduleResume) for effect in latest):
             latest = self.step(Resumed())
             effects += latest
         return effects

@@ -11,7 +11,7 @@ import msgspec
 from gossip.core.errors import GossipError, WriteRefused
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.core.members.record import PeerRecord
-from gossip.core.posts import Message, Outgoing
+from gossip.core.posts import DeliveredMessage, Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
@@ -21,7 +21,7 @@ from gossip.runtime.listeners import Listener, Listeners, Topics
 from gossip.runtime.ports import STEP, Unavailable, Unsure
 from gossip.runtime.senders import SendRefused
 from gossip.runtime.vitals import Vitals
-from gossip.runtime.watch import Interest, Watch
+from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.runtime.writers import Written
 from gossip.testing.resettable import counting
@@ -209,7 +209,7 @@ class FakePort:
         return Entry(write.key, version, write.value, expires_at, NOW, ME.node_id)
 
     async def watch(
-        self, interest: Interest, after: str | None, reader: asyncio.AbstractEventLoop
+        self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
         self._know_everything()
         return self.feed.watch(interest, after, reader)
@@ -229,7 +229,7 @@ class FakePort:
                 raise SendRefused("unreachable", f"Member '{message.to}' is not listed")
         self.sent += messages
         self.listeners.deliver(
-            Message(me, each.topic, each.value, each.to, each.reply)
+            DeliveredMessage(me, each.topic, each.value, each.to, each.reply)
             for each in messages
             if each.to in {"", me}
         )

@@ -17,7 +17,7 @@ from gossip.core.events import (
 )
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.core.stats import MemberView, Overview, Stats
 from gossip.runtime import ports
 from gossip.runtime.histogram import Histogram
@@ -126,8 +126,8 @@ class EmptyPast:
     def entries(self) -> Iterator[tuple[Entry, ...]]:
         return iter(())
 
-    def standing(self) -> Standing:
-        return Standing()
+    def sync_status(self) -> SyncStatus:
+        return SyncStatus()
 
     def damaged(self) -> tuple[str, ...]:
         return ()
@@ -138,7 +138,7 @@ class EmptyPast:
     def history(self) -> tuple[Record, ...]:
         return ()
 
-    def begin_life(self, wall: int) -> int:
+    def begin_epoch(self, wall: int) -> int:
         return wall
 
 
@@ -168,7 +168,7 @@ class MemoryJournal:
         self.failed: ports.Failed | None = None
         self.calls: list[object] = []
         self.records: list[Record] = []
-        self.standings: list[Standing] = []
+        self.standings: list[SyncStatus] = []
         self.commit_seconds = Histogram()
         self.held = False
         self.waiting: deque[RequestId] = deque()
@@ -212,9 +212,11 @@ class MemoryJournal:
     def forget_entry(self, tombstone: Entry) -> None:
         self.calls.append(("forget", tombstone))
 
-    def store_standing(self, standing: Standing, stored: Callable[[Standing], None]) -> None:
-        self.standings.append(standing)
-        asyncio.get_running_loop().call_soon(stored, standing)
+    def store_sync_status(
+        self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
+    ) -> None:
+        self.standings.append(sync_status)
+        asyncio.get_running_loop().call_soon(stored, sync_status)
 
     def store_peer(self, peer: PeerRecord) -> None:
         self.calls.append(peer)

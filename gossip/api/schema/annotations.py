@@ -18,7 +18,7 @@ from rest_framework.serializers import CharField, DictField
 
 from gossip.api import serializers
 from gossip.api.fields import CountField
-from gossip.api.permissions import Need
+from gossip.api.permissions import AccessLevel
 from gossip.api.responses import STALE
 from gossip.api.schema import bodies, events
 from gossip.api.schema.bodies import ErrorSerializer, TrueField, success
@@ -48,7 +48,7 @@ READ: Final = (400, 401, 503)
 WRITE: Final = (400, 401, 403, 409, 412, 415, 503, 507)
 
 
-class Operation(NamedTuple):
+class OperationSpec(NamedTuple):
     """One method of one path. The summary and the query come from its view."""
 
     tag: str
@@ -156,8 +156,8 @@ _UNREACHABLE: Final = {
 _EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if the export is whole'
 
 OPERATIONS: Final = {
-    "GET /gossip/data": Operation("data", _ok("Data", "The values by key", data=DictField())),
-    "POST /gossip/data": Operation(
+    "GET /gossip/data": OperationSpec("data", _ok("Data", "The values by key", data=DictField())),
+    "POST /gossip/data": OperationSpec(
         # The form is left out: clients that are generated from this should send JSON.
         "data",
         {201: _WRITTEN} | _UNCONFIRMED,
@@ -165,7 +165,7 @@ OPERATIONS: Final = {
         _CONDITIONS,
         {"application/json": bodies.WriteSerializer},
     ),
-    "GET /gossip/data/{key}": Operation(
+    "GET /gossip/data/{key}": OperationSpec(
         "data",
         {200: _VALUE, 304: OpenApiResponse(description="The value has that `ETag`")},
         (*READ, 404),
@@ -176,40 +176,40 @@ OPERATIONS: Final = {
             _header("Expires-At", "Milliseconds since 1970, if it expires", response=[200, 304]),
         ),
     ),
-    "PUT /gossip/data/{key}": Operation(
+    "PUT /gossip/data/{key}": OperationSpec(
         "data",
         {201: _WRITTEN} | _UNCONFIRMED,
         WRITE,
         (_KEY, bodies.WriteOptionsSerializer, bodies.CopyingSerializer, *_CONDITIONS),
         {"application/json": {"description": "Any JSON value"}},
     ),
-    "DELETE /gossip/data/{key}": Operation(
+    "DELETE /gossip/data/{key}": OperationSpec(
         "data",
         {200: _WRITTEN} | _UNCONFIRMED,
         (400, 401, 403, 404, 409, 412, 503),
         (_KEY, bodies.DeleteOptionsSerializer, bodies.CopyingSerializer, *_CONDITIONS),
     ),
-    "POST /gossip/batch": Operation(
+    "POST /gossip/batch": OperationSpec(
         "data",
         {200: _BATCHED} | _UNCONFIRMED,
         (400, 401, 403, 409, 415, 503, 507),
         request={"application/json": _BATCH},
     ),
-    "GET /gossip/state": Operation("data", _ok("State", "The entries", state=bodies.STATE)),
-    "GET /gossip/export": Operation(
+    "GET /gossip/state": OperationSpec("data", _ok("State", "The entries", state=bodies.STATE)),
+    "GET /gossip/export": OperationSpec(
         "data",
         {(200, "application/x-ndjson"): OpenApiResponse(str, _EXPORT)},
     ),
-    "GET /gossip/events": Operation(
+    "GET /gossip/events": OperationSpec(
         "data",
         _stream("ChangeEvents"),
         parameters=[_header("Last-Event-ID", "Resume behind this event")],
         events=events.CHANGES,
     ),
-    "GET /gossip/messages": Operation(
+    "GET /gossip/messages": OperationSpec(
         "messages", _stream("MessageEvents"), (*READ, 403), events=events.MESSAGES
     ),
-    "POST /gossip/messages": Operation(
+    "POST /gossip/messages": OperationSpec(
         "messages",
         {
             202: OpenApiResponse(
@@ -222,7 +222,7 @@ OPERATIONS: Final = {
         {"application/json": _SENDING},
         summary="Send messages",
     ),
-    "POST /gossip/messages/": Operation(
+    "POST /gossip/messages/": OperationSpec(
         "messages",
         _stream("ReplyEvents") | _UNREACHABLE,
         _SEND,
@@ -234,10 +234,10 @@ OPERATIONS: Final = {
         events.REPLIES,
         "Send a query, and stream its replies",
     ),
-    "GET /gossip/tags": Operation(
+    "GET /gossip/tags": OperationSpec(
         "cluster", _ok("Tags", "The values by name", tags=DictField(child=CharField()))
     ),
-    "PUT /gossip/tags/{name}": Operation(
+    "PUT /gossip/tags/{name}": OperationSpec(
         "cluster",
         _ok("Tagged", "The other members get it within about a second", message=CharField())
         | {413: OpenApiResponse(ErrorSerializer, "All tags together would exceed 1,024 bytes")},
@@ -245,25 +245,25 @@ OPERATIONS: Final = {
         (_NAME, bodies.TagOptionsSerializer),
         {"application/json": {"type": "string"}},
     ),
-    "DELETE /gossip/tags/{name}": Operation(
+    "DELETE /gossip/tags/{name}": OperationSpec(
         "cluster",
         _ok("Untagged", "This node does not have the tag any more", message=CharField())
         | {409: OpenApiResponse(ErrorSerializer, "The tag is one of GOSSIP_TAGS")},
         (400, 401, 403, 503),
         [_NAME],
     ),
-    "GET /gossip/peers": Operation(
+    "GET /gossip/peers": OperationSpec(
         "cluster",
         _ok("Peers", "The members", peers=serializers.PeerSerializer(many=True)),
         parameters=[_TAGS, OpenApiParameter("format", enum=["json"])],
     ),
-    "GET /gossip/peers/": Operation(
+    "GET /gossip/peers/": OperationSpec(
         "cluster",
         {200: OpenApiResponse(bodies.TargetGroupSerializer(many=True), "The targets")},
         parameters=[_TAGS, OpenApiParameter("format", enum=["prometheus"], required=True)],
         summary="The members as targets for the HTTP service discovery of Prometheus",
     ),
-    "DELETE /gossip/peers/{id}": Operation(
+    "DELETE /gossip/peers/{id}": OperationSpec(
         "cluster",
         _ok("Forgotten", "It is forgotten", message=CharField())
         | {
@@ -273,44 +273,46 @@ OPERATIONS: Final = {
         (400, 401, 403, 503),
         [OpenApiParameter("id", str, "path", description="The `nodeId`, percent-encoded")],
     ),
-    "GET /gossip/stats": Operation(
+    "GET /gossip/stats": OperationSpec(
         "cluster", _ok("Stats", "The counters", stats=bodies.AnnotatedStatsSerializer())
     ),
-    "GET /gossip/health": Operation(
+    "GET /gossip/health": OperationSpec(
         "cluster", _ok("Health", "Status and reasons", health=serializers.HealthSerializer())
     ),
-    "GET /gossip/history": Operation(
+    "GET /gossip/history": OperationSpec(
         "cluster", _ok("History", "The records", history=serializers.RecordSerializer(many=True))
     ),
-    "GET /healthz": Operation("operation", _ok("Alive", "It does", alive=TrueField()), ()),
-    "GET /readyz": Operation(
+    "GET /healthz": OperationSpec("operation", _ok("Alive", "It does", alive=TrueField()), ()),
+    "GET /readyz": OperationSpec(
         "operation",
         _ok("Ready", "It can", ready=TrueField())
         | {503: OpenApiResponse(bodies.NotReadySerializer, "It cannot")},
         (),
     ),
-    "GET /metrics": Operation(
+    "GET /metrics": OperationSpec(
         "operation", {(200, "text/plain"): OpenApiResponse(str, "Text format 0.0.4")}
     ),
-    "GET /api/schema": Operation(
+    "GET /api/schema": OperationSpec(
         "operation", {200: OpenApiResponse(dict, "OpenAPI 3.1")}, (400, 401)
     ),
-    "GET /p2p/peers": Operation(
+    "GET /p2p/peers": OperationSpec(
         "old",
         _ok("OldPeers", "The members", peers=serializers.OldPeerSerializer(many=True)),
         parameters=(_DEPRECATION, _SUCCESSOR),
     ),
-    "GET /p2p/stats": Operation(
+    "GET /p2p/stats": OperationSpec(
         "old",
         _ok("OldStats", "The counters", stats=serializers.OldStatsSerializer()),
         parameters=(_DEPRECATION, _SUCCESSOR),
     ),
-    "GET /gossip/aside": Operation(
+    "GET /gossip/aside": OperationSpec(
         "old",
         _ok("Aside", "An empty list", aside=bodies.DeferredSerializer(many=True)),
         parameters=[_DEPRECATION],
     ),
-    "DELETE /gossip/aside/{key}": Operation("old", {}, (400, 401, 403, 404), (_KEY, _DEPRECATION)),
+    "DELETE /gossip/aside/{key}": OperationSpec(
+        "old", {}, (400, 401, 403, 404), (_KEY, _DEPRECATION)
+    ),
 }
 
 
@@ -318,7 +320,7 @@ class NodeSchema(AutoSchema):
     """Describes a view by its attributes and by its entry in `OPERATIONS`."""
 
     @property
-    def operation(self) -> Operation:
+    def operation(self) -> OperationSpec:
         return OPERATIONS[f"{self.method} {self.path}"]
 
     def get_operation_id(self) -> str:
@@ -341,7 +343,7 @@ class NodeSchema(AutoSchema):
     def get_auth(self) -> list[dict[str, Any]]:
         # The settings of a node decide whether it needs the token.
         view: Any = self.view
-        return [] if view.needs[self.method] is Need.PROBE else [{}, {"token": []}]
+        return [] if view.needs[self.method] is AccessLevel.PROBE else [{}, {"token": []}]
 
     def get_override_parameters(self) -> list[Any]:
         view: Any = self.view

@@ -15,7 +15,7 @@ from rest_framework.views import APIView
 from gossip import services
 from gossip.api import options
 from gossip.api.exceptions import EXPECTED, exception_handler
-from gossip.api.permissions import Need
+from gossip.api.permissions import AccessLevel
 from gossip.api.renderers import FirstRenderer, JSONRenderer
 from gossip.api.responses import STALE, empty, json_text
 from gossip.services.cluster import mark
@@ -54,7 +54,7 @@ class NodeView(APIView):
     # The OpenAPI document of a host project leaves our views out.
     schema = None
 
-    needs: ClassVar[Mapping[str, Need]] = {}
+    needs: ClassVar[Mapping[str, AccessLevel]] = {}
     """What each method needs. `gossip.api.urls` serves no other method."""
     parameters: ClassVar[Mapping[str, Collection[str]]] = {}
     """The names that each method takes in its query. `GET` takes the fields of `query`."""

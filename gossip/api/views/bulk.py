@@ -9,8 +9,8 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import batches, parsers, scopes, warnings
-from gossip.api.permissions import Need, demand, demand_all, rights_of
-from gossip.api.responses import acknowledged, begin, chunked
+from gossip.api.permissions import AccessLevel, require_right, require_unscoped, rights_of
+from gossip.api.responses import acknowledged, chunked, prefetch
 from gossip.api.serializers import ExportQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.entries import Entry
@@ -22,27 +22,27 @@ from gossip.services.batches import abatch_counted, amerge_counted
 class BatchView(NodeView):
     """`/gossip/batch`."""
 
-    needs: ClassVar = {"POST": Need.WRITE}
+    needs: ClassVar = {"POST": AccessLevel.WRITE}
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write or merge many keys in one commit: all or none at this node."""
         batch = await batches.read(request)
-        copies = parsers.given(batch.copies)
+        copies = parsers.none_if_unset(batch.copies)
         if batch.writes is None:
-            demand_all(request)
+            require_unscoped(request)
             merged = await _merge(batch.entries or (), copies)
-            changed = warnings.about(batches.merged_values(batch.entries or ()))
+            changed = warnings.warnings_field(batches.merged_values(batch.entries or ()))
             return acknowledged(merged, newer=merged.result, **changed)
         # One more than the limit is enough for the refusal.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
         for write in writes:
-            demand(request, "write", write.key)
+            require_right(request, "write", write.key)
         try:
             written = await abatch_counted(writes, copies)
         except services.WriteUnconfirmed as error:
             given = ((w.key, w.value, None) for w in writes if isinstance(w.value, msgspec.Raw))
-            raise warnings.Unconfirmed(error, warnings.about(given)) from None
-        changed = warnings.about(
+            raise warnings.Unconfirmed(error, warnings.warnings_field(given)) from None
+        changed = warnings.warnings_field(
             (write.key, write.value, entry.value)
             for write, entry in zip(writes, written.result, strict=True)
             if entry is not None and isinstance(write.value, msgspec.Raw)
@@ -53,14 +53,14 @@ class BatchView(NodeView):
 class ExportView(NodeView):
     """`/gossip/export`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     query = ExportQuerySerializer()
     of_data = True
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries and tombstones, as the file that `gossipnode export` writes."""
-        found = await begin(
+        found = await prefetch(
             scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
         )
         if damaged := (await services.aoverview()).damaged:
@@ -72,7 +72,9 @@ async def _merge(lines: Sequence[msgspec.Raw], copies: object) -> services.Writt
     try:
         return await amerge_counted(lines, copies)
     except services.WriteUnconfirmed as error:
-        raise warnings.Unconfirmed(error, warnings.about(batches.merged_values(lines))) from None
+        raise warnings.Unconfirmed(
+            error, warnings.warnings_field(batches.merged_values(lines))
+        ) from None
     except services.WriteRefused as refusal:
         if refusal.reason != "clock" or refusal.key is None:
             raise

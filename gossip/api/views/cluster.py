@@ -11,7 +11,7 @@ from rest_framework.serializers import Serializer
 
 from gossip import services
 from gossip.api import discovery, parsers, serializers
-from gossip.api.permissions import Need, rights_of
+from gossip.api.permissions import AccessLevel, rights_of
 from gossip.api.views.base import NodeView
 from gossip.core.stats import MemberView
 
@@ -25,7 +25,7 @@ _DEPRECATED = "@1795305600"
 class PeersView(NodeView):
     """`/gossip/peers`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     query = serializers.PeersQuerySerializer()
     serializer = serializers.PeerSerializer()
 
@@ -45,7 +45,7 @@ class PeersView(NodeView):
 class PeerView(NodeView):
     """`/gossip/peers/:id`."""
 
-    needs: ClassVar = {"DELETE": Need.WRITE_ALL}
+    needs: ClassVar = {"DELETE": AccessLevel.WRITE_ALL}
 
     async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (as in the path)
         """Forget a member that will not come back."""
@@ -57,20 +57,20 @@ class PeerView(NodeView):
 class StatsView(NodeView):
     """`/gossip/stats`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.StatsSerializer()
 
     async def get(self, _request: Request) -> Response:
         """Counters."""
         health = await services.ahealth()
-        counters = serializers.Counters(health.overview, health.peers, services.watch_counts())
+        counters = serializers.StatsSource(health.overview, health.peers, services.watch_counts())
         return Response({"success": True, "stats": self.serializer.to_representation(counters)})
 
 
 class HealthView(NodeView):
     """`/gossip/health`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.HealthSerializer()
 
     async def get(self, request: Request) -> Response:
@@ -89,7 +89,7 @@ def _without_keys(reason: str) -> str:
 class HistoryView(NodeView):
     """`/gossip/history`."""
 
-    needs: ClassVar = {"GET": Need.READ_ALL}
+    needs: ClassVar = {"GET": AccessLevel.READ_ALL}
     query = serializers.HistoryQuerySerializer()
     serializer = serializers.RecordSerializer()
 
@@ -102,7 +102,7 @@ class HistoryView(NodeView):
 class OldPeersView(NodeView):
     """`/p2p/peers`, deprecated."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldPeerSerializer()
 
     async def get(self, _request: Request) -> Response:
@@ -114,7 +114,7 @@ class OldPeersView(NodeView):
 class OldStatsView(NodeView):
     """`/p2p/stats`, deprecated."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldStatsSerializer()
 
     async def get(self, _request: Request) -> Response:

@@ -15,8 +15,8 @@ from rest_framework.response import Response
 
 from gossip import services
 from gossip.api import conditions, forms, parsers, scopes, warnings
-from gossip.api.permissions import Need, demand, rights_of
-from gossip.api.responses import acknowledged, begin, empty, failure, iso, stream, success
+from gossip.api.permissions import AccessLevel, require_right, rights_of
+from gossip.api.responses import acknowledged, empty, failure, iso, prefetch, stream, success
 from gossip.api.serializers import PageQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.conditions import Condition
@@ -32,7 +32,7 @@ _text = msgspec.json.Encoder().encode
 class DataView(NodeView):
     """`/gossip/data`."""
 
-    needs: ClassVar = {"GET": Need.READ, "POST": Need.WRITE}
+    needs: ClassVar = {"GET": AccessLevel.READ, "POST": AccessLevel.WRITE}
     query = PageQuerySerializer()
     of_data = True
     lists_keys = True
@@ -40,21 +40,25 @@ class DataView(NodeView):
     async def get(self, request: Request) -> HttpResponseBase:
         """All keys with a value, in their order."""
         found = scopes.slices(rights_of(request), **self.query.read(request))
-        return stream(b'{"success":true,"data":{', await begin(found), _value_member, b"}}")
+        return stream(b'{"success":true,"data":{', await prefetch(found), _value_member, b"}}")
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write a key."""
         wanted = forms.write(request) if forms.is_form(request) else parsers.write(request)
-        demand(request, "write", wanted.key)
+        require_right(request, "write", wanted.key)
         only_if = conditions.condition(request, wanted.if_version)
-        copies = parsers.given(wanted.copies)
+        copies = parsers.none_if_unset(wanted.copies)
         return await _set(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
 
 
 class KeyView(NodeView):
     """`/gossip/data/:key`."""
 
-    needs: ClassVar = {"GET": Need.READ, "PUT": Need.WRITE, "DELETE": Need.WRITE}
+    needs: ClassVar = {
+        "GET": AccessLevel.READ,
+        "PUT": AccessLevel.WRITE,
+        "DELETE": AccessLevel.WRITE,
+    }
     parameters: ClassVar = {
         "PUT": ("ttl", "ifVersion", "copies"),
         "DELETE": ("ifVersion", "copies"),
@@ -64,7 +68,7 @@ class KeyView(NodeView):
     async def get(self, request: Request, key: str) -> HttpResponseBase:
         """Read a key."""
         name = services.checked_key(parsers.key_in_path(request, key))
-        demand(request, "read", name)
+        require_right(request, "read", name)
         entry = await services.aget(name)
         if entry is None or entry.value is None:
             status = 200 if settings.GOSSIP.compat_missing_200 else 404
@@ -78,21 +82,23 @@ class KeyView(NodeView):
 
     async def put(self, request: Request, key: str) -> HttpResponseBase:
         """Write a key: the body is the value."""
-        terms = parsers.terms(request)
+        terms = parsers.write_options(request)
         only_if = conditions.condition(request, terms.if_version)
         name = parsers.key_in_path(request, key)
-        demand(request, "write", name)
+        require_right(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
-        copies = parsers.given(parsers.copies(request.GET))
+        copies = parsers.none_if_unset(parsers.copies(request.GET))
         return await _set(name, value, terms.lifetime, only_if, copies)
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
-        terms = parsers.terms(request)
+        terms = parsers.write_options(request)
         only_if = conditions.condition(request, terms.if_version)
         name = services.checked_key(parsers.key_in_path(request, key))
-        demand(request, "write", name)
-        written = await adelete_counted(name, only_if, parsers.given(parsers.copies(request.GET)))
+        require_right(request, "write", name)
+        written = await adelete_counted(
+            name, only_if, parsers.none_if_unset(parsers.copies(request.GET))
+        )
         message = f"Data deleted for key '{name}'"
         return acknowledged(written, message=message, version=written.result.version)
 
@@ -100,7 +106,7 @@ class KeyView(NodeView):
 class AsideView(NodeView):
     """`/gossip/aside`, deprecated."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     of_data = True
 
     async def get(self, _request: Request) -> HttpResponseBase:
@@ -111,26 +117,26 @@ class AsideView(NodeView):
 class AsideKeyView(NodeView):
     """`/gossip/aside/:key`, deprecated."""
 
-    needs: ClassVar = {"DELETE": Need.WRITE}
+    needs: ClassVar = {"DELETE": AccessLevel.WRITE}
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Always 404: a node defers no update."""
         name = services.checked_key(parsers.key_in_path(request, key))
-        demand(request, "write", name)
+        require_right(request, "write", name)
         return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
 
 
 class StateView(NodeView):
     """`/gossip/state`, from which peers pull."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     query = PageQuerySerializer()
     of_data = True
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries with their versions; a deleted key has no value."""
-        found = await begin(
+        found = await prefetch(
             scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
         )
         # The first step may wait for the node to catch up. An earlier count would not fit the list.
@@ -153,7 +159,7 @@ async def _set(
     try:
         written = await aset_counted(key, given, ttl, only_if, copies)
     except services.WriteUnconfirmed as error:
-        raise warnings.Unconfirmed(error, warnings.about([(key, given, None)])) from None
+        raise warnings.Unconfirmed(error, warnings.warnings_field([(key, given, None)])) from None
     entry = written.result
     told: dict[str, Any] = {
         "message": f"Data set for key '{entry.key}'",
@@ -161,7 +167,7 @@ async def _set(
     }
     if entry.expires_at is not None:
         told["expiresAt"] = entry.expires_at
-    told |= warnings.about([(entry.key, given, entry.value)])
+    told |= warnings.warnings_field([(entry.key, given, entry.value)])
     return acknowledged(written, status=201, **told)
 
 

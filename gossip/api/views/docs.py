@@ -11,7 +11,7 @@ from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 import gossip
-from gossip.api.permissions import Need
+from gossip.api.permissions import AccessLevel
 from gossip.api.policy import own_sources
 from gossip.api.responses import failure, json_text
 from gossip.api.schema import document
@@ -34,7 +34,7 @@ PAGE_HEADERS: Final = {
 class SchemaView(NodeView):
     """`/api/schema`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     tells_age = False
     marked = False
 
@@ -51,7 +51,7 @@ class SchemaView(NodeView):
 class DocsView(NodeView):
     """`/api/docs`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     tells_age = False
     marked = False
 

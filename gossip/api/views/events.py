@@ -9,8 +9,8 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import events
-from gossip.api.permissions import Need, demand, rights_of
-from gossip.api.responses import Begun, empty, failure
+from gossip.api.permissions import AccessLevel, require_right, rights_of
+from gossip.api.responses import Prefetched, empty, failure
 from gossip.api.serializers import EventsQuerySerializer
 from gossip.api.views.base import NodeView
 
@@ -27,7 +27,7 @@ HEADERS: Final = {
 class EventsView(NodeView):
     """`/gossip/events`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     query = EventsQuerySerializer()
     tells_age = False
 
@@ -35,7 +35,7 @@ class EventsView(NodeView):
         """What happens, as server-sent events, without end."""
         query = self.query.read(request)
         if query["key"] is not None:
-            demand(request, "read", query["key"])
+            require_right(request, "read", query["key"])
         after = request.headers.get("Last-Event-ID") or None
         stream = events.stream(
             query["types"],
@@ -63,6 +63,6 @@ async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpRe
     except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:
         if request.method != "GET" or EVENT_STREAM not in request.headers.get("Accept", ""):
             raise
-        body = events.come_again(refusal)
+        body = events.retry_stream(refusal)
         return HttpResponse(body, headers=HEADERS | {"Content-Length": str(len(body))})
-    return StreamingHttpResponse(Begun(first, stream), headers=HEADERS)
+    return StreamingHttpResponse(Prefetched(first, stream), headers=HEADERS)

@@ -9,7 +9,7 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import messages, warnings
-from gossip.api.permissions import Need, demand, rights_of
+from gossip.api.permissions import AccessLevel, require_right, rights_of
 from gossip.api.responses import empty, success
 from gossip.api.serializers import MessagesQuerySerializer, StreamQuerySerializer
 from gossip.api.views.base import NodeView
@@ -20,7 +20,7 @@ from gossip.services.listening import is_reply
 class MessagesView(NodeView):
     """`/gossip/messages`."""
 
-    needs: ClassVar = {"GET": Need.LISTEN, "POST": Need.SEND}
+    needs: ClassVar = {"GET": AccessLevel.LISTEN, "POST": AccessLevel.SEND}
     query = MessagesQuerySerializer()
     parameters: ClassVar = {"POST": tuple(StreamQuerySerializer().fields)}
     tells_age = False
@@ -39,7 +39,7 @@ class MessagesView(NodeView):
         rights = rights_of(request)
         for message in sending.messages:
             if not (sending.wait is None and is_reply(message) and rights.has("listen")):
-                demand(request, "send", message.topic)
+                require_right(request, "send", message.topic)
         if sending.wait is None:
             await services.asend_many(sending.messages)
             return success(status=202, sent=len(sending.messages), **_warnings(sending))
@@ -54,5 +54,7 @@ class MessagesView(NodeView):
         return response
 
 
-def _warnings(sent: messages.Sending) -> dict[str, Any]:
-    return warnings.about((None, cast("msgspec.Raw", each.value), None) for each in sent.messages)
+def _warnings(sent: messages.SendBody) -> dict[str, Any]:
+    return warnings.warnings_field(
+        (None, cast("msgspec.Raw", each.value), None) for each in sent.messages
+    )

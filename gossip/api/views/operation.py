@@ -10,7 +10,7 @@ from rest_framework.response import Response
 from gossip import services
 from gossip.api import metrics
 from gossip.api.exceptions import RETRY_AFTER
-from gossip.api.permissions import Need
+from gossip.api.permissions import AccessLevel
 from gossip.api.responses import failure
 from gossip.api.views.base import NodeView
 
@@ -18,7 +18,7 @@ from gossip.api.views.base import NodeView
 class AliveView(NodeView):
     """`/healthz`."""
 
-    needs: ClassVar = {"GET": Need.PROBE}
+    needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
     tells_age = False
     marked = False
@@ -31,7 +31,7 @@ class AliveView(NodeView):
 class ReadyView(NodeView):
     """`/readyz`."""
 
-    needs: ClassVar = {"GET": Need.PROBE}
+    needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
     tells_age = False
     marked = False
@@ -52,7 +52,7 @@ class ReadyView(NodeView):
 class MetricsView(NodeView):
     """`/metrics`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     marked = False
 
     async def get(self, _request: Request) -> HttpResponse:
@@ -65,7 +65,7 @@ class MetricsView(NodeView):
 class LinkView(NodeView):
     """`/ws` without an upgrade; with one, it is a link of a peer and does not get here."""
 
-    needs: ClassVar = {"GET": Need.PROBE}
+    needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
     tells_age = False
     marked = False

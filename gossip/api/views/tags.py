@@ -7,7 +7,7 @@ from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import conditions, parsers
-from gossip.api.permissions import Need, demand
+from gossip.api.permissions import AccessLevel, require_right
 from gossip.api.responses import success
 from gossip.api.views.base import NodeView
 
@@ -15,7 +15,7 @@ from gossip.api.views.base import NodeView
 class TagsView(NodeView):
     """`/gossip/tags`."""
 
-    needs: ClassVar = {"GET": Need.READ}
+    needs: ClassVar = {"GET": AccessLevel.READ}
     of_data = True
 
     async def get(self, _request: Request) -> HttpResponseBase:
@@ -26,15 +26,15 @@ class TagsView(NodeView):
 class TagView(NodeView):
     """`/gossip/tags/:name`."""
 
-    needs: ClassVar = {"PUT": Need.TAGS, "DELETE": Need.TAGS}
+    needs: ClassVar = {"PUT": AccessLevel.TAGS, "DELETE": AccessLevel.TAGS}
     parameters: ClassVar = {"PUT": ("ttl",)}
 
     async def put(self, request: Request, name: str) -> HttpResponseBase:
         """Set a tag of this node: the body is its value."""
-        ttl = parsers.terms(request).lifetime
+        ttl = parsers.write_options(request).lifetime
         conditions.refuse(request, "A tag takes no condition")
         name = parsers.key_in_path(request, name)
-        demand(request, "tags", name)
+        require_right(request, "tags", name)
         await services.atag(name, parsers.text(request), ttl=ttl)
         return success(message=f"Tag '{name}' set")
 
@@ -42,6 +42,6 @@ class TagView(NodeView):
         """Remove a tag of this node."""
         conditions.refuse(request, "A tag takes no condition")
         name = parsers.key_in_path(request, name)
-        demand(request, "tags", name)
+        require_right(request, "tags", name)
         await services.auntag(name)
         return success(message=f"Tag '{name}' removed")

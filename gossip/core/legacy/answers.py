@@ -29,7 +29,7 @@ class _PeersAnswer(msgspec.Struct):
     peers: list[WireRecord]
 
 
-class AnswerFault(FrameFault):
+class ResponseFault(FrameFault):
     """No answer came, or a useless one. `detail` says why, for people."""
 
     def __init__(self, reason: str, detail: str) -> None:
@@ -40,7 +40,7 @@ class AnswerFault(FrameFault):
 _state_answer = msgspec.json.Decoder(_StateAnswer).decode
 
 
-class PlainState(msgspec.Struct, frozen=True):
+class LegacySnapshot(msgspec.Struct, frozen=True):
     """The whole state of a legacy node."""
 
     node_id: str
@@ -50,27 +50,27 @@ class PlainState(msgspec.Struct, frozen=True):
     """Each still as JSON text, found as the caller iterates. `decode_entry` reads each alone."""
 
 
-def plain_state(answer: Fetched, limits: Limits) -> PlainState:
-    """Read the answer to `GET /gossip/state`. Raises `AnswerFault`."""
+def decode_state(answer: Fetched, limits: Limits) -> LegacySnapshot:
+    """Read the answer to `GET /gossip/state`. Raises `ResponseFault`."""
     try:
         found, data = read_apart(_state_answer, _body(answer), 2)
     except MALFORMED:
         found, data = _StateAnswer(_State()), None
     state, entries = found.state, bytes(data or found.state.data)
     if not fields.is_text(state.node_id, limits.node_id) or not entries.startswith(b"{"):
-        raise AnswerFault("plain-state", "the answer is not the state of a node")
+        raise ResponseFault("plain-state", "the answer is not the state of a node")
     count = fields.count(state.version) or 0
-    return PlainState(state.node_id, count, map(entry_of, elements(entries)))
+    return LegacySnapshot(state.node_id, count, map(entry_of, elements(entries)))
 
 
 def _body(answer: Fetched) -> bytes:
     if answer.body is None:
-        raise AnswerFault("fetch", answer.detail)
+        raise ResponseFault("fetch", answer.detail)
     return answer.body
 
 
-def plain_record(answer: Fetched, limits: Limits) -> PeerRecord:
-    """Read who answered `GET /gossip/peers`: a node lists itself first. Raises `AnswerFault`."""
+def decode_own_record(answer: Fetched, limits: Limits) -> PeerRecord:
+    """Read who answered `GET /gossip/peers`: a node lists itself first. Raises `ResponseFault`."""
     body = _body(answer)
     try:
         peers = msgspec.json.decode(body, type=_PeersAnswer).peers
@@ -78,5 +78,5 @@ def plain_record(answer: Fetched, limits: Limits) -> PeerRecord:
         peers = []
     record = peer_record(peers[0], peers[0].node_id, limits) if peers else None
     if record is None:
-        raise AnswerFault("plain-peers", "the answer is not the list of a node")
+        raise ResponseFault("plain-peers", "the answer is not the list of a node")
     return record

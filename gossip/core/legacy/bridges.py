@@ -12,7 +12,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.members.record import LEGACY_DIGITS, MOST_LEGACY, PeerRecord
-from gossip.core.members.table import Table
+from gossip.core.members.table import MemberTable
 
 
 def digest(node_id: str) -> str:
@@ -28,7 +28,7 @@ def _listed(record: PeerRecord) -> Iterator[str]:
 class Bridges:
     """Publishes our legacy peers, and reads those of the other native nodes."""
 
-    def __init__(self, context: Context, table: Table) -> None:
+    def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
         self.others: dict[str, list[PeerRecord]] = {}

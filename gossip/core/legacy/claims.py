@@ -12,10 +12,10 @@ import msgspec
 from gossip.core.context import CloseCode, Context
 from gossip.core.events import LinkId
 from gossip.core.links import Link
-from gossip.core.members.dials import Dials
+from gossip.core.members.dials import DialScheduler
 from gossip.core.members.member import Member, Status, Verdict
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.table import Table
+from gossip.core.members.table import MemberTable
 
 WAITS = 15.0
 """Seconds that a claim waits at most. Two dials to a host without power take ten."""
@@ -35,7 +35,7 @@ class Claim(msgspec.Struct, frozen=True):
 class Claims:
     """Keeps legacy nodes from the ids of living native members."""
 
-    def __init__(self, context: Context, table: Table, dials: Dials) -> None:
+    def __init__(self, context: Context, table: MemberTable, dials: DialScheduler) -> None:
         self._context = context
         self._table = table
         self._dials = dials

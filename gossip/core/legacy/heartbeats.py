@@ -34,7 +34,7 @@ MOST_A_SECOND = 10
 _fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
-class Heartbeats:
+class HeartbeatRelay:
     """Forwards heartbeats that have hops left."""
 
     def __init__(self, context: Context, bridges: Bridges) -> None:

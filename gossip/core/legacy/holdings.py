@@ -11,7 +11,7 @@ memory grows with our state, which has a quota, and not with what legacy nodes s
 from collections.abc import Iterator
 
 from gossip.core.context import Context
-from gossip.core.naming import some
+from gossip.core.naming import abbreviate
 from gossip.core.replica.state import StateMap
 
 _CLEARED = 10_000
@@ -96,6 +96,6 @@ class Holdings:
         peers = [link.peer for link in self._context.links.legacy()]
         if peers and self._too_large:
             yield (
-                f"legacy-state: {some(peers)}: no new keys go there, since the state takes more"
+                f"legacy-state: {abbreviate(peers)}: no new keys go there, since the state takes more"
                 f" than GOSSIP_LEGACY_MAX_STATE_BYTES ({self._context.config.legacy_state_bytes})"
             )

@@ -17,33 +17,33 @@ from gossip.core.context import CloseCode, Context
 from gossip.core.events import Fetched
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.claims import Claims
-from gossip.core.legacy.heartbeats import Heartbeats
+from gossip.core.legacy.heartbeats import HeartbeatRelay
 from gossip.core.legacy.names import UNNAMED, is_unnamed, name_at, named
 from gossip.core.legacy.states import SILENCE, LegacyStates
-from gossip.core.legacy.updates import Updates
+from gossip.core.legacy.updates import UpdateRelay
 from gossip.core.links import Link
-from gossip.core.members.contacts import Contacts
-from gossip.core.members.dials import Dials
-from gossip.core.members.joining import Joining
+from gossip.core.members.contacts import Reconnector
+from gossip.core.members.dials import DialScheduler
+from gossip.core.members.joining import JoinHandler
 from gossip.core.members.member import Status
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.table import Table
-from gossip.core.replica.share import Share
+from gossip.core.members.table import MemberTable
+from gossip.core.replica.share import Broadcaster
 from gossip.core.wire import addresses
-from gossip.core.wire.messages import Entries, Heartbeat, Join, Leave, Message, PeerList
+from gossip.core.wire.messages import Entries, Envelope, Heartbeat, Join, Leave, PeerList
 
 
-class Legacy:
+class LegacyNodes:
     """What a native node does for legacy nodes."""
 
     def __init__(
         self,
         context: Context,
-        table: Table,
-        contacts: Contacts,
-        dials: Dials,
-        share: Share,
-        joining: Joining,
+        table: MemberTable,
+        contacts: Reconnector,
+        dials: DialScheduler,
+        share: Broadcaster,
+        joining: JoinHandler,
     ) -> None:
         self._context = context
         self._config = context.config
@@ -54,18 +54,18 @@ class Legacy:
         self._claims = Claims(context, table, dials)
         self._bridges = Bridges(context, table)
         self.states = LegacyStates(context, table, share, self._bridges)
-        self._heartbeats = Heartbeats(context, self._bridges)
-        self._updates = Updates(context, share, self._bridges, self.states)
+        self._heartbeats = HeartbeatRelay(context, self._bridges)
+        self._updates = UpdateRelay(context, share, self._bridges, self.states)
         share.taken = self._updates.forward
         share.grants = self._updates.grants
 
     # Messages
 
-    def message(self, link: Link, message: Message, frame: bytes) -> None:
+    def message(self, link: Link, message: Envelope, frame: bytes) -> None:
         """Handle a frame of a legacy node, or one about legacy nodes."""
         own = message.sender == (UNNAMED if is_unnamed(link.peer) else link.peer)
         if own:
-            self.states.heard(link.peer or "", message.updates)
+            self.states.note_version(link.peer or "", message.updates)
         match message.body:
             case Entries() as entries:
                 self._context.work(self.states.take(link, entries))
@@ -112,7 +112,7 @@ class Legacy:
             if member is not None and not self._context.links.linked(member.record.node_id):
                 self._table.drop(member)
 
-    def _join(self, link: Link, message: Message, record: PeerRecord) -> None:
+    def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
         """Handle a `join`: of the node at the other end, or of another one that it relays."""
         if link.peer is None:
             # Version 0.1 answers a dialer with its own `join`, and TypeScript nodes never do.
@@ -122,7 +122,7 @@ class Legacy:
         if link.native or not own:
             self._hear_of(link, PeerList((record,)))
         elif record.node_id == self._config.node_id:
-            self._table.own.met_twin(record.gossip_endpoint)
+            self._table.own.on_id_conflict(record.gossip_endpoint)
             self._context.close(link, CloseCode.OWN_ID, "own id")
         else:
             self._admit(link, record, empty=message.updates == 0)
@@ -178,7 +178,7 @@ class Legacy:
         answer us: the receiver could not tell that we merely heard of the others.
         """
         self._forget_unnamed(record)
-        others = [member.record for member in self._table.active() if member.answers]
+        others = [member.record for member in self._table.active() if member.responsive]
         others = [other for other in others if not (link.native and other.native)]
         self._tell_of([link], [other for other in others if other.node_id != record.node_id])
         if new:

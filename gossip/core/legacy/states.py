@@ -21,16 +21,16 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.effects import Fetch, NoticeKind
 from gossip.core.events import Fetched, LinkId
-from gossip.core.legacy.answers import AnswerFault, plain_record, plain_state
+from gossip.core.legacy.answers import ResponseFault, decode_own_record, decode_state
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.holdings import Holdings
 from gossip.core.legacy.names import UNNAMED, is_unnamed
 from gossip.core.links import Link
 from gossip.core.members.record import PeerRecord
 from gossip.core.members.rules import Admission
-from gossip.core.members.table import Table
+from gossip.core.members.table import MemberTable
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.share import PAGE, Share
+from gossip.core.replica.share import PAGE, Broadcaster
 from gossip.core.wire import addresses
 from gossip.core.wire.messages import Entries
 
@@ -78,7 +78,9 @@ class _Peer(msgspec.Struct):
 class LegacyStates:
     """Sends our data to legacy nodes, and reads theirs."""
 
-    def __init__(self, context: Context, table: Table, share: Share, bridges: Bridges) -> None:
+    def __init__(
+        self, context: Context, table: MemberTable, share: Broadcaster, bridges: Bridges
+    ) -> None:
         self._context = context
         self._table = table
         self._share = share
@@ -175,7 +177,7 @@ class LegacyStates:
 
     # Reading theirs
 
-    def heard(self, node_id: str, applied: int | None) -> None:
+    def note_version(self, node_id: str, applied: int | None) -> None:
         """Note how many updates a legacy node has applied."""
         peer = self._peers.get(node_id)
         if peer is not None and applied is not None:
@@ -252,11 +254,11 @@ class LegacyStates:
         peer = None if link is None else self._peers.get(link.peer or "")
         try:
             if link is not None and event.url.endswith(_PEERS):
-                return link, plain_record(event, self._context.config.limits)
+                return link, decode_own_record(event, self._context.config.limits)
             if link is not None and peer is not None:
                 self._context.work(self._take(link, self._read(link, peer, event), then))
                 return None
-        except AnswerFault as fault:
+        except ResponseFault as fault:
             self._context.refuse(fault.reason)
             if link is not None:
                 self.unreadable(link.peer or "", f"{event.url}: {fault.detail}")
@@ -272,10 +274,10 @@ class LegacyStates:
 
     def _read(self, link: Link, peer: _Peer, event: Fetched) -> Entries:
         peer.large = (self._share.state.size if event.body is None else len(event.body)) > LARGE
-        state = plain_state(event, self._context.config.limits)
+        state = decode_state(event, self._context.config.limits)
         # A node that got its identity while it ran keeps the old id here until it restarts.
         if state.node_id not in (link.peer, UNNAMED) and not is_unnamed(link.peer):
-            raise AnswerFault("plain-state", f"{state.node_id} answers there")
+            raise ResponseFault("plain-state", f"{state.node_id} answers there")
         peer.read, peer.failure = state.count, ""
         return Entries(state.entries, None)
 

@@ -15,7 +15,7 @@ from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.states import LegacyStates
 from gossip.core.links import Link
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.share import Share
+from gossip.core.replica.share import Broadcaster
 
 RECENT = 10_000
 """Updates that a node remembers, to send them again if another bridge is gone."""
@@ -28,11 +28,11 @@ class _Senders(NamedTuple):
     first: str
 
 
-class Updates:
+class UpdateRelay:
     """Decides which updates of others this node sends to its legacy peers."""
 
     def __init__(
-        self, context: Context, share: Share, bridges: Bridges, states: LegacyStates
+        self, context: Context, share: Broadcaster, bridges: Bridges, states: LegacyStates
     ) -> None:
         self._context = context
         self._share = share

@@ -1,6 +1,6 @@
 """How many links a node keeps, and to whom: its degree in the graph of links.
 
-Theory of operation. A node wants links to `wanted(N)` members. In clusters of up to some thirty
+Theory of operation. A node wants links to `target_degree(N)` members. In clusters of up to some thirty
 that is all of them, so that a write needs one hop and one copy; in larger ones it is a dozen random
 ones. Now and then we dial a random member without a link, so that every member is watched and the
 graph of links stays random. To probe all those members would cost each node a request a second. It
@@ -12,7 +12,7 @@ second try, and cannot be kept out.
 
 from gossip.core.context import CloseCode, Context
 from gossip.core.links import SETTLED, Link
-from gossip.core.members.dials import Dials
+from gossip.core.members.dials import DialScheduler
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.rules import Admission
@@ -32,15 +32,15 @@ FAR = 10.0
 are more than ten, they share one dial a second."""
 
 
-def wanted(others: int) -> int:
+def target_degree(others: int) -> int:
     """The number of links that a node wants if there are so many other members."""
     return others if others <= ALL else FEW
 
 
-class Degree:
+class Overlay:
     """Opens links to random members, and closes random ones if there are too many."""
 
-    def __init__(self, context: Context, table: MemberList, dials: Dials) -> None:
+    def __init__(self, context: Context, table: MemberList, dials: DialScheduler) -> None:
         self._context = context
         self._links = context.links
         self._table = table
@@ -56,7 +56,9 @@ class Degree:
 
     def _lacking(self) -> int:
         """How many more links we want than we have or are about to open; it may be negative."""
-        return wanted(len(self._table.native())) - len(self._links.native()) - len(self._dials)
+        return (
+            target_degree(len(self._table.native())) - len(self._links.native()) - len(self._dials)
+        )
 
     def _seek(self) -> None:
         """Dial random members if we have fewer links than we want, but none that just failed."""
@@ -70,7 +72,7 @@ class Degree:
 
     def _look_for_lost(self) -> None:
         """Dial a lost member now and then: the whole cluster dials about one a second."""
-        lost = list(filter(self._dials.may_dial, self._table.being(Status.LOST)))
+        lost = list(filter(self._dials.may_dial, self._table.with_status(Status.LOST)))
         if lost and self._context.rng.random() * (len(self._table.active()) + 1) < 1:
             self._dials.dial_member(self._context.rng.choice(lost))
 
@@ -81,7 +83,7 @@ class Degree:
         if unlinked:
             self._dials.dial_member(rng.choice(unlinked))
             links = self._settled()
-            if len(self._links.native()) > wanted(len(others)) and links:
+            if len(self._links.native()) > target_degree(len(others)) and links:
                 self._context.close(rng.choice(links), CloseCode.ENOUGH, "exchanged")
 
     def _settled(self) -> list[Link]:
@@ -102,7 +104,7 @@ class Degree:
 
     def _shed(self) -> None:
         """Close some links if there are too many."""
-        most = wanted(max(ALL, len(self._table.native()) - SLACK)) + SLACK
+        most = target_degree(max(ALL, len(self._table.native()) - SLACK)) + SLACK
         surplus = len(self._links.native()) - most
         links = self._settled()
         # Close half of the surplus: the other ends may close some as well.

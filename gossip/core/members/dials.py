@@ -20,7 +20,7 @@ from gossip.core.effects import Dial, NoticeKind
 from gossip.core.links import SETTLED
 from gossip.core.members.member import Member
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.table import Table
+from gossip.core.members.table import MemberTable
 from gossip.core.wire import addresses
 
 LONGEST_WAIT = 300.0
@@ -33,7 +33,7 @@ _OWN_URLS = 100
 """URLs remembered at which this node itself answers, and as many that refuse it."""
 
 
-class Kind(IntEnum):
+class AddressSource(IntEnum):
     """Where an address comes from; the greater one counts."""
 
     HEARSAY = 1
@@ -43,10 +43,10 @@ class Kind(IntEnum):
     BOOTSTRAP = 3
 
 
-class Entrance(msgspec.Struct, kw_only=True):
+class DialTarget(msgspec.Struct, kw_only=True):
     """One URL, and the results of its dials."""
 
-    kind: Kind
+    kind: AddressSource
     due: float
     """Monotonic seconds; `inf` while a dial is under way."""
     loopback: bool
@@ -65,10 +65,10 @@ def backoff(first: float, failures: int, longest: float) -> float:
     return min(first * 2.0 ** min(failures, 16), longest)
 
 
-class Dials:
+class DialScheduler:
     """The dials under way, and those that are due later."""
 
-    def __init__(self, context: Context, table: Table) -> None:
+    def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._config = context.config
         self._links = context.links
@@ -81,8 +81,8 @@ class Dials:
         self._members: dict[str, float] = {}
         """The members to dial again, by id, with the monotonic seconds when. Those that nobody can
         dial are suspected then."""
-        self._entrances: dict[str, Entrance] = {}
-        self._booked: dict[Kind, float] = {}
+        self._entrances: dict[str, DialTarget] = {}
+        self._booked: dict[AddressSource, float] = {}
         """Monotonic seconds up to which the hints of each kind so far use up `dial_rate`."""
 
     def __len__(self) -> int:
@@ -165,38 +165,40 @@ class Dials:
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
         """Dial the bootstrap peers, and the members that an earlier run stored."""
         for url in self._config.bootstrap:
-            self._add(url, Kind.BOOTSTRAP, loopback=True)
+            self._add(url, AddressSource.BOOTSTRAP, loopback=True)
         for peer in sorted(peers, key=lambda peer: -peer.last_seen):
             if (endpoint := peer.gossip_endpoint) is not None:
                 loopback = addresses.names_loopback(endpoint)
-                self._add(endpoint, Kind.STORED, peer.node_id, loopback=loopback)
+                self._add(endpoint, AddressSource.STORED, peer.node_id, loopback=loopback)
         self.dial_due()
 
     def hint(self, url: str, node_id: str, *, loopback: bool) -> None:
         """Dial an address that a legacy peer named, or a legacy member again."""
         if url not in self.own_urls and url != self._config.gossip_endpoint:
-            self._add(url, Kind.HEARSAY, node_id, loopback=loopback)
+            self._add(url, AddressSource.HEARSAY, node_id, loopback=loopback)
 
     def is_hearsay(self, url: str) -> bool:
         """Whether we dial it only because a peer named it."""
-        return url in self._entrances and self._entrances[url].kind is Kind.HEARSAY
+        return url in self._entrances and self._entrances[url].kind is AddressSource.HEARSAY
 
-    def _add(self, url: str, kind: Kind, node_id: str | None = None, *, loopback: bool) -> None:
+    def _add(
+        self, url: str, kind: AddressSource, node_id: str | None = None, *, loopback: bool
+    ) -> None:
         """Add an address to dial: a bootstrap URL now, hints a few at once and then in turn."""
         held = self._entrances.get(url)
         if held is not None:
             held.kind = max(held.kind, kind)
             return
         due, config = self._context.now.monotonic, self._config
-        if kind is Kind.HEARSAY:
-            heard = sum(known.kind is Kind.HEARSAY for known in self._entrances.values())
+        if kind is AddressSource.HEARSAY:
+            heard = sum(known.kind is AddressSource.HEARSAY for known in self._entrances.values())
             if heard >= config.dial_queue:
                 return
-        if kind is not Kind.BOOTSTRAP:
+        if kind is not AddressSource.BOOTSTRAP:
             booked = max(self._booked.get(kind, due), due) + 1 / config.dial_rate
             self._booked[kind] = booked
             due = max(due, booked - config.dial_burst / config.dial_rate)
-        self._entrances[url] = Entrance(kind=kind, due=due, node_id=node_id, loopback=loopback)
+        self._entrances[url] = DialTarget(kind=kind, due=due, node_id=node_id, loopback=loopback)
 
     def failed(self, url: str, cause: str, *, told: bool = False) -> None:
         """Note that nobody joined there, and tell the operator each cause once.
@@ -206,8 +208,8 @@ class Dials:
         entrance = self._entrances.get(url)
         if entrance is None:
             return
-        spent = entrance.kind is Kind.STORED and entrance.failures + 1 >= _STORED_TRIES
-        if spent or entrance.kind is Kind.HEARSAY:
+        spent = entrance.kind is AddressSource.STORED and entrance.failures + 1 >= _STORED_TRIES
+        if spent or entrance.kind is AddressSource.HEARSAY:
             del self._entrances[url]
             return
         config, context = self._config, self._context
@@ -215,7 +217,7 @@ class Dials:
         wait = backoff(config.dial_backoff, entrance.failures, longest)
         entrance.failures += 1
         entrance.due = context.now.monotonic + context.rng.uniform(0, wait)
-        if entrance.kind is Kind.BOOTSTRAP and cause not in entrance.causes and not told:
+        if entrance.kind is AddressSource.BOOTSTRAP and cause not in entrance.causes and not told:
             context.notice(NoticeKind.BOOTSTRAP_SILENT, url, f"{cause}; retrying")
         entrance.causes = [*(held for held in entrance.causes if held != cause), cause][-_CAUSES:]
 
@@ -225,7 +227,7 @@ class Dials:
         entrance = self._entrances.get(url)
         if entrance is None:
             return
-        if entrance.kind is not Kind.BOOTSTRAP:
+        if entrance.kind is not AddressSource.BOOTSTRAP:
             del self._entrances[url]
             return
         entrance.node_id, entrance.failures, entrance.causes = node_id, 0, []
@@ -233,10 +235,14 @@ class Dials:
         entrance.visits += 1
         entrance.due = self._context.now.monotonic + self._context.rng.uniform(0.5, 1.0) * wait
 
-    def try_others(self) -> None:
+    def redial_bootstrap(self) -> None:
         """Dial the bootstrap URLs again at which a node joined: other nodes may be behind them."""
         for entrance in self._entrances.values():
-            if entrance.kind is Kind.BOOTSTRAP and not entrance.failures and entrance.due < inf:
+            if (
+                entrance.kind is AddressSource.BOOTSTRAP
+                and not entrance.failures
+                and entrance.due < inf
+            ):
                 entrance.due, entrance.visits = self._context.now.monotonic, 0
         self.dial_due()
 
@@ -244,7 +250,7 @@ class Dials:
         """Dial the bootstrap URL of a lost node soon: it may be the only member that we knew."""
         due = self._context.now.monotonic + wait
         for entrance in self._entrances.values():
-            if entrance.node_id == node_id and entrance.kind is Kind.BOOTSTRAP:
+            if entrance.node_id == node_id and entrance.kind is AddressSource.BOOTSTRAP:
                 entrance.due, entrance.visits = min(entrance.due, due), 0
 
     def tick(self) -> None:
@@ -255,14 +261,14 @@ class Dials:
         self.dial_due()
 
     def _settle(self) -> None:
-        stored = [url for url, held in self._entrances.items() if held.kind is Kind.STORED]
+        stored = [url for url, held in self._entrances.items() if held.kind is AddressSource.STORED]
         for url in stored:
             del self._entrances[url]
 
     def untried(self) -> bool:
         """Whether the first dial of an entrance has neither failed nor led to a `join` yet."""
         return any(
-            not each.failures and (each.kind is not Kind.BOOTSTRAP or each.node_id is None)
+            not each.failures and (each.kind is not AddressSource.BOOTSTRAP or each.node_id is None)
             for each in self._entrances.values()
         )
 
@@ -285,5 +291,5 @@ class Dials:
         return [
             (url, entrance.causes[-1])
             for url, entrance in self._entrances.items()
-            if entrance.kind is Kind.BOOTSTRAP and entrance.failures
+            if entrance.kind is AddressSource.BOOTSTRAP and entrance.failures
         ]

@@ -29,18 +29,18 @@ from gossip.core.context import CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
-from gossip.core.links import Link, Proven
-from gossip.core.members.contacts import WHY_CLOSED, Contacts
-from gossip.core.members.dials import Dials
+from gossip.core.links import Link, PeerCredentials
+from gossip.core.members.contacts import WHY_CLOSED, Reconnector
+from gossip.core.members.dials import DialScheduler
 from gossip.core.members.member import read_row
 from gossip.core.members.proofs import ACCEPTOR, DIALER, Handshake
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.members.rules import Admission, ClusterKey, Rules
-from gossip.core.members.table import Table
+from gossip.core.members.table import MemberTable
 from gossip.core.wire import addresses, messages
 from gossip.core.wire.ciphers import KEY_SIZE, KeyPair
 from gossip.core.wire.encoding import framed
-from gossip.core.wire.messages import Greeting, Join, Message
+from gossip.core.wire.messages import Envelope, Greeting, Join
 
 WITHIN = 5.0
 """Seconds for a stranger to prove itself."""
@@ -53,11 +53,16 @@ _BAD_SHARE = "its key for encryption is wrong"
 _USURPS = "its id comes from the key of another member"
 
 
-class Gate:
+class AdmissionControl:
     """Asks for proofs, sends ours, and refuses peers that have none."""
 
     def __init__(
-        self, context: Context, table: Table, contacts: Contacts, dials: Dials, key: NodeKey
+        self,
+        context: Context,
+        table: MemberTable,
+        contacts: Reconnector,
+        dials: DialScheduler,
+        key: NodeKey,
     ) -> None:
         self._context = context
         self._table = table
@@ -67,7 +72,9 @@ class Gate:
         self._handshakes: dict[LinkId, Handshake] = {}
         self._told_at = -inf
         self._changed_at = -inf
-        self.passed: Callable[[Link, tuple[Message, Join] | None], None] = lambda _link, _join: None
+        self.passed: Callable[[Link, tuple[Envelope, Join] | None], None] = lambda _link, _join: (
+            None
+        )
         """Called with each link whose ends have exchanged their proofs, and the `join` that
         waits."""
 
@@ -75,11 +82,11 @@ class Gate:
     def _rules(self) -> Rules:
         return self._context.rules
 
-    def is_shut(self, link: Link) -> bool:
+    def awaits_proof(self, link: Link) -> bool:
         """Whether the other end is a stranger: it must prove itself before anything else."""
         return link.proven is None and self._rules.mode is Admission.REQUIRE
 
-    def hears(self, message: Message) -> bool:
+    def accepts_before_proof(self, message: Envelope) -> bool:
         """Whether we read this message from a stranger."""
         first = Join | messages.Challenge | messages.Proof
         return message.ttl == 0 and isinstance(message.body, first)
@@ -100,11 +107,11 @@ class Gate:
 
     # The `join` of the other end
 
-    def judges(self, link: Link, join: Join) -> bool:
+    def applies_to(self, link: Link, join: Join) -> bool:
         """Whether admission judges this `join`. That of a legacy node cannot prove anything."""
-        return bool(join.row or join.greeting.nonce) or self.is_shut(link)
+        return bool(join.row or join.greeting.nonce) or self.awaits_proof(link)
 
-    def admits(self, link: Link, message: Message, join: Join) -> bool:
+    def admits(self, link: Link, message: Envelope, join: Join) -> bool:
         """Whether to accept this `join` now. If not, we ask for a proof or close the link."""
         if link.joined:
             return True
@@ -146,7 +153,7 @@ class Gate:
     def _why_not(self, link: Link, join: Join) -> str | None:
         """Why we refuse a full `join`, or None."""
         node_id, proven = join.record.node_id, link.proven
-        if self.is_shut(link):
+        if self.awaits_proof(link):
             return "it proves nothing"
         if join.row is None:
             return "it asks for a proof, and this node has no keys"
@@ -193,9 +200,9 @@ class Gate:
             why = "it asks for another proof, and not as the node that joined"
         elif not self._rules.lets_in(asked.id, asked.node_key):
             why = _UNLISTED
-        elif self.is_shut(link) and self._rules.keys and self._key_among(asked.keys) is None:
+        elif self.awaits_proof(link) and self._rules.keys and self._key_among(asked.keys) is None:
             why = _NO_KEY
-        elif self.is_shut(link) and not urls:
+        elif self.awaits_proof(link) and not urls:
             # It keeps a loopback address to itself if we came through a proxy.
             why = (
                 "it does not say where it may be dialed: it needs GOSSIP_PUBLIC_URL, with a name"
@@ -208,8 +215,8 @@ class Gate:
         handshake.node_id, handshake.node_key = asked.id, asked.node_key
         if any(addresses.place(own) == addresses.place(url) for own in urls):
             self._answer(link, handshake, asked)
-        elif self.is_shut(link):
-            self._contacts.led_on(link, urls[0], asked.id)
+        elif self.awaits_proof(link):
+            self._contacts.follow_redirect(link, urls[0], asked.id)
         else:
             # No proof is required, so this link stays until one to the node's own address has
             # proved itself.
@@ -270,7 +277,7 @@ class Gate:
             # Anybody could have sent that `join`, since it came in the clear.
             self.refuse(link, "it joined before its proof", handshake.who)
             return
-        if proof.signature or self.is_shut(link):
+        if proof.signature or self.awaits_proof(link):
             why = self._why_unproved(handshake, proof, DIALER if accepted else ACCEPTOR)
             if why is not None:
                 self.refuse(link, why, handshake.who)
@@ -278,7 +285,7 @@ class Gate:
             by_file = self._rules.members is not None and not self._rules.keys
             listed = self._rules.lists(handshake.node_id, handshake.node_key)
             if listed and (proof.key or by_file):
-                link.proven = Proven(handshake.node_id, handshake.node_key, proof.key)
+                link.proven = PeerCredentials(handshake.node_id, handshake.node_key, proof.key)
         if accepted:
             self._answer_proof(link, handshake, proof)
         elif handshake.receive_cipher is not None:
@@ -359,7 +366,7 @@ class Gate:
         """Why the other end of a link may no longer take part, or None."""
         proven = link.proven
         if proven is None:
-            over = self.is_shut(link) and (link.joined or link.opened <= late)
+            over = self.awaits_proof(link) and (link.joined or link.opened <= late)
             return "it proves nothing" if over else None
         if not self._rules.lets_in(proven.node_id, proven.node_key):
             return _UNLISTED

@@ -16,7 +16,7 @@ DRAWN_FOR = 30.0
 """Seconds after which the links that a member named are out of date."""
 
 
-class Graph:
+class Topology:
     """Asks members for their links, and names ours."""
 
     def __init__(self, context: Context) -> None:
@@ -26,19 +26,19 @@ class Graph:
         self._named = BoundedDict[str, tuple[float, tuple[str, ...]]](DRAWN)
         """By node id: when it named its links, and the ids of the nodes at their other ends."""
 
-    def ask(self) -> None:
+    def request_links(self) -> None:
         """Ask all native peers for their links, as somebody looks at the graph."""
         links, now = self._links.native(), self._context.now.monotonic
         if now >= self._due and len(links) < DRAWN:
             self._due = now + DRAWN_EVERY
             self._context.send(links, framed(LinkRequest()))
 
-    def asked(self, link: Link) -> None:
+    def on_request(self, link: Link) -> None:
         """Name our links to a peer."""
         ours = tuple(other.peer for other in self._links.native()[:MOST_LINKS] if other.peer)
         self._context.send([link], framed(LinkList(ours)))
 
-    def told(self, link: Link, links: tuple[str, ...]) -> None:
+    def on_response(self, link: Link, links: tuple[str, ...]) -> None:
         """Note the links of a peer."""
         self._named[link.peer or ""] = self._context.now.monotonic, links
 

@@ -10,25 +10,25 @@ from collections.abc import Callable
 from gossip.core.context import CloseCode, Context
 from gossip.core.errors import EntryFault
 from gossip.core.links import Link
-from gossip.core.members.contacts import Contacts
-from gossip.core.members.gate import Gate
+from gossip.core.members.contacts import Reconnector
+from gossip.core.members.gate import AdmissionControl
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.table import Table
-from gossip.core.replica.repair import Repair
-from gossip.core.wire.messages import Join, Message, Roots
+from gossip.core.members.table import MemberTable
+from gossip.core.replica.repair import AntiEntropy
+from gossip.core.wire.messages import Envelope, Join, Roots
 
 
-class Joining:
+class JoinHandler:
     """The handshake of native nodes."""
 
     def __init__(
         self,
         context: Context,
-        table: Table,
-        contacts: Contacts,
-        gate: Gate,
-        data: Repair,
-        members: Repair,
+        table: MemberTable,
+        contacts: Reconnector,
+        gate: AdmissionControl,
+        data: AntiEntropy,
+        members: AntiEntropy,
     ) -> None:
         self._context = context
         self._gate = gate
@@ -42,14 +42,14 @@ class Joining:
 
     def introduce(self, link: Link) -> None:
         """Send our `join` on a link, or only a greeting if the peer must prove itself first."""
-        if self._gate.is_shut(link):
+        if self._gate.awaits_proof(link):
             context = self._context
             context.send([link], context.encoder.greeting(context.me, self._gate.greeting(link)))
             link.join_id = context.encoder.last_id
         else:
             self._introduce(link)
 
-    def passed(self, link: Link, waiting: tuple[Message, Join] | None) -> None:
+    def passed(self, link: Link, waiting: tuple[Envelope, Join] | None) -> None:
         """Continue the handshake after the proofs."""
         if waiting is not None:
             self.joined(link, *waiting)
@@ -60,7 +60,7 @@ class Joining:
         context = self._context
         if link.closing or self._table.own.row is None:
             return
-        roots = Roots(self._data.share.state.root, self._members.share.state.root)
+        roots = Roots(self._data.broadcaster.state.root, self._members.broadcaster.state.root)
         greeting = self._gate.greeting(link)
         frame = context.encoder.join(
             context.me, self._table.own.row, roots, greeting, anew=link.anew
@@ -71,13 +71,13 @@ class Joining:
         link.introduced = True
         context.links.changed()
 
-    def joined(self, link: Link, message: Message, join: Join) -> None:
+    def joined(self, link: Link, message: Envelope, join: Join) -> None:
         """Handle the `join` of a native node."""
         context, node_id = self._context, join.record.node_id
         if link.joined:
             return
         if node_id == context.config.node_id:
-            self._table.own.met_twin(join.record.gossip_endpoint)
+            self._table.own.on_id_conflict(join.record.gossip_endpoint)
             context.close(link, CloseCode.OWN_ID, "own id")
             return
         if link.dialed is None:
@@ -107,9 +107,9 @@ class Joining:
         if survivor is not None:
             # Send a frame on it at once, so that the others can close. Comparing roots also finds
             # what was lost with them.
-            self._data.ask(survivor)
+            self._data.send_root(survivor)
         if (member := self._table.get(node_id)) is not None:
-            self._table.hand_verdict(member)
+            self._table.send_verdict(member)
         for repair, root in (self._data, theirs.data), (self._members, theirs.members):
             if root is not None:
                 repair.introduced(link, root)

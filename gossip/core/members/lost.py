@@ -5,14 +5,14 @@ from datetime import UTC, datetime
 
 from gossip.core.members.member import Member, Status
 from gossip.core.members.member_list import MemberList
-from gossip.core.naming import some
+from gossip.core.naming import abbreviate
 
 
 def reasons(table: MemberList) -> Iterator[str]:
     """One reason while members are lost. It names the latest first."""
-    lost = sorted(table.being(Status.LOST), key=lambda member: -member.silent_since)
+    lost = sorted(table.with_status(Status.LOST), key=lambda member: -member.silent_since)
     if lost:
-        yield f"lost: {some(lost, _named)}"
+        yield f"lost: {abbreviate(lost, _named)}"
 
 
 def _named(member: Member) -> str:

@@ -7,7 +7,7 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
 from gossip.core.members.member import Member, Status, Verdict
-from gossip.core.members.tags import tell_change
+from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
@@ -23,7 +23,7 @@ class MemberList:
         self._config = context.config
         self._members: dict[str, Member] = {}
         self._of_status: dict[Status, list[Member]] = {}
-        """Results of `being` since the last change."""
+        """Results of `with_status` since the last change."""
         self._native: list[Member] | None = None
 
     def __iter__(self) -> Iterator[Member]:
@@ -38,9 +38,9 @@ class MemberList:
 
     def active(self) -> list[Member]:
         """The members that seem to be alive. The list is shared."""
-        return self.being(Status.ACTIVE)
+        return self.with_status(Status.ACTIVE)
 
-    def being(self, status: Status) -> list[Member]:
+    def with_status(self, status: Status) -> list[Member]:
         """The members of this status. The list is shared."""
         found = self._of_status.get(status)
         if found is None:
@@ -56,7 +56,7 @@ class MemberList:
 
     def silent(self) -> list[Member]:
         """The members that are suspected or lost."""
-        return self.being(Status.SUSPECTED) + self.being(Status.LOST)
+        return self.with_status(Status.SUSPECTED) + self.with_status(Status.LOST)
 
     def in_minority(self) -> bool:
         """Whether half of the cluster has fallen silent lately, or all members but this node."""
@@ -97,15 +97,15 @@ class MemberList:
     def _changed(self, member: Member, why: str) -> None:
         """Tell the operator if the status or the tags of a member have changed."""
         self._tell_status(member, why)
-        before, member.told_tags = member.told_tags, member.record.tags
+        before, member.notified_tags = member.notified_tags, member.record.tags
         if before is not None:
-            tell_change(self._context, before, member.record)
+            notify_change(self._context, before, member.record)
 
     def _tell_status(self, member: Member, why: str) -> None:
-        before, after = member.told, member.status
+        before, after = member.notified_status, member.status
         if after is before:
             return
-        member.told = after
+        member.notified_status = after
         self._touch()
         node_id, url = member.record.node_id, member.record.gossip_endpoint or "no endpoint"
         detail = f"{why} ({url})" if why else url

@@ -26,7 +26,7 @@ from gossip.core.events import LinkId
 from gossip.core.links import SETTLED, Link
 from gossip.core.members.member import Status, Verdict, read_row
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.table import Table
+from gossip.core.members.table import MemberTable
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest
@@ -46,10 +46,10 @@ class _Sought(msgspec.Struct):
     published: bool = False
 
 
-class Missing:
+class MissingMembers:
     """Seeks the stored members until they answer, or are known to be gone."""
 
-    def __init__(self, context: Context, table: Table) -> None:
+    def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
         self._sought: dict[str, _Sought] = {}
@@ -60,7 +60,7 @@ class Missing:
         """Monotonic seconds when the search ends."""
 
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
-        """List the stored members that `Table.restore` did not. Call it after that."""
+        """List the stored members that `MemberTable.restore` did not. Call it after that."""
         context = self._context
         self._ends = context.now.monotonic + context.config.lost_for
         for peer in peers:
@@ -86,13 +86,13 @@ class Missing:
                 del self._sought[node_id]
             elif now >= self._ends:
                 self._end(node_id)
-            elif now >= sought.publish_at and self._table.share.state.get(node_id) is None:
+            elif now >= sought.publish_at and self._table.broadcaster.state.get(node_id) is None:
                 self._publish(sought)
         self._ask()
 
     def _has_news(self, node_id: str, sought: _Sought) -> bool:
         """Whether the table knows more of this member than our store did."""
-        row = self._table.share.state.get(node_id)
+        row = self._table.broadcaster.state.get(node_id)
         if not sought.published:
             return not self._is_missed(node_id)
         if row is None:
@@ -116,7 +116,7 @@ class Missing:
             self._table.drop(member)
 
     def forget(self, node_id: str) -> None:
-        """Stop seeking a member that an operator forgets. Call it before `Table.forget`."""
+        """Stop seeking a member that an operator forgets. Call it before `MemberTable.forget`."""
         sought = self._sought.pop(node_id, None)
         if sought is not None and self._is_missed(node_id):
             # Only a row can tell the others.
@@ -136,17 +136,17 @@ class Missing:
             self._ask_at.update((link.id, now + ASK_EVERY) for link in due)
             context.send(due, framed(MissingRequest(ids)))
 
-    def asked(self, link: Link, request: MissingRequest) -> None:
+    def on_request(self, link: Link, request: MissingRequest) -> None:
         """Tell a peer which of these members we miss as well, and which we do not know."""
         if link.blocked_since is not None:
             return
         table = self._table
-        rowless = [each for each in request.ids if table.share.state.get(each) is None]
+        rowless = [each for each in request.ids if table.broadcaster.state.get(each) is None]
         missed = tuple(filter(self._is_missed, rowless))
         unknown = tuple(each for each in rowless if table.get(each) is None)
         self._context.send([link], framed(MissingList(missed, unknown)))
 
-    def told(self, link: Link, answer: MissingList) -> None:
+    def on_response(self, link: Link, answer: MissingList) -> None:
         """Take the answer of a peer."""
         peer = self._table.get(link.peer or "")
         witness = peer is not None and (link.peer, peer.record.node_key) in self._witnesses

@@ -16,10 +16,10 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
 from gossip.core.members.record import NodeKey, PeerRecord
-from gossip.core.members.short import shortened
-from gossip.core.members.tags import tell_change
+from gossip.core.members.short import to_delta
+from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.share import Share
+from gossip.core.replica.share import Broadcaster
 from gossip.core.wire.fields import to_json
 
 REFUTE_AGAIN = 1.0
@@ -40,7 +40,7 @@ class OwnRow:
         self,
         context: Context,
         key: NodeKey,
-        share: Share,
+        share: Broadcaster,
         push: Callable[[Entry, bytes | None], None],
     ) -> None:
         self._context = context
@@ -76,9 +76,9 @@ class OwnRow:
         wall, me = context.now.wall, self._config.node_id
         own = Entry(me, 4 * incarnation, value, left, wall, me)
         if self.row is not None:
-            tell_change(context, self._published.tags, record)
+            notify_change(context, self._published.tags, record)
         self._published_at, self._published = context.now.monotonic, record
-        short = shortened(own, self.row)
+        short = to_delta(own, self.row)
         self._share.state.merge(own)
         self._push(own, short)
 
@@ -115,7 +115,7 @@ class OwnRow:
             self._renew_due = now + RENEW_AGAIN
         self.publish(max(self._challenge >> 2, context.me.incarnation) + 1)
 
-    def told(self, entry: Entry, record: PeerRecord) -> None:
+    def on_remote_row(self, entry: Entry, record: PeerRecord) -> None:
         """Check our own row as a peer has it."""
         own = self.row
         if own is None or not entry.supersedes(own):
@@ -141,17 +141,17 @@ class OwnRow:
             self._refute_wait = REFUTE_AGAIN
             return
         self._refute_wait = min(2 * self._refute_wait, self._config.cleanup_timeout / 4)
-        self.met_twin(record.gossip_endpoint)
+        self.on_id_conflict(record.gossip_endpoint)
 
-    def met_twin(self, url: str | None) -> None:
+    def on_id_conflict(self, url: str | None) -> None:
         """Note that another node uses our id."""
         where = url or "an unknown address"
-        if self.twin is None:
+        if self.conflicting_address is None:
             self._context.notice(NoticeKind.ID_TAKEN, where, "another node uses this node's id")
         self._twin = where, self._context.now.monotonic
 
     @property
-    def twin(self) -> str | None:
+    def conflicting_address(self) -> str | None:
         """The address of another node that used our id in the last minutes, if any."""
         where, at = self._twin
         return where if self._context.now.monotonic - at < ID_TAKEN_FOR else None

@@ -23,7 +23,7 @@ probe waits while a long frame may be in its way (`slow`).
 
 A suspicion is published at once. Lifeguard waits for other members to confirm it, because its next
 step is removal. Here a member has a minute to refute it, whoever else confirms it. Only an operator
-who sets `suspicion_timeout` makes it wait (`Table.suspect`).
+who sets `suspicion_timeout` makes it wait (`MemberTable.suspect`).
 
     Das, Gupta, Motivala: SWIM (2002), sections 3.1 and 4.3.
     Dadgar, Phillips, Currey: Lifeguard (2017), section IV-A (local health).
@@ -35,11 +35,11 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.links import Link
-from gossip.core.members.dials import Dials
+from gossip.core.members.dials import DialScheduler
 from gossip.core.members.member import Status, Verdict
-from gossip.core.members.slow import SlowLines
-from gossip.core.members.table import Table
-from gossip.core.members.turns import Turns
+from gossip.core.members.slow import SlowLinks
+from gossip.core.members.table import MemberTable
+from gossip.core.members.turns import ProbeSchedule
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
@@ -78,10 +78,12 @@ class _Probe(msgspec.Struct):
     the member was found silent before."""
 
 
-class Probes:
+class FailureDetector:
     """Probes members, and suspects those that do not answer."""
 
-    def __init__(self, context: Context, table: Table, dials: Dials, slow: SlowLines) -> None:
+    def __init__(
+        self, context: Context, table: MemberTable, dials: DialScheduler, slow: SlowLinks
+    ) -> None:
         self._context = context
         self._interval = context.config.probe_interval
         self._links = context.links
@@ -90,7 +92,7 @@ class Probes:
         self._slow = slow
         self._probes: dict[str, _Probe] = {}
         """By node id."""
-        self._turns = Turns(context)
+        self._turns = ProbeSchedule(context)
         self._stalled_at = -inf
         """Monotonic seconds when the timer last fired late."""
         self._due = 0.0
@@ -136,7 +138,7 @@ class Probes:
             self._judge_ourselves(+1)
             for node_id in self._probes:
                 self._begin(node_id)
-        if self._turns.has_come():
+        if self._turns.is_due():
             silent = next((each for each in self._turns.silent() if each not in self._probes), None)
             if silent is not None:
                 self._begin(silent)
@@ -170,7 +172,7 @@ class Probes:
     def _begin(self, node_id: str) -> None:
         now = self._context.now.monotonic
         member = self._table.get(node_id)
-        silent = member is not None and (not member.answers or bool(member.doubt))
+        silent = member is not None and (not member.responsive or bool(member.doubt))
         deadline = now + self._timeout_of(node_id)
         self._probes[node_id] = _Probe(now, deadline, self._links.to(node_id), excused=silent)
         self._send(node_id, Ping())
@@ -183,7 +185,7 @@ class Probes:
 
     def _is_heard(self, node_id: str, since: float) -> bool:
         """Whether a link to it has carried a frame since then: any frame is an answer."""
-        return self._links.heard_at(node_id) > since
+        return self._links.last_received_at(node_id) > since
 
     # Messages
 
@@ -256,7 +258,9 @@ class Probes:
         """Whether a long frame may be in the way of the answer, on this link or beside it."""
         links, waited = self._links.to(node_id), self._context.now.monotonic - probe.asked_at
         busy = any(self._slow.is_busy(link, probe.asked_at) for link in links)
-        if any(map(self._slow.excuses, links)) or (busy and waited < BUSY * self._interval):
+        if any(map(self._slow.explains_silence, links)) or (
+            busy and waited < BUSY * self._interval
+        ):
             return True
         # Helpers whose answers are stuck find a failure themselves, and tell us.
         helping = [link for helper in probe.helpers or () for link in self._links.to(helper)]
@@ -270,7 +274,7 @@ class Probes:
             member.record.node_id
             for link in self._links.native()
             if (member := self._table.get(link.peer or "")) is not None
-            and member.answers
+            and member.responsive
             and link.peer != node_id
         )
         probe.helped_at = self._context.now.monotonic
@@ -284,7 +288,7 @@ class Probes:
         now = self._context.now.monotonic
         if (member := self._table.get(node_id)) is not None:
             # The answer may have come through a helper.
-            member.lives(now)
+            member.mark_alive(now)
         late = now - probe.asked_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:
             self._context.lossy_until = now + LOSSY_FOR

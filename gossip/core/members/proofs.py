@@ -14,7 +14,7 @@ import msgspec
 from gossip.core.members.record import NodeKey, PeerRecord, is_signed
 from gossip.core.members.rules import ClusterKey
 from gossip.core.wire.ciphers import Cipher, Ciphers, KeyPair
-from gossip.core.wire.messages import Greeting, Join, Message, Proof
+from gossip.core.wire.messages import Envelope, Greeting, Join, Proof
 
 DIALER, ACCEPTOR = b"dialer", b"acceptor"
 _LABEL = b"gossipnode admission 1"
@@ -41,7 +41,7 @@ class Handshake(msgspec.Struct, kw_only=True):
     """The hash of the exchange that encrypted the link, once that is over."""
     record: PeerRecord | None = None
     """What the dialer said of itself, for the log of the other end."""
-    waiting: tuple[Message, Join] | None = None
+    waiting: tuple[Envelope, Join] | None = None
     """The full `join` to accept once there is a proof."""
 
     @property

@@ -30,7 +30,7 @@ def _sealed(row: Entry) -> str:
     return str(msgspec.json.decode(row.value or b'""'))
 
 
-def shortened(row: Entry, before: Entry | None) -> bytes | None:
+def to_delta(row: Entry, before: Entry | None) -> bytes | None:
     """The text of a row without its record; None if the others lack that.
 
     `before`: the row that they have.
@@ -50,7 +50,7 @@ def _renewed(sealed: str, row: Entry) -> str:
     return _incarnation.sub(str(row.version // 4), sealed[SIGNATURE:])
 
 
-def completed(text: bytes, rows: StateMap) -> bytes:
+def from_delta(text: bytes, rows: StateMap) -> bytes:
     """The text of the same row with its record. Raises `EntryFault` if we lack that."""
     if _RECORD in text:
         return text

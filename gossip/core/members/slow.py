@@ -45,7 +45,7 @@ def send_announced(context: Context, links: list[Link], frame: bytes, periods: f
         link.line.sent_at = context.now.monotonic
 
 
-class SlowLines:
+class SlowLinks:
     """Tells silence from a long frame under way, and keeps our peers from taking us for silent."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
@@ -64,13 +64,13 @@ class SlowLines:
         """Whether what the peer sends now has to wait behind what it sent before."""
         return self._context.now.monotonic - link.line.waited_at < _LAGS_FOR * self._period
 
-    def excuses(self, link: Link) -> bool:
+    def explains_silence(self, link: Link) -> bool:
         """Whether a long frame may explain why this link is silent.
 
         It does not once other members find the peer silent too.
         """
         line, now = link.line, self._context.now.monotonic
-        if now >= max([link.received + line.announced / SLOWEST, *line.answers_by.values()]):
+        if now >= max([link.received + line.announced / SLOWEST, *line.response_deadline.values()]):
             return False
         member = self._table.get(link.peer or "")
         return member is not None and member.verdict is Verdict.ALIVE
@@ -126,14 +126,14 @@ class SlowLines:
     def expect(self, link: Link, name: str, size: int) -> None:
         """Note that we asked for an answer of so many bytes about the set of this name."""
         if not link.line.announces:
-            by, held = self._context.now.monotonic + size / SLOWEST, link.line.answers_by
+            by, held = self._context.now.monotonic + size / SLOWEST, link.line.response_deadline
             # The answer to a request that we gave up may still be under way.
             held[name] = max(by, held.get(name, by))
             self._watch()
 
-    def answered(self, link: Link, name: str) -> None:
+    def on_response(self, link: Link, name: str) -> None:
         """Note that an answer about the set of this name has come."""
-        link.line.answers_by.pop(name, None)
+        link.line.response_deadline.pop(name, None)
 
     def _watch(self) -> None:
         if not self._watching:
@@ -143,7 +143,7 @@ class SlowLines:
     def _look(self) -> None:
         self._watching = False
         now, links = self._context.now.monotonic, self._context.links.native()
-        awaited = list(filter(self.excuses, links))
+        awaited = list(filter(self.explains_silence, links))
         for link in awaited:
             if now - link.received >= self._period / 2:
                 self._waits(link)

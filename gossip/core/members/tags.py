@@ -51,7 +51,7 @@ def checked_value(value: object) -> str:
     return str.__str__(value)
 
 
-def tell_change(context: Context, before: dict[str, str], record: PeerRecord) -> None:
+def notify_change(context: Context, before: dict[str, str], record: PeerRecord) -> None:
     """Tell the operator and the watchers if this record has other tags than `before`."""
     after = record.tags
     if after == before:

@@ -23,7 +23,7 @@ _SPREAD = 0.05
 """Periods that a turn which waits may add at random, so that two nodes do not ping each other."""
 
 
-class Turns:
+class ProbeSchedule:
     """The turn of this node in each period."""
 
     def __init__(self, context: Context) -> None:
@@ -31,7 +31,7 @@ class Turns:
         self._links = context.links
         self._interval = context.config.probe_interval
         self.due = inf
-        """Monotonic seconds when to call `has_come`."""
+        """Monotonic seconds when to call `is_due`."""
         self._period = 0
         """The number of the period of the next turn."""
         self._silent_since: float | None = None
@@ -47,11 +47,11 @@ class Turns:
         self._period, self._silent_since = self._period + periods, None
         self.due = now + max(0.0, self._period - present) * self._interval
 
-    def has_come(self) -> bool:
+    def is_due(self) -> bool:
         """Whether it is time to probe. Puts `due` off if the target was heard within a period."""
         now = self._context.now.monotonic
         if now >= self.due and self._silent_since is None:
-            heard = max(map(self._links.heard_at, self._ring()[:1]), default=-inf)
+            heard = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
             self._silent_since = max(heard, now - self._interval)
             if heard > now - self._interval:
                 self.due = heard + self._interval * self._context.rng.uniform(1, 1 + _SPREAD)
@@ -59,7 +59,7 @@ class Turns:
 
     def silent(self) -> Iterator[str]:
         """The members that were silent for a period, beginning with the target of this turn."""
-        since, heard_at = self._silent_since, self._links.heard_at
+        since, heard_at = self._silent_since, self._links.last_received_at
         return (each for each in self._ring() if since is None or heard_at(each) <= since)
 
     def _ring(self) -> list[str]:

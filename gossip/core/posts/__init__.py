@@ -14,6 +14,6 @@ last frame shows too.
     stream         puts the frames of one stream in order
 """
 
-from gossip.core.posts.items import CAPABILITY, Gap, Message, Outgoing
+from gossip.core.posts.items import CAPABILITY, DeliveredMessage, DeliveryGap, Outgoing
 
-__all__ = ["CAPABILITY", "Gap", "Message", "Outgoing"]
+__all__ = ["CAPABILITY", "DeliveredMessage", "DeliveryGap", "Outgoing"]

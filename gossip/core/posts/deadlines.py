@@ -14,7 +14,7 @@ from collections import deque
 from gossip.core.context import Context
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
-from gossip.core.wire.messages import Item
+from gossip.core.wire.messages import PostItem
 
 _OWN_READINGS = 600
 """Ticks for which we stamp as if our clock had not been set back. By then every peer has had a
@@ -41,11 +41,11 @@ class Deadlines:
                 link.line.clocks.append(member.clock)
 
     def stamp(self) -> int:
-        """Return `Item.sent` for a query of ours."""
+        """Return `PostItem.sent` for a query of ours."""
         readings = (self._monotonic + each for each in self._own)
         return max([self._context.now.wall, *readings])
 
-    def of(self, query: Item, sender: Member, age: float) -> int | None:
+    def of(self, query: PostItem, sender: Member, age: float) -> int | None:
         """Return the deadline by our wall clock; None if the sender named none.
 
         `age`: seconds that its frame was under way at least, by the clocks of most members.

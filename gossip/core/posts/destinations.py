@@ -17,7 +17,7 @@ _AT_ONCE = 100
 """Marks in one tick; each may need a signature."""
 
 
-class Destination(msgspec.Struct):
+class OutboundStream(msgspec.Struct):
     """Our stream to all members, or to one. Instants are monotonic seconds."""
 
     last: int = 0
@@ -27,15 +27,15 @@ class Destination(msgspec.Struct):
     """When the present series of marks began."""
 
 
-class Destinations:
+class OutboundStreams:
     """Our streams by destination: a node id, or an empty text for all members."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._table = table
-        self._streams: dict[str, Destination] = {}
+        self._streams: dict[str, OutboundStream] = {}
         """The one that was used last comes last."""
-        self._forgotten = Destination()
+        self._forgotten = OutboundStream()
         """New streams continue from here, since a receiver may remember one that we forgot."""
         self._marked: dict[str, int] = {}
         """The streams whose series of marks is not over, and how many marks each has had."""
@@ -43,21 +43,21 @@ class Destinations:
         """Since when we have listed each member as suspected or lost."""
         self._refutations = 0
 
-    def get(self, to: str) -> Destination | None:
+    def get(self, to: str) -> OutboundStream | None:
         """The stream to this destination, if we have used it."""
         return self._streams.get(to)
 
-    def advance(self, to: str) -> Destination:
+    def advance(self, to: str) -> OutboundStream:
         """Count a frame. Returns the stream as it was before."""
         now = self._context.now.monotonic
         before = self._streams.pop(to, self._forgotten)
-        self._streams[to] = Destination(before.last + 1, now, now)
+        self._streams[to] = OutboundStream(before.last + 1, now, now)
         self._marked[to] = 0
         if len(self._streams) > self._context.config.limits.members:
             oldest = next(iter(self._streams))
             self._marked.pop(oldest, None)
             stream = self._streams.pop(oldest)
-            self._forgotten = Destination(max(stream.last, self._forgotten.last), stream.sent_at)
+            self._forgotten = OutboundStream(max(stream.last, self._forgotten.last), stream.sent_at)
         return before
 
     def due(self) -> list[str]:
@@ -76,7 +76,7 @@ class Destinations:
 
     def _look_for_returns(self) -> None:
         now, before = self._context.now.monotonic, self._silent
-        silent = *self._table.being(Status.SUSPECTED), *self._table.being(Status.LOST)
+        silent = *self._table.with_status(Status.SUSPECTED), *self._table.with_status(Status.LOST)
         ids = (member.record.node_id for member in silent)
         self._silent = {node_id: before.get(node_id, now) for node_id in ids}
         for node_id, since in before.items():

@@ -23,7 +23,7 @@ class Outgoing(msgspec.Struct, frozen=True, gc=False):
     """Milliseconds for which the sender waits for replies."""
 
 
-class Message(msgspec.Struct, frozen=True, gc=False):
+class DeliveredMessage(msgspec.Struct, frozen=True, gc=False):
     """A message for the listeners of this node. The other fields are those of `Outgoing`."""
 
     sender: str
@@ -38,7 +38,7 @@ class Message(msgspec.Struct, frozen=True, gc=False):
     """When the asker stops waiting, in milliseconds of our wall clock; None if that is unknown."""
 
 
-class Gap(msgspec.Struct, frozen=True, gc=False):
+class DeliveryGap(msgspec.Struct, frozen=True, gc=False):
     """Messages of this sender may have been lost here."""
 
     sender: str

@@ -18,18 +18,18 @@ from gossip.core.links import Link
 from gossip.core.members.member import Member, Status
 from gossip.core.members.record import NodeKey, is_signed
 from gossip.core.members.rules import Admission
-from gossip.core.members.table import Table
+from gossip.core.members.table import MemberTable
 from gossip.core.posts.deadlines import Deadlines
-from gossip.core.posts.destinations import Destination, Destinations
-from gossip.core.posts.items import CAPABILITY, Message, Outgoing, Position
-from gossip.core.posts.routes import Routes
-from gossip.core.posts.senders import FRESH, Senders, is_borrowed
+from gossip.core.posts.destinations import OutboundStream, OutboundStreams
+from gossip.core.posts.items import CAPABILITY, DeliveredMessage, Outgoing, Position
+from gossip.core.posts.routes import MessageRouter
+from gossip.core.posts.senders import FRESH, InboundStreams, is_borrowed
 from gossip.core.replica import values
 from gossip.core.wire import fields
 from gossip.core.wire.ciphers import TAG_SIZE
 from gossip.core.wire.encoding import framed, pages
 from gossip.core.wire.fields import MALFORMED, to_json
-from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Item, Post
+from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Post, PostItem
 
 _LABEL = b"gossipnode post 1"
 _SEEN = 16_384
@@ -41,23 +41,23 @@ _SHOW_WAY_EVERY = 1.0
 _NAMES = 2_048
 """Bytes of a frame for two node ids, which escapes may make six times as long."""
 
-_item = msgspec.json.Decoder(Item).decode
+_item = msgspec.json.Decoder(PostItem).decode
 
 
-class Posts:
+class UserMessages:
     """The messages of one node."""
 
-    def __init__(self, context: Context, table: Table, key: NodeKey) -> None:
+    def __init__(self, context: Context, table: MemberTable, key: NodeKey) -> None:
         self._context = context
         self._limits = context.config.limits
         self._me = context.config.node_id
         self._table = table
         self._key = key
         self._id_is_borrowed = is_borrowed(self._me, key.public)
-        self._routes = Routes(context, table)
-        self._destinations = Destinations(context, table)
+        self._routes = MessageRouter(context, table)
+        self._destinations = OutboundStreams(context, table)
         self._deadlines = Deadlines(context, table)
-        self._senders = Senders(context, table)
+        self._senders = InboundStreams(context, table)
         self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
         self._started_at = 0.0
         self._shown_at = -inf
@@ -70,7 +70,7 @@ class Posts:
         """Why a message cannot go to this member, or to all; None if it can."""
         rules = self._context.rules
         if self._id_is_borrowed and rules.mode is Admission.REQUIRE and rules.members is None:
-            # All members would drop it: see `Senders.may_speak`.
+            # All members would drop it: see `InboundStreams.may_send_as`.
             return "unproven"
         if to in ("", self._me):
             return None
@@ -85,9 +85,9 @@ class Posts:
         """Whether any sender may have to wait."""
         return self._routes.congested
 
-    def holds_up(self, to: str) -> bool:
+    def must_wait(self, to: str) -> bool:
         """Whether a message for this member, or for all, should wait."""
-        return to != self._me and self._routes.holds_up(to)
+        return to != self._me and self._routes.must_wait(to)
 
     def reasons(self) -> Iterator[str]:
         """The health reasons about messages."""
@@ -105,7 +105,7 @@ class Posts:
                 self._context.refuse("post-unreachable")
             elif each.to != me:
                 sent = self._deadlines.stamp() if each.timeout else 0
-                item = Item(each.topic, Raw(each.value), each.reply, sent, each.timeout)
+                item = PostItem(each.topic, Raw(each.value), each.reply, sent, each.timeout)
                 by_destination.setdefault(each.to, []).append(to_json(item))
         positions = {to: self._send_items(to, items) for to, items in by_destination.items()}
         of_all = iter(positions.get("", ()))
@@ -115,9 +115,11 @@ class Posts:
             if each.to in ("", me)
         )
 
-    def _own(self, sent: Outgoing, position: Position | None) -> Message:
+    def _own(self, sent: Outgoing, position: Position | None) -> DeliveredMessage:
         deadline = self._context.now.wall + sent.timeout if sent.timeout else None
-        return Message(self._me, sent.topic, sent.value, sent.to, sent.reply, position, deadline)
+        return DeliveredMessage(
+            self._me, sent.topic, sent.value, sent.to, sent.reply, position, deadline
+        )
 
     def _send_items(self, to: str, items: list[bytes]) -> list[Position]:
         positions: list[Position] = []
@@ -128,7 +130,7 @@ class Posts:
                 self._route(post)
         return positions
 
-    def _post(self, to: str, stream: Destination, items: Iterable[Raw] = ()) -> Post:
+    def _post(self, to: str, stream: OutboundStream, items: Iterable[Raw] = ()) -> Post:
         """Return the frame that follows the last one of this stream; without items, its mark."""
         idle = round((self._context.now.monotonic - stream.sent_at) * 1000) if stream.last else 0
         items = tuple(items)
@@ -142,7 +144,7 @@ class Posts:
 
     def _sign_and_spread(self, post: Post) -> None:
         hops = self._context.config.hops_left(MOST_HOPS)
-        post = replace(post, origin=self._me, at=self._table.clocks.of_most(), hops=hops)
+        post = replace(post, origin=self._me, at=self._table.clocks.majority_time(), hops=hops)
         self._routes.spread(replace(post, signature=self._key.sign(signed_text(post))))
 
     # Marks
@@ -176,7 +178,7 @@ class Posts:
         """Note a link that is gone."""
         member = self._table.get(link.peer or "")
         if code == CloseCode.GOODBYE and member is not None and member.record.left is not None:
-            self._senders.parted(member)
+            self._senders.on_leave(member)
 
     # Receiving
 
@@ -190,7 +192,7 @@ class Posts:
             raise FrameFault("post")
         member = self._table.get(link.peer or "")
         key = link.proven.node_key if link.proven else ""
-        if member is None or not self._senders.may_speak(member, key):
+        if member is None or not self._senders.may_send_as(member, key):
             self._context.refuse("post-origin")
         else:
             self._take(member, post, self._read(member, post, age=0.0), age=0.0)
@@ -207,7 +209,7 @@ class Posts:
             return
         if len(framed(replace(post, flood=True))) + TAG_SIZE > self._limits.frame_sent:
             raise FrameFault("post")
-        age = (self._table.clocks.of_most() - post.at) / 1000
+        age = (self._table.clocks.majority_time() - post.at) / 1000
         messages = self._read(member, post, age)
         self._seen[name] = None
         if not -FRESH <= age <= min(FRESH, self._uptime + _CLOCKS_DIFFER):
@@ -231,17 +233,17 @@ class Posts:
         now = self._context.now.monotonic
         if now - self._shown_at >= _SHOW_WAY_EVERY:
             self._shown_at = now
-            self._sign_and_spread(self._post("", self._destinations.get("") or Destination()))
+            self._sign_and_spread(self._post("", self._destinations.get("") or OutboundStream()))
 
     def _signer(self, post: Post) -> Member | None:
         """Return the origin of a frame if it has signed it."""
         member = self._table.get(post.origin)
-        if member is None or not self._senders.may_speak(member, member.record.node_key):
+        if member is None or not self._senders.may_send_as(member, member.record.node_key):
             return None
         signed = is_signed(signed_text(post), post.signature, member.record.node_key)
         return member if signed else None
 
-    def _read(self, member: Member, post: Post, age: float) -> tuple[Message, ...]:
+    def _read(self, member: Member, post: Post, age: float) -> tuple[DeliveredMessage, ...]:
         """Check the messages of a frame. Raises `FrameFault`: no node forwards an invalid one."""
         sender, limits, messages = member.record.node_id, self._limits, []
         try:
@@ -256,13 +258,17 @@ class Posts:
                 position = None if post.to else (post.run, post.n, index)
                 deadline = self._deadlines.of(item, member, age - _CLOCKS_DIFFER)
                 messages.append(
-                    Message(sender, item.topic, value, post.to, item.reply, position, deadline)
+                    DeliveredMessage(
+                        sender, item.topic, value, post.to, item.reply, position, deadline
+                    )
                 )
         except (EntryFault, *MALFORMED):
             raise FrameFault("post") from None
         return tuple(messages)
 
-    def _take(self, member: Member, post: Post, messages: tuple[Message, ...], age: float) -> None:
+    def _take(
+        self, member: Member, post: Post, messages: tuple[DeliveredMessage, ...], age: float
+    ) -> None:
         # Clocks that differ must not hide a loss, so an age counts only beyond their difference.
         before_us = post.idle / 1000 + max(0.0, age - _CLOCKS_DIFFER) > self._uptime
         previous = post.n - bool(messages)

@@ -24,7 +24,7 @@ from gossip.core.events import LinkId
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow import send_announced
-from gossip.core.naming import some
+from gossip.core.naming import abbreviate
 from gossip.core.posts.items import CAPABILITY
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
@@ -51,7 +51,7 @@ class _Way(NamedTuple):
     """The best comes first."""
 
 
-class Routes:
+class MessageRouter:
     """The links to the peers that take messages."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
@@ -71,7 +71,7 @@ class Routes:
     def _works(self, link: Link) -> bool:
         """Whether no probe has gone unanswered on this link since its last frame."""
         member = self._table.get(link.peer or "")
-        return link.received > link.doubted and member is not None and member.answers
+        return link.received > link.doubted and member is not None and member.responsive
 
     def direct(self, to: str) -> list[Link] | None:
         """The links to all addressees; None if one of them has no link that works."""
@@ -148,7 +148,7 @@ class Routes:
         links = self._context.links.best()
         return any(link.behind > SLACK and self._works(link) for link in links)
 
-    def holds_up(self, to: str) -> bool:
+    def must_wait(self, to: str) -> bool:
         """Whether a message for this member, or for all, should wait."""
         links = self.links()
         if to:
@@ -172,4 +172,4 @@ class Routes:
         """The health reason that names the peers of slow links, if any."""
         links = filter(self._is_slow, self._context.links.best())
         if peers := sorted(link.peer or "" for link in links):
-            yield f"slow: messages pile up for {some(peers)}"
+            yield f"slow: messages pile up for {abbreviate(peers)}"

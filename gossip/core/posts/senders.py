@@ -16,9 +16,9 @@ from gossip.core.effects import Deliver
 from gossip.core.members.member import Member
 from gossip.core.members.record import bound_id
 from gossip.core.members.rules import Admission
-from gossip.core.members.table import Table
-from gossip.core.posts.items import CAPABILITY, Gap, Message
-from gossip.core.posts.stream import Stream
+from gossip.core.members.table import MemberTable
+from gossip.core.posts.items import CAPABILITY, DeliveredMessage, DeliveryGap
+from gossip.core.posts.stream import ReorderBuffer
 from gossip.core.wire.messages import Post
 
 FRESH = 60.0
@@ -36,38 +36,38 @@ class _Sender(msgspec.Struct, gc=False):
     run: int
     """The present run: a frame may be ahead of the record. 0: an earlier release."""
     previous: int = 0
-    streams: dict[str, Stream] = {}
+    streams: dict[str, ReorderBuffer] = {}
     """By destination: empty for all, or our id."""
     parted: bool = False
     """The run ended in order, and sent us its last marks or ended before we knew it."""
-    heard_at: float = -inf
+    last_received_at: float = -inf
 
 
-class Senders:
+class InboundStreams:
     """The streams of all other members."""
 
-    def __init__(self, context: Context, table: Table) -> None:
+    def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
         self._senders: dict[str, _Sender] = {}
-        self._waiting: dict[Stream, None] = {}
+        self._waiting: dict[ReorderBuffer, None] = {}
         """The streams that lack a frame."""
         self._held = 0
         """Bytes of the early frames of all streams."""
         self._rows: object = None
         """What the member table looked like when we last read it."""
 
-    def deliver(self, items: Iterable[Message | Gap]) -> None:
+    def deliver(self, items: Iterable[DeliveredMessage | DeliveryGap]) -> None:
         """Give these to the listeners."""
         if items := tuple(items):
-            gaps = sum(type(item) is Gap for item in items)
+            gaps = sum(type(item) is DeliveryGap for item in items)
             self._context.stats.gaps += gaps
             self._context.stats.posts_delivered += len(items) - gaps
             self._context.emit(Deliver(items))
 
     # Frames
 
-    def may_speak(self, member: Member, node_key: str) -> bool:
+    def may_send_as(self, member: Member, node_key: str) -> bool:
         """Whether this key may send as this member.
 
         The table gives the id of a suspected member to another key, and any member may suspect it.
@@ -88,7 +88,12 @@ class Senders:
         return post.to in sender.streams and sender.streams[post.to].has(post.n)
 
     def take(
-        self, member: Member, post: Post, messages: tuple[Message, ...], *, before_us: int = 0
+        self,
+        member: Member,
+        post: Post,
+        messages: tuple[DeliveredMessage, ...],
+        *,
+        before_us: int = 0,
     ) -> None:
         """Take a frame. `before_us`: a number that was used before this node started."""
         sender, node_id = self._of(member), member.record.node_id
@@ -97,9 +102,9 @@ class Senders:
         if post.run != sender.run:
             self._context.refuse("post-stale")
             return
-        sender.heard_at = self._context.now.monotonic
+        sender.last_received_at = self._context.now.monotonic
         if (stream := sender.streams.get(post.to)) is None:
-            stream = sender.streams[post.to] = Stream(node_id)
+            stream = sender.streams[post.to] = ReorderBuffer(node_id)
         if before_us:
             stream.begin_after(before_us)
         self._advance(stream, lambda: stream.take(post.n, messages))
@@ -107,7 +112,9 @@ class Senders:
             fullest = max(self._waiting, key=lambda each: each.held)
             self._advance(fullest, fullest.give_up)
 
-    def _advance(self, stream: Stream, step: Callable[[], Iterator[Message | Gap]]) -> None:
+    def _advance(
+        self, stream: ReorderBuffer, step: Callable[[], Iterator[DeliveredMessage | DeliveryGap]]
+    ) -> None:
         """Let a stream take a step, and deliver the result."""
         before = stream.held
         self.deliver(step())
@@ -140,9 +147,9 @@ class Senders:
         for stream in sender.streams.values():
             self._advance(stream, stream.give_up)
         if sender.run and not sender.parted:
-            self.deliver([Gap(node_id)])
+            self.deliver([DeliveryGap(node_id)])
 
-    def parted(self, member: Member) -> None:
+    def on_leave(self, member: Member) -> None:
         """Note that a member has left, and has closed its link to us after its last marks."""
         sender = self._of(member)
         sender.parted = sender.run == member.record.started
@@ -153,7 +160,7 @@ class Senders:
         """Give up frames that stay away, and notice members that restarted or are gone."""
         for stream in list(self._waiting):
             self._advance(stream, stream.tick)
-        rows = self._table.share.state.root, len(self._table), len(self._table.active())
+        rows = self._table.broadcaster.state.root, len(self._table), len(self._table.active())
         if rows == self._rows:
             return
         self._rows = rows
@@ -165,7 +172,7 @@ class Senders:
         for node_id, sender in list(self._senders.items()):
             if self._table.get(node_id) is not None:
                 continue
-            if sender.heard_at > before:
+            if sender.last_received_at > before:
                 self._rows = None
             else:
                 self._end(node_id, self._senders.pop(node_id))

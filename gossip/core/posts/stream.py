@@ -2,28 +2,28 @@
 
 from collections.abc import Iterator
 
-from gossip.core.posts.items import Gap, Message
+from gossip.core.posts.items import DeliveredMessage, DeliveryGap
 
 _OVERHEAD = 200
 """Bytes of memory that a message takes besides its texts."""
 
 
-def size_of(messages: tuple[Message, ...]) -> int:
+def size_of(messages: tuple[DeliveredMessage, ...]) -> int:
     """Return the estimated memory of these messages, in bytes."""
     return sum(_OVERHEAD + len(each.topic) + len(each.reply) + len(each.value) for each in messages)
 
 
-class Stream:
+class ReorderBuffer:
     """The frames are numbered from 1. Methods yield what listeners get, and must be exhausted."""
 
     __slots__ = ("_early", "_gap", "_last", "_next", "_overdue", "_stuck_at", "held")
 
     def __init__(self, sender: str) -> None:
-        self._gap = Gap(sender)
+        self._gap = DeliveryGap(sender)
         self._next = 1
         self._last = 0
         """The greatest number that the sender is known to have used."""
-        self._early: dict[int, tuple[Message, ...]] = {}
+        self._early: dict[int, tuple[DeliveredMessage, ...]] = {}
         self.held = 0
         """Bytes of the early frames."""
         self._stuck_at = 0
@@ -45,7 +45,9 @@ class Stream:
         if self._next == 1 and all(early > number for early in self._early):
             self._next = number + 1
 
-    def take(self, number: int, messages: tuple[Message, ...]) -> Iterator[Message]:
+    def take(
+        self, number: int, messages: tuple[DeliveredMessage, ...]
+    ) -> Iterator[DeliveredMessage]:
         """Take a frame. Without messages, it only shows that this number was used."""
         self._last = max(self._last, number)
         if messages and not self.has(number):
@@ -53,13 +55,13 @@ class Stream:
             self.held += size_of(messages)
         return self._release()
 
-    def tick(self) -> Iterator[Message | Gap]:
+    def tick(self) -> Iterator[DeliveredMessage | DeliveryGap]:
         """Give up the frames that were missing at the last tick, unless one has come since."""
         if self._next == self._stuck_at:
             yield from self.give_up(self._overdue)
         self._stuck_at, self._overdue = self._next if self.waiting else 0, self._last
 
-    def give_up(self, last: int | None = None) -> Iterator[Message | Gap]:
+    def give_up(self, last: int | None = None) -> Iterator[DeliveredMessage | DeliveryGap]:
         """Stop waiting for the frames up to this one, or for all."""
         last = self._last if last is None else last
         for number in [*sorted(each for each in self._early if each <= last), last + 1]:
@@ -68,7 +70,7 @@ class Stream:
                 yield self._gap
                 yield from self._release()
 
-    def _release(self) -> Iterator[Message]:
+    def _release(self) -> Iterator[DeliveredMessage]:
         while (messages := self._early.pop(self._next, None)) is not None:
             self._next += 1
             self.held -= size_of(messages)

@@ -25,7 +25,7 @@ from collections.abc import Iterator
 from gossip.core.context import Context
 from gossip.core.effects import ForgetEntry, NoticeKind
 from gossip.core.members.clocks import Clocks
-from gossip.core.naming import some
+from gossip.core.naming import abbreviate
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.roots import Root, Stage
 from gossip.core.replica.standing import ESTABLISHED
@@ -39,7 +39,7 @@ _A_LINE = 20
 """Withheld keys in one line of the log."""
 
 
-class Absence:
+class ResurrectionGuard:
     """The contact of this node, and the keys that it withholds."""
 
     def __init__(self, context: Context, state: StateMap, clocks: Clocks) -> None:
@@ -53,7 +53,7 @@ class Absence:
         self.checking = False
         """Whether the withheld keys still include those that the peers have."""
         self.together = 0
-        """See `Standing`."""
+        """See `SyncStatus`."""
         self._checked = 0
         """The highest floor that began a check."""
         self._back_for = 0
@@ -65,26 +65,26 @@ class Absence:
 
     def start(self) -> None:
         """Continue with what the last run stored."""
-        standing = self._context.standing
-        self._state.floor, self._state.contact = standing.floor, standing.contact or 0
-        self.together = standing.together
-        self._checked = standing.floor if standing.withheld else 0
-        for entry in filter(None, map(self._state.get, standing.withheld)):
+        sync_status = self._context.sync_status
+        self._state.floor, self._state.contact = sync_status.floor, sync_status.contact or 0
+        self.together = sync_status.together
+        self._checked = sync_status.floor if sync_status.withheld else 0
+        for entry in filter(None, map(self._state.get, sync_status.withheld)):
             # A later one was written just before the last run ended.
-            if entry.version <= max(self._state.contact, standing.floor):
+            if entry.version <= max(self._state.contact, sync_status.floor):
                 self._withhold(entry)
 
     # The contact
 
     @property
-    def heard_until(self) -> int:
+    def synced_until(self) -> int:
         """The time up to which this store and its cluster certainly have each other's deletes."""
         return self._state.contact - self._margin
 
     @property
     def highest_floor(self) -> int:
         """The highest floor that makes no peer withhold whose contact is about ours."""
-        return self.heard_until - self._margin
+        return self.synced_until - self._margin
 
     def is_overdue(self, entry: Entry) -> bool:
         """Whether this is a tombstone that every peer should have by now."""
@@ -93,17 +93,17 @@ class Absence:
     def begin_contact(self) -> None:
         """Note that this store has met its cluster or founded one, unless it did so before."""
         if not self._state.contact:
-            self._state.contact = self._clocks.of_most()
+            self._state.contact = self._clocks.majority_time()
             self.store()
 
     def met(self, theirs: Root) -> bool:
         """Note a peer whose entries we may pull. Returns whether our contact has gone back."""
-        new = self.together < ESTABLISHED or not self._context.standing.complete
+        new = self.together < ESTABLISHED or not self._context.sync_status.complete
         self.together = self.together or 1
         ours = self._state.contact
         if not (new and theirs.contact) or self.was_away(theirs):
             return False
-        if ours and theirs.contact >= self.heard_until:
+        if ours and theirs.contact >= self.synced_until:
             return False
         self._state.contact = theirs.contact
         self.store()
@@ -115,7 +115,7 @@ class Absence:
         self._advance(theirs.contact or at, at)
 
     def _advance(self, theirs: int, at: int) -> None:
-        wall, most = self._context.now.wall, self._clocks.of_most()
+        wall, most = self._context.now.wall, self._clocks.majority_time()
         contact = max(self._state.contact, min(theirs, max(wall, most)))
         if self._goes_on or contact >= at - self._margin:
             contact = max(contact, min(at, most))
@@ -128,11 +128,11 @@ class Absence:
         `in_touch`: a peer that has the state answers. `expects_others`: a known node is silent, and
         may have been running while we were away.
         """
-        context, time = self._context, self._clocks.of_most()
+        context, time = self._context, self._clocks.majority_time()
         if self.checking or not self._state.contact:
             return
         self.together = min(self.together + in_touch, ESTABLISHED)
-        alone = context.standing.complete and not self.together
+        alone = context.sync_status.complete and not self.together
         outdated = self._state.contact < time - self._margin
         self._back_for = self._back_for + 1 if outdated and (in_touch or alone) else 0
         wait = max(ESTABLISHED, context.config.lost_for) if expects_others else ESTABLISHED
@@ -140,7 +140,7 @@ class Absence:
         # Legacy nodes compare nothing, and forward the deletes that they get.
         if alone or (in_touch and context.links.legacy()):
             self._advance(0, time)
-        stored = context.standing
+        stored = context.sync_status
         held = self._state.floor, len(self.withheld), bool(self.together)
         if context.now.monotonic >= self._next_store or held != (
             stored.floor,
@@ -158,7 +158,7 @@ class Absence:
             return False
         return max(theirs.contact - self._margin, theirs.floor) < floor
 
-    def revives(self, entry: Entry, theirs: Root | None) -> bool:
+    def may_resurrect(self, entry: Entry, theirs: Root | None) -> bool:
         """Whether a peer's value of a key that we lack may be a deleted one."""
         if entry.key in self.withheld and not self.is_vouched_by(theirs):
             return True
@@ -181,7 +181,7 @@ class Absence:
         if theirs.stage is not Stage.COMPLETE or not self._state.contact:
             return False
         # Our own floor may be beyond our contact, and so may that of a peer that has copied us.
-        if floor <= max(self.heard_until, self._checked) or floor == self._state.floor:
+        if floor <= max(self.synced_until, self._checked) or floor == self._state.floor:
             return False
         if floor > max(self._context.now.wall, self._clocks.of_peers()) - self._grace:
             # No sound node has such a floor.
@@ -231,6 +231,6 @@ class Absence:
         """The health reason about withheld keys."""
         if keys := self.kept():
             yield (
-                f"withheld: {some(keys)}: the cluster may have deleted them while this node was"
+                f"withheld: {abbreviate(keys)}: the cluster may have deleted them while this node was"
                 " away, and no peer has them; write each again to keep it, or delete it"
             )

@@ -10,7 +10,7 @@ from gossip.core.context import Context
 from gossip.core.links import SyncState
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
-from gossip.core.naming import some
+from gossip.core.naming import abbreviate
 
 _UNDER_WAY = 10.0
 """Seconds for which data may differ because writes take time to arrive."""
@@ -37,13 +37,13 @@ def reasons(context: Context, table: MemberList) -> Iterator[str]:
         if (sync := _sync(context, member)) is not None and _stuck_for(sync) >= LONG
     ]
     if differing:
-        yield f"differs: {some(differing, str)}: other data than here for over {LONG:.0f} s"
+        yield f"differs: {abbreviate(differing, str)}: other data than here for over {LONG:.0f} s"
 
 
 def _sync(context: Context, member: Member) -> SyncState | None:
     """What we know of the data of a member that answers."""
     links = [link for link in context.links.to(member.record.node_id) if link.native]
-    sync = links[-1].sync("data") if links and member.answers else None
+    sync = links[-1].sync("data") if links and member.responsive else None
     return None if sync is None or sync.root is None else sync
 
 

@@ -24,17 +24,17 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.events import LinkId
 from gossip.core.links import Link
-from gossip.core.members.contacts import Contacts
-from gossip.core.members.dials import Dials
+from gossip.core.members.contacts import Reconnector
+from gossip.core.members.dials import DialScheduler
 from gossip.core.members.member_list import MemberList
-from gossip.core.replica.founding import STEP, Founding, Outcome
-from gossip.core.replica.repair import Repair, Then
+from gossip.core.replica.founding import STEP, Bootstrap, Outcome
+from gossip.core.replica.repair import AntiEntropy, PullCallback
 from gossip.core.replica.replica import Replica
 from gossip.core.replica.roots import SILENT, Root, Stage
-from gossip.core.replica.standing import ESTABLISHED, Standing
+from gossip.core.replica.standing import ESTABLISHED, SyncStatus
 from gossip.core.wire.messages import RootExchange
 
-PATIENCE = 60.0
+CATCH_UP_TIMEOUT = 60.0
 """Seconds without progress after which a node serves what it has."""
 _READ_AGAIN = 10.0
 """Seconds before we try again to read the state of a legacy node."""
@@ -65,21 +65,21 @@ class CatchUp:
         self,
         context: Context,
         table: MemberList,
-        dials: Dials,
-        contacts: Contacts,
+        dials: DialScheduler,
+        contacts: Reconnector,
         replica: Replica,
-        repair: Repair,
-        read_legacy: Callable[[Link, Then], None],
+        repair: AntiEntropy,
+        read_legacy: Callable[[Link, PullCallback], None],
     ) -> None:
         """`read_legacy` fetches the state of the legacy node on a link."""
         self._context = context
         self._table = table
         self._dials = dials
         self._replica = replica
-        self._state = replica.share.state
+        self._state = replica.broadcaster.state
         self._repair = repair
         self._read_legacy = read_legacy
-        self._founding = Founding(context, table, dials, contacts)
+        self._founding = Bootstrap(context, table, dials, contacts)
         self._outcome = Outcome.SEARCHING
         """How far the search is, while that is the stage."""
         self._stage = Stage.COMPLETE
@@ -95,10 +95,10 @@ class CatchUp:
 
     def start(self, *, knows_members: bool) -> None:
         """Search, unless the store is complete or there is nowhere to search."""
-        standing = self._context.standing
-        if standing.complete:
+        sync_status = self._context.sync_status
+        if sync_status.complete:
             self._enter(Stage.COMPLETE)
-        elif self._context.config.bootstrap or (knows_members and standing.contact is not None):
+        elif self._context.config.bootstrap or (knows_members and sync_status.contact is not None):
             self._enter(Stage.SEARCHING)
             self._search()
         else:
@@ -142,7 +142,7 @@ class CatchUp:
         else:
             self._context.catching_up = self._stage is Stage.FETCHING and not self._is_stalled()
         state.waits = self._founding.waits_for() if searching else ""
-        if self._replica.quota.short:
+        if self._replica.quota.has_shortfall:
             state.stage = Stage.FETCHING
         elif self._stage is Stage.FETCHING and self._is_stalled():
             # Nobody should wait for our pull, but the cluster is there.
@@ -154,10 +154,10 @@ class CatchUp:
 
     def _tell_peers(self) -> None:
         for link in self._context.links.native():
-            self._repair.share.say(link, RootExchange(self._state.root))
+            self._repair.broadcaster.send_exchange(link, RootExchange(self._state.root))
 
     def _is_stalled(self) -> bool:
-        return self._context.now.monotonic - self._since >= PATIENCE
+        return self._context.now.monotonic - self._since >= CATCH_UP_TIMEOUT
 
     # Searching
 
@@ -182,7 +182,7 @@ class CatchUp:
 
     # What peers have
 
-    def heard(self, link: Link, theirs: Root) -> None:
+    def on_peer_root(self, link: Link, theirs: Root) -> None:
         """Take the root of a peer's data."""
         absence = self._replica.absence
         if absence.met(theirs):
@@ -194,10 +194,10 @@ class CatchUp:
             return
         sync = link.sync("data")
         if sync.agreed:
-            self._replica.tombstones.heard(theirs.floor)
+            self._replica.tombstones.on_peer_root(theirs.floor)
         met, sync.was_complete = not sync.was_complete, True
         if theirs.equals(self._state.root):
-            self._replica.quota.made_up()
+            self._replica.quota.clear_shortfall()
         if self._stage is Stage.SEARCHING:
             self._enter(Stage.FETCHING)
         elif met and self.complete and self._is_far_behind(theirs):
@@ -213,7 +213,7 @@ class CatchUp:
         if theirs.stage is Stage.COMPLETE:
             link.sync("data").agreed = True
             self._replica.absence.compared(theirs, at)
-            self._replica.tombstones.heard(theirs.floor)
+            self._replica.tombstones.on_peer_root(theirs.floor)
 
     def _is_far_behind(self, theirs: Root) -> bool:
         """Whether this store is young, and lacks most of what a peer has."""
@@ -229,7 +229,7 @@ class CatchUp:
         """Fetch from the next source, or end if none has more for us."""
         if self._stage is not Stage.FETCHING or self._under_way or self._storing:
             return
-        if self._replica.quota.short:
+        if self._replica.quota.has_shortfall:
             return
         links = list(filter(self._answers, self._context.links.best()))
         if native := [link for link in links if link.native and link.id in self._sources]:
@@ -239,7 +239,7 @@ class CatchUp:
 
     def _answers(self, link: Link) -> bool:
         member = self._table.get(link.peer or "")
-        return member is not None and member.answers
+        return member is not None and member.responsive
 
     def _pull(self, links: list[Link]) -> None:
         """Pull from the fullest source, and from those that still have more."""
@@ -274,7 +274,7 @@ class CatchUp:
 
     def _fetched(self, link: Link, source: _Source, whole: bool) -> None:
         self._under_way = False
-        if whole and not self._replica.quota.short:
+        if whole and not self._replica.quota.has_shortfall:
             source.pulls += 1
             self._since = self._context.now.monotonic
             self._fetch()
@@ -288,9 +288,9 @@ class CatchUp:
         self._replica.absence.checked()
         self._context.remember(complete=True)
 
-    def stored(self, standing: Standing) -> None:
+    def stored(self, sync_status: SyncStatus) -> None:
         """Note that a standing is durable, and with it all entries that came before."""
-        if self._storing and standing == self._context.standing:
+        if self._storing and sync_status == self._context.sync_status:
             self._enter(Stage.COMPLETE)
 
     def tick(self) -> None:
@@ -301,7 +301,7 @@ class CatchUp:
             self._sources = {link.id: self._sources[link.id] for link in links}
             self._since = max([self._since, *(link.sync("data").gained_at for link in links)])
             waited = context.now.monotonic - self._since
-            over = waited >= max(PATIENCE, context.config.found_after)
+            over = waited >= max(CATCH_UP_TIMEOUT, context.config.found_after)
             if over and self._was_complete and not self._replica.absence.checking:
                 # All nodes may have waited for one stranger, and none could complete the others.
                 self._found()

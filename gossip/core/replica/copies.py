@@ -27,10 +27,10 @@ from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.record import CONFIRMS
 from gossip.core.members.slow import send_announced
-from gossip.core.naming import some
+from gossip.core.naming import abbreviate
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import Replica
-from gossip.core.replica.share import Share
+from gossip.core.replica.share import Broadcaster
 from gossip.core.replica.state import size_of
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_TTL, Entries, Keep, Kept
@@ -87,7 +87,7 @@ class CopyRequests:
         self._context = context
         self._table = table
         self._replica = replica
-        self._share = replica.share
+        self._share = replica.broadcaster
         self._stale = stale
         self._committing: dict[RequestId, _Write] = {}
         self._waiting: dict[RequestId, _Write] = {}
@@ -135,11 +135,13 @@ class CopyRequests:
             raise WriteRefused("copies", f"this node may not know all members: {stale}")
         records = [member.record for member in self._table.native()]
         if old := [each.called for each in records if CONFIRMS not in each.capabilities]:
-            raise WriteRefused("copies", f"older members cannot confirm a copy: {some(old, str)}")
+            raise WriteRefused(
+                "copies", f"older members cannot confirm a copy: {abbreviate(old, str)}"
+            )
         linked = {link.peer for link in self._context.links.native()}
         if far := [each.called for each in records if each.node_id not in linked]:
             raise WriteRefused(
-                "copies", f"this node is not connected to all members: {some(far, str)}"
+                "copies", f"this node is not connected to all members: {abbreviate(far, str)}"
             )
         return {each.node_id for each in records}
 
@@ -210,7 +212,7 @@ class CopyRequests:
             for write in list(self._waiting.values()):
                 self._advance(write, able)
 
-    def answered(self, link: Link, answer: Kept) -> None:
+    def on_response(self, link: Link, answer: Kept) -> None:
         """Count the answer to one frame. Those that come after the writer's answer are usual."""
         write = self._by_frame.get(answer.n)
         if write is None or (numbers := write.unanswered.get(link.id)) is None:
@@ -252,7 +254,7 @@ class CopyRequests:
             of = wanted if isinstance(wanted, int) else 1 + len(wanted | write.stored)
             detail = f"the write is made and spreads, but has only {copies} of {of} copies: {why}"
             if write.refused:
-                detail += f"; {some(sorted(write.refused), self._called)} could not store it"
+                detail += f"; {abbreviate(sorted(write.refused), self._called)} could not store it"
         reply = Reply(
             write.request, write.written, detail=detail, copies=copies, confirmed=write.enough
         )
@@ -263,10 +265,10 @@ class CopyRequests:
         return peer if member is None else member.record.called
 
 
-class Keeper:
+class CopyResponder:
     """The peer's end: stores the entries of a `keep` at once, and says whether it has."""
 
-    def __init__(self, context: Context, share: Share) -> None:
+    def __init__(self, context: Context, share: Broadcaster) -> None:
         self._context = context
         self._share = share
         self._commits: dict[RequestId, tuple[Link, int, int]] = {}
@@ -274,7 +276,7 @@ class Keeper:
         self._requests = count(-1, -1)
         self._bytes = 0
 
-    def asked(self, link: Link, keep: Keep) -> None:
+    def on_request(self, link: Link, keep: Keep) -> None:
         """Take the entries like pushed ones, then commit what we hold for their keys."""
         self._context.work(self._keep(link, keep))
 
@@ -285,10 +287,10 @@ class Keeper:
         held = tuple(ours for entry, ours in pairs if ours and not entry.supersedes(ours))
         weight = _weight(held)
         if len(held) < len(keep.entries):
-            self._share.say(link, Kept(keep.n, stored=False))
+            self._share.send_exchange(link, Kept(keep.n, stored=False))
         elif self._bytes + weight > self._context.config.limits.copies_bytes:
             self._context.refuse("keep-overloaded")
-            self._share.say(link, Kept(keep.n, stored=False))
+            self._share.send_exchange(link, Kept(keep.n, stored=False))
         else:
             request = RequestId(next(self._requests))
             self._commits[request] = link, keep.n, weight
@@ -301,4 +303,4 @@ class Keeper:
             if request in self._commits:
                 link, number, weight = self._commits.pop(request)
                 self._bytes -= weight
-                self._share.say(link, Kept(number, stored))
+                self._share.send_exchange(link, Kept(number, stored))

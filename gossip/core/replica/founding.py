@@ -16,10 +16,10 @@ from collections.abc import Iterator
 from enum import Enum, auto
 
 from gossip.core.context import Context
-from gossip.core.members.contacts import Contacts
-from gossip.core.members.dials import Dials
+from gossip.core.members.contacts import Reconnector
+from gossip.core.members.dials import DialScheduler
 from gossip.core.members.member_list import MemberList
-from gossip.core.naming import some
+from gossip.core.naming import abbreviate
 from gossip.core.replica.roots import REFUSED, SILENT, Stage
 
 SEARCH = 2.0
@@ -39,11 +39,11 @@ class Outcome(Enum):
     FOUND = auto()
 
 
-class Founding:
+class Bootstrap:
     """The search of a node that has met no peer with the state."""
 
     def __init__(
-        self, context: Context, table: MemberList, dials: Dials, contacts: Contacts
+        self, context: Context, table: MemberList, dials: DialScheduler, contacts: Reconnector
     ) -> None:
         self._context = context
         self._table = table
@@ -55,7 +55,7 @@ class Founding:
     @property
     def _met_cluster(self) -> bool:
         """Whether this store has a part of a cluster's state, and so knows that there is one."""
-        return self._context.standing.contact is not None
+        return self._context.sync_status.contact is not None
 
     def waits_for(self) -> str:
         """What keeps this node itself from founding, as its root says."""
@@ -76,7 +76,7 @@ class Founding:
             return Outcome.FOUND
         waited, self._silence = self._silence, self._silence + STEP
         if waited < SEARCH:
-            self._dials.try_others()
+            self._dials.redial_bootstrap()
         joining = any(link.dialed is not None and not link.joined for link in links)
         if joining and waited < LONGEST_SEARCH:
             return Outcome.SEARCHING
@@ -88,10 +88,12 @@ class Founding:
         """The health reason of a node that searches."""
         if outcome is Outcome.REFUSED:
             refusals = [f"{url} ({cause})" for url, cause in self._dials.refusals()]
-            where = some(refusals, str) or "a peer's bootstrap peer"
+            where = abbreviate(refusals, str) or "a peer's bootstrap peer"
             yield f"refused: a cluster is there, but this node cannot join it: {where}"
         elif outcome is Outcome.PROVISIONAL:
-            silent = some(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
+            silent = (
+                abbreviate(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
+            )
             yield f"provisional: {silent} may have the state; {self._then()}"
         elif self._met_cluster:
             yield f"catching-up: no peer has the rest of the state; {self._then()}"

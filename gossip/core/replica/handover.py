@@ -14,16 +14,16 @@ from functools import partial
 import msgspec
 
 from gossip.core.context import Context
-from gossip.core.effects import HandedOver, NoticeKind, StoreStanding
+from gossip.core.effects import HandedOver, NoticeKind, StoreSyncStatus
 from gossip.core.events import LinkId
 from gossip.core.links import Link
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
-from gossip.core.replica.absence import Absence
+from gossip.core.replica.absence import ResurrectionGuard
 from gossip.core.replica.copies import confirms
-from gossip.core.replica.repair import Repair
+from gossip.core.replica.repair import AntiEntropy
 from gossip.core.replica.roots import Root, Stage
-from gossip.core.replica.standing import Standing
+from gossip.core.replica.standing import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
 
 WITHIN = 1.0
@@ -37,13 +37,13 @@ class Handover:
     """Both ends of a hand-over."""
 
     def __init__(
-        self, context: Context, table: MemberList, repair: Repair, absence: Absence
+        self, context: Context, table: MemberList, repair: AntiEntropy, absence: ResurrectionGuard
     ) -> None:
         self._absence = absence
         self._context = context
         self._table = table
         self._repair = repair
-        self._share = repair.share
+        self._share = repair.broadcaster
         self._leaving = False
         self._over = False
         self._asked: dict[LinkId, Link] = {}
@@ -88,7 +88,9 @@ class Handover:
         for link in sorted(links, key=self._rank)[: _ASKED - len(self._asked)]:
             self._asked[link.id] = link
             self._tried.add(link.id)
-            self._share.say(link, RootExchange(self._share.state.root, answer=True, leaving=True))
+            self._share.send_exchange(
+                link, RootExchange(self._share.state.root, answer=True, leaving=True)
+            )
         if self._asked:
             return
         # A member whose link has just broken is not suspected yet.
@@ -99,14 +101,14 @@ class Handover:
         unheard = self._context.config.bootstrap and not met
         silent = unlinked or unheard or self._table.silent()
         # A store that is not complete may never have met its cluster.
-        if self._received or self._broken or silent or not self._context.standing.complete:
+        if self._received or self._broken or silent or not self._context.sync_status.complete:
             self._give_up()
         else:
             # If all others have left in order, nobody expects a hand-over.
             self._end()
 
     def _rank(self, link: Link) -> tuple[bool, bool, bool, int]:
-        root, silent = _root_of(link), not self._share.hears(link)
+        root, silent = _root_of(link), not self._share.is_responsive(link)
         return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
 
     def pulled(self, link: Link, answer: Pulled) -> None:
@@ -147,7 +149,7 @@ class Handover:
 
     # The peer that stays
 
-    def asked(self, link: Link, theirs: Root) -> None:
+    def on_request(self, link: Link, theirs: Root) -> None:
         """Fetch and store the rest from a peer that leaves, unless we leave too."""
         known, link.leaves = link.leaves, True
         self.gone(link)
@@ -168,15 +170,15 @@ class Handover:
         context = self._context
         self._storing = [*(each for each in self._storing if not each.closing), link]
         # A new object, so that the answer to an equal standing of before cannot pass for its own.
-        context.standing = msgspec.structs.replace(context.standing)
-        context.emit(StoreStanding(context.standing))
+        context.sync_status = msgspec.structs.replace(context.sync_status)
+        context.emit(StoreSyncStatus(context.sync_status))
 
-    def stored(self, standing: Standing) -> None:
+    def stored(self, sync_status: SyncStatus) -> None:
         """Confirm to the peers that leave, once the latest standing is durable."""
-        if standing is self._context.standing and not self._leaving:
+        if sync_status is self._context.sync_status and not self._leaving:
             links, self._storing = self._storing, []
             for link in links:
-                self._share.say(link, Pulled(stored=True))
+                self._share.send_exchange(link, Pulled(stored=True))
 
 
 def _root_of(link: Link) -> Root:

@@ -11,7 +11,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
 
-class Batch(msgspec.Struct):
+class PushBatch(msgspec.Struct):
     """Entries with the same `hops`, for links that wait for the same ones."""
 
     links: tuple[LinkId, ...]
@@ -32,7 +32,7 @@ class _Waiting(msgspec.Struct):
         self.bytes -= len(self.entries.pop(key)[2])
 
 
-class Outbox:
+class BroadcastQueue:
     """The entries to push, by link and key: a newer version replaces the older one.
 
     Links that wait for the same entries get the same frames, so that a write to all members is
@@ -80,7 +80,7 @@ class Outbox:
         """Forget a link that is gone."""
         self._waiting.pop(link, None)
 
-    def take(self, writable: Iterable[LinkId]) -> Iterator[Batch]:
+    def take(self, writable: Iterable[LinkId]) -> Iterator[PushBatch]:
         """Remove and return what waits for these links, in the order of their numbers."""
         groups: dict[tuple[int, ...], tuple[list[_Item], list[LinkId]]] = {}
         for link in sorted(link for link in writable if link in self._waiting):
@@ -92,4 +92,4 @@ class Outbox:
             for _, hops, text in items:
                 by_hops.setdefault(hops, []).append(text)
             for hops, entries in by_hops.items():
-                yield Batch(tuple(links), hops, tuple(entries))
+                yield PushBatch(tuple(links), hops, tuple(entries))

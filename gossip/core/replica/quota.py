@@ -40,7 +40,7 @@ class Quota:
 
     def start(self) -> None:
         """Leave room above a state that grew before there was a quota, unless one is set."""
-        inherited = self._context.standing.inherited
+        inherited = self._context.sync_status.inherited
         if inherited is None:
             inherited = self._state.size
             self._context.remember(inherited=inherited)
@@ -97,18 +97,18 @@ class Quota:
         return False
 
     @property
-    def short(self) -> bool:
+    def has_shortfall(self) -> bool:
         """Whether we lack entries of peers, because they did not fit."""
         return self._context.now.monotonic - self._refused_at < _SHORT_FOR
 
-    def made_up(self) -> None:
+    def clear_shortfall(self) -> None:
         """Note that we lack nothing any more."""
         self._refused_at = -inf
 
     def reasons(self) -> Iterator[str]:
         """The health reason about a state that is nearly too large, or too large."""
         used = f"the state takes {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
-        if self.short:
+        if self.has_shortfall:
             yield f"quota: {used}; this node lacks entries of peers that did not fit"
         elif self.used >= _WARNING:
             yield f"quota: {used}: {self._holders()}; at 100% writes that grow it are refused"

@@ -28,10 +28,10 @@ from msgspec import Raw
 from gossip.core.context import Context
 from gossip.core.events import LinkId
 from gossip.core.links import Link, SyncState
-from gossip.core.members.slow import SlowLines
+from gossip.core.members.slow import SlowLinks
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.roots import Root
-from gossip.core.replica.share import PAGE, Share
+from gossip.core.replica.share import PAGE, Broadcaster
 from gossip.core.replica.summary import element_of, end_of, ranges_of
 from gossip.core.wire.fields import RANGE, WIDTH, pack, unpack
 from gossip.core.wire.messages import (
@@ -39,7 +39,7 @@ from gossip.core.wire.messages import (
     MOST_NAMED,
     Cells,
     Entries,
-    Page,
+    EntryPage,
     PageRequest,
     RootExchange,
     SketchRequest,
@@ -63,7 +63,7 @@ _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
 """Ranges and start of a copy: a peer of an earlier release answers them with an empty page."""
 
 Request: TypeAlias = SketchRequest | PageRequest
-Then: TypeAlias = Callable[[bool], None]
+PullCallback: TypeAlias = Callable[[bool], None]
 """Called when a pull ends, with whether the peer has sent all that we asked for."""
 
 
@@ -72,7 +72,7 @@ class _Pull(msgspec.Struct):
 
     link: Link
     requests: Generator[Request, Any, bool]
-    then: list[Then]
+    then: list[PullCallback]
     began: float
     root: Root | None = None
     """The peer's root when it first answered."""
@@ -86,20 +86,20 @@ class _Pull(msgspec.Struct):
     """Bytes of the request and of its answer, as far as we can tell in advance."""
 
 
-class Repair:
+class AntiEntropy:
     """Compares one set with those of the peers, and pulls what differs."""
 
-    def __init__(self, context: Context, share: Share, slow: SlowLines) -> None:
+    def __init__(self, context: Context, share: Broadcaster, slow: SlowLinks) -> None:
         self._context = context
         self._slow = slow
-        self.share = share
+        self.broadcaster = share
         self._state = share.state
-        self.heard: Callable[[Link, Root], None] = lambda *_: None
+        self.on_peer_root: Callable[[Link, Root], None] = lambda *_: None
         """Called with every root that a peer sends."""
         self.compared: Callable[[Link, Root, int], None] = lambda *_: None
         """Called when we have all that a peer had at a wall time, with its root of that time."""
         self._pull: _Pull | None = None
-        self._waiting: dict[LinkId, list[Then]] = {}
+        self._waiting: dict[LinkId, list[PullCallback]] = {}
         """Links to pull from, the next one first, each with the callers of `pull_from`."""
         self._untold = False
         """A page was too long to be forwarded, so the peers must hear of our new root."""
@@ -109,28 +109,28 @@ class Repair:
     # Roots
 
     def _sync(self, link: Link) -> SyncState:
-        return link.sync(self.share.name)
+        return link.sync(self.broadcaster.name)
 
     def introduced(self, link: Link, theirs: Root) -> None:
         """Take the root of a `join`. Only the end that dialed compares it."""
         if link.dialed is not None:
-            self.told(link, theirs)
+            self.on_root(link, theirs)
         else:
             self._note(link, theirs)
 
-    def round_came(self, link: Link, theirs: Root, sent_at: int | None) -> None:
+    def on_round(self, link: Link, theirs: Root, sent_at: int | None) -> None:
         """Take the root of a peer's round. It may be old, if this process stood still."""
-        self.told(link, theirs)
+        self.on_root(link, theirs)
         if sent_at is not None and theirs.equals(self._state.root):
             self.compared(link, theirs, sent_at)
 
-    def told(self, link: Link, theirs: Root, *, answer: bool = False) -> None:
+    def on_root(self, link: Link, theirs: Root, *, answer: bool = False) -> None:
         """Compare a peer's root with ours. `answer`: it is our turn to pull, whatever the sizes."""
         self._note(link, theirs)
         if not self._differs(link):
             return
         if theirs.n < len(self._state) and not answer:
-            self.share.say(link, RootExchange(self._state.root, answer=True))
+            self.broadcaster.send_exchange(link, RootExchange(self._state.root, answer=True))
         elif self._context.now.monotonic >= self._sync(link).pull_due:
             self._waiting.setdefault(link.id, [])
             self._begin_next()
@@ -144,21 +144,21 @@ class Repair:
             sync.differs_since = sync.still_since = sync.failing_since = None
         elif moved:
             sync.differs_since, sync.still_since = sync.differs_since or now, now
-        self.heard(link, theirs)
+        self.on_peer_root(link, theirs)
 
     def _differs(self, link: Link) -> bool:
         """Whether the peer's set differs from ours, as far as we know."""
         theirs = self._sync(link).root
         return not (link.closing or theirs is None or theirs.equals(self._state.root))
 
-    def ask(self, link: Link) -> None:
+    def send_root(self, link: Link) -> None:
         """Send our root to this peer, so that it compares it with its own."""
         if self._pull is None or self._pull.link is not link:
-            self.share.say(link, RootExchange(self._state.root))
+            self.broadcaster.send_exchange(link, RootExchange(self._state.root))
 
     # Pulling
 
-    def pull_from(self, link: Link, then: Then) -> None:
+    def pull_from(self, link: Link, then: PullCallback) -> None:
         """Pull from this peer next, whatever its last root was."""
         callers = [*self._waiting.pop(link.id, []), then]
         self._waiting = {link.id: callers} | self._waiting
@@ -202,7 +202,7 @@ class Repair:
         while ranges and self._context.now.monotonic < ends:
             room = link.line.pace.room(PAGE)
             asked, held = self._held(ranges, int.from_bytes(start), _NAMED * room // PAGE)
-            page: Page = yield PageRequest(pack(asked, RANGE), start, pack(held), room)
+            page: EntryPage = yield PageRequest(pack(asked, RANGE), start, pack(held), room)
             if page.next > start:
                 start = page.next
                 ranges = [number for number in ranges if end_of(number) > int.from_bytes(start)]
@@ -222,7 +222,7 @@ class Repair:
         """Ask for pages in the order of the keys, until the last or one that brings no progress."""
         while (after := self._copied) is not None and self._context.now.monotonic < ends:
             room = link.line.pace.room(PAGE)
-            page: Page = yield PageRequest(*_NO_ELEMENTS, room=room, after=after)
+            page: EntryPage = yield PageRequest(*_NO_ELEMENTS, room=room, after=after)
             if not page.next or self._copied == after:
                 self._copied = None
 
@@ -243,7 +243,7 @@ class Repair:
             held += [element for element, _ in self._state.summary.elements([number], start)]
         return asked, held[:MOST_NAMED]
 
-    def _advance(self, pull: _Pull, answer: Cells | Page | None) -> None:
+    def _advance(self, pull: _Pull, answer: Cells | EntryPage | None) -> None:
         """Send the next request of a pull, or end it."""
         try:
             pull.asked = pull.requests.send(answer)
@@ -253,10 +253,10 @@ class Repair:
         pull.asked_at, size = self._context.now.monotonic, _size_of(pull.asked)
         pull.size = size + _size_of_answer(pull.asked, pull.link)
         self._sync(pull.link).unanswered[type(pull.asked)] = pull.asked_at, size
-        self._slow.expect(pull.link, self.share.name, pull.size)
-        self.share.say(pull.link, pull.asked)
+        self._slow.expect(pull.link, self.broadcaster.name, pull.size)
+        self.broadcaster.send_exchange(pull.link, pull.asked)
 
-    def answered(self, link: Link, answer: Cells | Page) -> None:
+    def on_response(self, link: Link, answer: Cells | EntryPage) -> None:
         """Take the answer to our latest request, or a page that comes late."""
         asked = self._time(link, answer)
         pull = self._pull if self._pull is not None and self._pull.link is link else None
@@ -265,28 +265,28 @@ class Repair:
                 pull.root = pull.root or answer.root
                 self._note(link, answer.root)
                 self._advance(pull, answer)
-            case _Pull(asked=PageRequest() as request), Page():
+            case _Pull(asked=PageRequest() as request), EntryPage():
                 pull.asked = None
                 self._context.work(self._continue(pull, request, answer))
-            case _, Page() if asked:
+            case _, EntryPage() if asked:
                 self._context.work(self._take(link, answer, [], only=False))
             case _:
                 # It belongs to an earlier request.
                 self._context.refuse("answer-late")
 
-    def _time(self, link: Link, answer: Cells | Page) -> bool:
+    def _time(self, link: Link, answer: Cells | EntryPage) -> bool:
         """Note how long an answer took. Returns False if we had not asked for it."""
-        kind = PageRequest if isinstance(answer, Page) else SketchRequest
+        kind = PageRequest if isinstance(answer, EntryPage) else SketchRequest
         if (request := self._sync(link).unanswered.pop(kind, None)) is None:
             return False
         asked_at, size = request
-        full = isinstance(answer, Page) and bool(answer.next)
+        full = isinstance(answer, EntryPage) and bool(answer.next)
         took = self._context.now.monotonic - asked_at
         link.line.pace.note(size + _size_of(answer), took, full=full)
-        self._slow.answered(link, self.share.name)
+        self._slow.on_response(link, self.broadcaster.name)
         return True
 
-    def _continue(self, pull: _Pull, request: PageRequest, page: Page) -> Iterator[None]:
+    def _continue(self, pull: _Pull, request: PageRequest, page: EntryPage) -> Iterator[None]:
         """Take the page that a pull waits for, then ask for the next."""
         taken: list[Entry] = []
         yield from self._take(pull.link, page, taken, only=not (request.start or page.next))
@@ -296,7 +296,9 @@ class Repair:
                 self._copied = max(request.after, taken[-1].key)
             self._advance(pull, page)
 
-    def _take(self, link: Link, page: Page, taken: list[Entry], *, only: bool) -> Iterator[None]:
+    def _take(
+        self, link: Link, page: EntryPage, taken: list[Entry], *, only: bool
+    ) -> Iterator[None]:
         """Take a page, and list the entries that we accept. `only`: it is not one of several."""
         # Forward only one short page. When the halves of a split cluster meet again, each node
         # finds the same entries, and would flood the others. They hear of the new root instead, and
@@ -304,7 +306,7 @@ class Repair:
         few = only and len(page.entries) <= PASSED_ON
         self._untold = self._untold or not few
         entries, valid = Entries(map(bytes, page.entries), None if few else 0), list[Entry]()
-        yield from self.share.take(link, entries, valid)
+        yield from self.broadcaster.take(link, entries, valid)
         taken += (entry for entry in valid if not entry.supersedes(self._state.get(entry.key)))
         if taken:
             self._sync(link).gained_at = self._context.now.monotonic
@@ -322,7 +324,7 @@ class Repair:
             began = self._context.now.wall - round((now - pull.began) * 1000)
             self.compared(pull.link, pull.root, began)
         if self._differs(pull.link):
-            self.share.say(pull.link, RootExchange(self._state.root, answer=True))
+            self.broadcaster.send_exchange(pull.link, RootExchange(self._state.root, answer=True))
         _call(pull.then, whole=whole)
         self._begin_next()
 
@@ -335,26 +337,30 @@ class Repair:
         if self._untold:
             self._untold = False
             for link in self._context.links.native():
-                self.ask(link)
+                self.send_root(link)
 
     def _is_overdue(self, pull: _Pull) -> bool:
         """Whether the answer takes twice as long as the line explains, or its sender has failed."""
         link, config = pull.link, self._context.config
         waited = self._context.now.monotonic - pull.asked_at
         needs = link.line.pace.needs(max(pull.size, link.line.announced))
-        patience = min(2 * needs, config.suspicion_timeout) if self.share.hears(link) else 0.0
+        patience = (
+            min(2 * needs, config.suspicion_timeout)
+            if self.broadcaster.is_responsive(link)
+            else 0.0
+        )
         return waited >= max(config.pull_timeout, patience)
 
     def closed(self, link: Link) -> None:
         """Forget a link that is gone."""
-        self.share.closed(link)
+        self.broadcaster.closed(link)
         _call(self._waiting.pop(link.id, []), whole=False)
         if self._pull is not None and self._pull.link is link:
             self._end(self._pull, whole=False)
 
     # Answers to peers that pull
 
-    def asked(self, link: Link, request: Request) -> None:
+    def on_request(self, link: Link, request: Request) -> None:
         """Answer a peer that pulls from us, unless its link is blocked."""
         if link.blocked_since is not None:
             self._context.refuse("answer-blocked")
@@ -364,12 +370,12 @@ class Repair:
                 self._context.stats.pages_served += 1
                 lacking = self._lacking(request)
                 most, room = self._context.config.limits.slice_entries, request.room or PAGE
-                page = self.share.page(lacking, most, min(room, PAGE))
+                page = self.broadcaster.page(lacking, most, min(room, PAGE))
                 following = next(lacking, None)
                 start = b"" if following is None else pack([element_of(following)])
-                self.share.say(link, Page(tuple(map(Raw, page)), start))
+                self.broadcaster.send_exchange(link, EntryPage(tuple(map(Raw, page)), start))
             case SketchRequest(parts):
-                self.share.say(
+                self.broadcaster.send_exchange(
                     link, Cells(pack(self._state.summary.sketch(parts)), self._state.root)
                 )
 
@@ -384,7 +390,7 @@ class Repair:
                 yield entry
 
 
-def _call(callers: list[Then], *, whole: bool) -> None:
+def _call(callers: list[PullCallback], *, whole: bool) -> None:
     for then in callers:
         then(whole)
 
@@ -394,10 +400,10 @@ def _width(parts: bytes) -> int:
     return WIDTH * len(ranges_of(parts))
 
 
-def _size_of(exchange: Request | Cells | Page) -> int:
+def _size_of(exchange: Request | Cells | EntryPage) -> int:
     """About the bytes of its frame, in which Base64 takes a third more."""
     match exchange:
-        case Page(entries):
+        case EntryPage(entries):
             return sum(map(len, entries))
         case Cells(cells):
             return len(cells) * 4 // 3

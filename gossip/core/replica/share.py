@@ -1,7 +1,7 @@
 """One set of entries that all native nodes keep equal: the data, or the members.
 
 Theory of operation. Both sets are maps of entries. So the same code receives entries, forwards new
-ones, and finds and repairs differences (`repair`). The owner of a set judges each entry (`Judge`).
+ones, and finds and repairs differences (`repair`). The owner of a set judges each entry (`MergeEntry`).
 A new entry is forwarded at once, or waits a moment so that several travel together. A
 peer that sends the same entry in that time is left out. During a burst of writes a rate limit on
 frames makes that moment longer.
@@ -21,7 +21,7 @@ from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow import send_announced
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.outbox import Outbox
+from gossip.core.replica.outbox import BroadcastQueue
 from gossip.core.replica.state import StateMap
 from gossip.core.wire.encoding import encode_entry, framed, rows
 from gossip.core.wire.messages import Entries, Exchange
@@ -50,21 +50,21 @@ FOLLOWERS_OF_WRITES = 12
 """The same for writes if we are not linked to all members: clients may wait until the last node
 has them."""
 
-Judge = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
+MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
 """Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
 
 Also returns whether others should hear of it, and the text to forward, unless that is the usual
 one."""
 
 
-class Share:
+class Broadcaster:
     """One set of entries, and how it spreads from peer to peer."""
 
     def __init__(
         self,
         context: Context,
         name: str,
-        judge: Judge,
+        judge: MergeEntry,
         *,
         slice_entries: int,
         patience: float,
@@ -82,7 +82,7 @@ class Share:
         self._members = members
         self._patience = patience
         self._slice = slice_entries
-        self._outbox = Outbox(context.config.limits)
+        self._outbox = BroadcastQueue(context.config.limits)
         self._flushed_at = float("-inf")
         self._paid_at = float("-inf")
         """When the flushes so far are paid for, as in a leaky bucket; monotonic seconds."""
@@ -236,10 +236,10 @@ class Share:
 
     # Pages
 
-    def hears(self, link: Link) -> bool:
+    def is_responsive(self, link: Link) -> bool:
         """Whether we have not found the peer on this link silent."""
         member = self._members.get(link.peer or "")
-        return member is not None and member.answers
+        return member is not None and member.responsive
 
     def page(self, entries: Iterator[Entry], most: int, room: int = PAGE) -> list[bytes]:
         """Take and encode the next entries: at most `most`, up to the one that fills the room."""
@@ -252,7 +252,7 @@ class Share:
                 break
         return page
 
-    def say(self, link: Link, exchange: Exchange) -> None:
+    def send_exchange(self, link: Link, exchange: Exchange) -> None:
         """Send an exchange about this set."""
         # That is short enough for a sketch, so a peer that pulls soon learns that we announce.
         send_announced(self._context, [link], framed(exchange, self.name), periods=0.5)

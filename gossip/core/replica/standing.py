@@ -7,7 +7,7 @@ ESTABLISHED = 600
 bootstrap peers within this time."""
 
 
-class Standing(msgspec.Struct, frozen=True, kw_only=True):
+class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     """How far a store can be trusted. The defaults describe a store of an earlier release."""
 
     complete: bool = True
@@ -24,5 +24,5 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """Bytes of state that an earlier release left; None until a node has counted them."""
 
 
-NEW = Standing(complete=False, together=0, inherited=0)
+NEW = SyncStatus(complete=False, together=0, inherited=0)
 """The standing of a store on which no node has run yet."""

@@ -29,7 +29,7 @@ _NEW_ONLY = (Absent(), All((Absent(),)))
 """The conditions of a write that must not replace a value."""
 
 
-class Writes:
+class LocalWrites:
     """Judges local writes, and keeps them until their commit ends."""
 
     def __init__(
@@ -37,7 +37,7 @@ class Writes:
     ) -> None:
         self._context = context
         self._replica = replica
-        self._state = replica.share.state
+        self._state = replica.broadcaster.state
         self._clocks = clocks
         self._copies = copies
         self._pending: dict[RequestId, tuple[tuple[Entry, ...], int]] = {}
@@ -103,7 +103,7 @@ class Writes:
         """Return the entries of a batch, and the bytes that they add."""
         self._check_node(len(writes))
         # If our clock and most others disagree, no lease ends early: neither ours nor another's.
-        earlier, later = sorted((self._context.now.wall, self._clocks.of_most()))
+        earlier, later = sorted((self._context.now.wall, self._clocks.majority_time()))
         entries: list[Entry] = []
         total = 0
         for write in writes:
@@ -125,7 +125,7 @@ class Writes:
     def _check_node(self, count: int) -> None:
         if self._context.stopping:
             raise WriteRefused("stopping", "the node is stopping")
-        if self._clocks.out_of_step():
+        if self._clocks.is_skewed():
             raise WriteRefused("clock", "this node's clock is off from most of its peers")
         if self._pending_entries + count > self._context.config.limits.pending_writes:
             raise WriteRefused("overloaded", "too many writes wait for the journal")
@@ -140,7 +140,7 @@ class Writes:
         key, held = entry.key, self._replica.get(entry.key)
         if not entry.supersedes(held):
             return None
-        match self._replica.objection(entry, held):
+        match self._replica.rejection_reason(entry, held):
             case "owner":
                 raise forgery(key)
             case "version":
@@ -175,7 +175,7 @@ class Writes:
     def _check_condition(self, key: str, only_if: Condition, held: Entry | None, wall: int) -> None:
         if reason := self._replica.unsure(key):
             raise WriteRefused(reason, unsure_text(reason, key), key)
-        if self._replica.quota.short:
+        if self._replica.quota.has_shortfall:
             raise WriteRefused("behind", "this node lacks entries of peers that did not fit", key)
         if self._state.stage is not Stage.COMPLETE:
             raise WriteRefused("behind", "this node may lack the state of its cluster", key)

@@ -12,7 +12,7 @@ import msgspec
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from gossip.core.spelling import meant, suggestion
+from gossip.core.spelling import closest_match, suggestion
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.fields import MALFORMED, WireEntry
 
@@ -54,6 +54,6 @@ def check_names(names: Collection[str], *, strict: bool = False) -> None:
     """Raise `EntryFault` for a near miss of a field; if `strict`, for any unknown name."""
     others = [name for name in names if name not in _KNOWN]
     for count, name in enumerate(others):
-        if strict or count == MOST_OTHERS or meant(name, FIELDS):
+        if strict or count == MOST_OTHERS or closest_match(name, FIELDS):
             problem = f"`{name[:40]}` is no field of an entry{suggestion(name, FIELDS)}"
             raise EntryFault("entry", problem)

@@ -121,7 +121,7 @@ class Unknown(Body, frozen=True):
     """An exchange of a newer version. It is ignored and counted."""
 
 
-class Message(msgspec.Struct, frozen=True):
+class Envelope(msgspec.Struct, frozen=True):
     """One valid frame."""
 
     sender: str
@@ -219,7 +219,7 @@ class PageRequest(Exchange, frozen=True, tag="page-req"):
     """Asks instead for all entries whose keys follow this one, in the order of their keys."""
 
 
-class Page(Exchange, frozen=True, tag="page"):
+class EntryPage(Exchange, frozen=True, tag="page"):
     """The entries that were asked for, as many as fit into a frame."""
 
     entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
@@ -275,7 +275,7 @@ class MissingList(Exchange, frozen=True, tag="missing"):
     unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
 
 
-class Item(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
+class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """One message of a user in a `Post`."""
 
     topic: str
@@ -297,7 +297,7 @@ class Post(Exchange, frozen=True, tag="post"):
     idle: Count = 0
     """Milliseconds since the last frame with messages for this destination."""
     items: Annotated[tuple[Raw, ...], Meta(max_length=MOST_POSTED)] = ()
-    """Each is an `Item`. They stay text, which the signature covers."""
+    """Each is an `PostItem`. They stay text, which the signature covers."""
     to: MaybeNodeId = ""
     """Empty: all members."""
     origin: MaybeNodeId = ""

@@ -16,7 +16,7 @@ from gossip.management.tokens import new_token, token_name
 from gossip.management.transfer.options import (
     EXPORT,
     IMPORT,
-    STANDARD,
+    STDIO,
     Options,
     add_export_options,
     add_import_options,
@@ -63,7 +63,7 @@ class Command(BaseCommand):
         token.add_argument("name", type=token_name, help="for logs and refusals")
         verbs.add_parser("identity", help=IDENTITY, description=IDENTITY)
 
-    def handle(self, *_args: Any, verb: str, file: str = STANDARD, **options: Any) -> None:
+    def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:
         """Run the subcommand. An error is one line on standard error, and exit status 1."""
         try:
             match verb:

@@ -15,7 +15,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.sim.conditions import Conditions
 from gossip.sim.report import lines, picture
-from gossip.sim.study import Plan, study
+from gossip.sim.study import StudyPlan, study
 
 PRESETS = {
     "local": Conditions(latency=0.000_05, jitter=0.000_1),
@@ -44,7 +44,7 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Add the options. Times are in milliseconds, like those of the variables."""
-        plan = Plan()
+        plan = StudyPlan()
         parser.add_argument(
             "--nodes",
             type=int,
@@ -107,7 +107,7 @@ class Command(BaseCommand):
                 raise CommandError(f"{options['picture']}: {error.strerror}") from error
 
 
-def _plan(options: dict[str, Any]) -> Plan:
+def _plan(options: dict[str, Any]) -> StudyPlan:
     preset = PRESETS[options["preset"]]
     for name in ("latency", "jitter", "churn", "quiet_seconds", "writes", "kills"):
         if options[name] is not None and not 0 <= options[name] < math.inf:
@@ -117,12 +117,12 @@ def _plan(options: dict[str, Any]) -> Plan:
     if not 0 <= options["loss"] < 1:
         raise CommandError("--loss must be at least 0 and less than 1")
     most = options["nodes"] - 2
-    kills = min(Plan().kills, most) if options["kills"] is None else options["kills"]
+    kills = min(StudyPlan().kills, most) if options["kills"] is None else options["kills"]
     if kills > most:
         raise CommandError(f"--kills {kills} must leave two of {options['nodes']} nodes")
     _check_picture(options["picture"])
     latency, jitter = options["latency"], options["jitter"]
-    return Plan(
+    return StudyPlan(
         nodes=options["nodes"],
         seed=options["seed"],
         conditions=Conditions(

@@ -7,7 +7,7 @@ from typing import Any, Final, Self
 
 from gossip.formats.recognizing import Format
 
-STANDARD: Final = "-"
+STDIO: Final = "-"
 """The name that stands for standard input or output instead of a file."""
 
 EXPORT: Final = "Write the state to a file of JSON lines, with its versions, deletes and expiries."

@@ -23,7 +23,7 @@ _LOSSES: Final[dict[Reason, str]] = {
 }
 
 
-class Plan:
+class ImportPlan:
     """The checked entries of a source, from which those drop out that are not to be written."""
 
     def __init__(self, spool: Spool, options: Options, source: str, *, merges: bool) -> None:

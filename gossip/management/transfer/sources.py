@@ -17,8 +17,8 @@ from gossip.formats.recognizing import Format
 from gossip.formats.scanning import ArchiveFault
 from gossip.formats.spool import Spool
 from gossip.management.transfer.backups import Damaged, backup_entries, database_of
-from gossip.management.transfer.options import STANDARD, Options
-from gossip.management.transfer.plan import Plan, warn_of_changes
+from gossip.management.transfer.options import STDIO, Options
+from gossip.management.transfer.plan import ImportPlan, warn_of_changes
 from gossip.management.transfer.progress import Progress
 from gossip.utils.texts import Undecodable, lines
 
@@ -35,7 +35,7 @@ _PART: Final = 1_000_000
 
 
 @contextmanager
-def checked(file: str, options: Options) -> Iterator[Plan]:
+def plan_import(file: str, options: Options) -> Iterator[ImportPlan]:
     """Yield the plan for a source without a fault. Raises `GossipError` and `OSError`."""
     try:
         with closing(Spool()) as spool:
@@ -46,9 +46,9 @@ def checked(file: str, options: Options) -> Iterator[Plan]:
         ) from error
 
 
-def _plan(file: str, options: Options, spool: Spool) -> Plan:
+def _plan(file: str, options: Options, spool: Spool) -> ImportPlan:
     try:
-        if file != STANDARD and (database := database_of(Path(file))):
+        if file != STDIO and (database := database_of(Path(file))):
             plan = _of_backup(database, options, spool)
         else:
             with _reading(file) as source, closing(lines(source, _PART)) as parts:
@@ -60,10 +60,10 @@ def _plan(file: str, options: Options, spool: Spool) -> Plan:
     return plan
 
 
-def _of_backup(database: Path, options: Options, spool: Spool) -> Plan:
+def _of_backup(database: Path, options: Options, spool: Spool) -> ImportPlan:
     if options.format:
         raise ArchiveFault("it is a backup, which has no --format")
-    plan = Plan(spool, options, "a backup", merges=False)
+    plan = ImportPlan(spool, options, "a backup", merges=False)
     for found in Progress("read").through(backup_entries(database, options.prefix)):
         if isinstance(found, Damaged):
             plan.damaged_in_source.add(found.key)
@@ -72,11 +72,11 @@ def _of_backup(database: Path, options: Options, spool: Spool) -> Plan:
     return plan
 
 
-def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> Plan:
+def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPlan:
     latest = int(time.time() * 1_000) + MOST_AHEAD
     reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
     merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
-    plan = Plan(spool, options, _NAMES[reader.format], merges=merges)
+    plan = ImportPlan(spool, options, _NAMES[reader.format], merges=merges)
     for line, entry in Progress("read").through(reader):
         plan.add(entry, line)
     plan.left_out.update(reader.left_out)
@@ -86,7 +86,7 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> Plan:
 
 @contextmanager
 def _reading(file: str) -> Iterator[BufferedReader]:
-    if file == STANDARD:
+    if file == STDIO:
         yield sys.stdin.buffer  # type: ignore[misc]  # it is one
     else:
         with Path(file).open("rb") as source:

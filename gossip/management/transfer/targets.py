@@ -7,18 +7,18 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import BinaryIO
 
-from gossip.management.transfer.options import STANDARD
+from gossip.management.transfer.options import STDIO
 from gossip.stores.files import sync, sync_path
 from gossip.utils.escaping import in_text
 
 
 @contextmanager
-def replacing(file: str) -> Iterator[BinaryIO]:
+def atomic_write(file: str) -> Iterator[BinaryIO]:
     """Yield a new file, which replaces the old one once it is complete and on disk.
 
     A link stays, and leads to the new file. A device or a pipe, such as `/dev/stdout`, stays too.
     """
-    if file == STANDARD:
+    if file == STDIO:
         yield sys.stdout.buffer
         sys.stdout.buffer.flush()
         return

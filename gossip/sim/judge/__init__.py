@@ -1,4 +1,4 @@
-"""The judge: finds broken promises in a `History`, without reading a version.
+"""The judge: finds broken promises in a `ClientHistory`, without reading a version.
 
 Theory of operation. A write *follows* all that its node had shown or acknowledged of the key, and
 all that those follow. With right clocks it also follows every write that was acknowledged a while
@@ -14,18 +14,18 @@ if it knew all that any running node knows.
 Each excuse is a limit that `docs/state.md` names, and needs an injected fault that explains it.
 """
 
-from gossip.sim.history import History
+from gossip.sim.history import ClientHistory
 from gossip.sim.judge.agreement import Agreement
-from gossip.sim.judge.case import Case, Finding
+from gossip.sim.judge.case import CheckerState, Finding
 from gossip.sim.judge.copies import Copies
 from gossip.sim.judge.reads import Reads
-from gossip.sim.judge.watchers import Watchers
+from gossip.sim.judge.watchers import WatchChecker
 
 __all__ = ["Finding", "judge"]
 
 
 def judge(
-    history: History,
+    history: ClientHistory,
     *,
     grace: float = 86_400.0,
     found_after: float = 60.0,
@@ -39,9 +39,9 @@ def judge(
     the settings `tombstone_grace`, `found_after` and `max_state_bytes`. `slack`: seconds by which
     times may be inexact; nodes take clocks within a second for equal.
     """
-    case = Case(history, grace=grace, quota=quota, slack=slack)
+    case = CheckerState(history, grace=grace, quota=quota, slack=slack)
     reads, copies, agreement = Reads(case, found_after), Copies(case), Agreement(case)
-    parts = (case, reads, Watchers(case), copies, agreement)
+    parts = (case, reads, WatchChecker(case), copies, agreement)
     for record in history.records:
         for part in parts:
             part.take(record)

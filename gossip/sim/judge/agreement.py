@@ -8,8 +8,8 @@ withheld   a node withholds keys although it was not away beyond the grace
 """
 
 from gossip.core.effects import NoticeKind
-from gossip.sim.history import Health, Kind, Logged, Record, Started
-from gossip.sim.judge.case import INCOMPLETE, Case, is_complete
+from gossip.sim.history import FaultKind, HealthChecked, Logged, Observation, ProcessStarted
+from gossip.sim.judge.case import INCOMPLETE, CheckerState, is_complete
 
 _LONG = 150.0
 """Seconds for which a node may call itself healthy while it differs from its peers: two minutes,
@@ -23,7 +23,7 @@ _EVERY = 10.0
 class Agreement:
     """Compares the latest answers of the nodes."""
 
-    def __init__(self, case: Case) -> None:
+    def __init__(self, case: CheckerState) -> None:
         self._case = case
         self._compared: dict[str, float] = {}
         self._odd: dict[str, dict[tuple[str, bytes | None], float]] = {}
@@ -35,16 +35,16 @@ class Agreement:
         self._complete: set[str] = set()
         """By their latest health."""
 
-    def take(self, record: Record) -> None:
+    def take(self, record: Observation) -> None:
         """Judge this record."""
         node = record.node
         match record:
-            case Started():
+            case ProcessStarted():
                 self._odd.pop(node, None)
                 self._lacking.pop(node, None)
                 self._met.discard(node)
                 self._complete.discard(node)
-            case Health():
+            case HealthChecked():
                 self._check_readiness(record)
                 self._check(record)
             case Logged(kind=NoticeKind.KEYS_WITHHELD) if not self._was_away(node):
@@ -66,7 +66,7 @@ class Agreement:
                 text = ", ".join(f"{node} {value!r:.30}" for node, value in answers.items())
                 case.find("apart", nodes[0], key, text)
 
-    def _check_readiness(self, health: Health) -> None:
+    def _check_readiness(self, health: HealthChecked) -> None:
         case, node = self._case, health.node
         if is_complete(health):
             self._complete.add(node)
@@ -77,7 +77,7 @@ class Agreement:
             if only and not (case.says(node, "quota") or self._was_away(node)):
                 case.find("unready", node, "", f"no peer has the state: {health.reasons}")
 
-    def _check(self, health: Health) -> None:
+    def _check(self, health: HealthChecked) -> None:
         node = health.node
         if not health.alone:
             self._met.add(node)
@@ -96,7 +96,7 @@ class Agreement:
         case, faults, now = self._case, self._case.faults, self._case.now
         before, self._lacking[node] = self._lacking.get(node, {}), {}
         span = now - _EVERY, now
-        if faults.during("", *span, Kind.LOSS, Kind.SLOW) or not faults.runs(node, *span):
+        if faults.during("", *span, FaultKind.LOSS, FaultKind.SLOW) or not faults.runs(node, *span):
             return
         peers = [
             case.values[peer]
@@ -104,7 +104,7 @@ class Agreement:
             if peer in self._complete
             and faults.runs(peer, *span)
             and not case.says(peer, "withheld")
-            and not faults.during(peer, *span, Kind.WRONG_KEY)
+            and not faults.during(peer, *span, FaultKind.WRONG_KEY)
         ]
         for key in [key for key, value in case.values[node].items() if value is None]:
             shown = [value for values in peers if (value := values.get(key)) is not None]
@@ -119,7 +119,7 @@ class Agreement:
     def _was_away(self, node: str) -> bool:
         """Return whether the node was away beyond the grace, or may have copied one that was."""
         case, faults = self._case, self._case.faults
-        copied = faults.nodes if faults.during(node, 0.0, case.now, Kind.WIPED) else (node,)
+        copied = faults.nodes if faults.during(node, 0.0, case.now, FaultKind.WIPED) else (node,)
         return any(faults.away(each, case.now, case.grace) for each in copied)
 
     def _compare(self, node: str) -> None:

@@ -6,24 +6,24 @@ from typing import NamedTuple
 
 from gossip.core.effects import NoticeKind
 from gossip.sim.history import (
-    Answered,
-    Asked,
-    Fault,
-    Health,
-    History,
-    Kind,
+    ClientHistory,
+    FaultKind,
+    HealthChecked,
+    InjectedFault,
     Logged,
+    Observation,
+    ProcessStarted,
     Read,
-    Record,
-    Started,
+    WriteCompleted,
+    WriteInvoked,
 )
 from gossip.sim.judge.faults import STOPS_WITHIN, Faults
 from gossip.sim.judge.memory import Memory
-from gossip.sim.judge.writes import Write, Writes
+from gossip.sim.judge.writes import KeyWrites, TrackedWrite
 
 INCOMPLETE = ("provisional", "behind")
 """The marks of a node that lacks the state."""
-_HELD_UP = (Kind.DISK, Kind.STALLED)
+_HELD_UP = (FaultKind.DISK, FaultKind.STALLED)
 
 
 class Finding(NamedTuple):
@@ -39,31 +39,31 @@ class Finding(NamedTuple):
         return f"{self.kind}: {self.key!r} at {self.node}, {self.at:.3f} s: {self.text}"
 
 
-def is_complete(health: Health) -> bool:
+def is_complete(health: HealthChecked) -> bool:
     """Return whether the node claims to have the state of its cluster."""
     return health.ready and health.stale not in INCOMPLETE
 
 
-class Case:
+class CheckerState:
     """The state of a history up to the record that is being judged."""
 
-    def __init__(self, history: History, *, grace: float, quota: int, slack: float) -> None:
+    def __init__(self, history: ClientHistory, *, grace: float, quota: int, slack: float) -> None:
         self.grace, self.quota, self.slack = grace, quota, slack
         self.faults = Faults(history.records)
         self.now = 0.0
-        self.writes: dict[str, Writes] = defaultdict(Writes)
-        self.write_of: dict[Asked, Write] = {}
+        self.writes: dict[str, KeyWrites] = defaultdict(KeyWrites)
+        self.write_of: dict[WriteInvoked, TrackedWrite] = {}
         self.memories: dict[str, dict[str, Memory]] = defaultdict(lambda: defaultdict(Memory))
         """By node and key."""
-        self.running: dict[str, Started] = {}
+        self.running: dict[str, ProcessStarted] = {}
         self.values: dict[str, dict[str, bytes | None]] = defaultdict(dict)
         """By node and key: the latest answer of the running process, unless that was 503."""
-        self.health: dict[str, Health] = {}
+        self.health: dict[str, HealthChecked] = {}
         """The latest of each running process."""
         self._withheld: dict[str, str] = defaultdict(str)
         """By node: the lines of its log that name withheld keys."""
         self.findings: dict[tuple[str, str], Finding] = {}
-        self._answers = {r.write: r for r in history.records if isinstance(r, Answered)}
+        self._answers = {r.write: r for r in history.records if isinstance(r, WriteCompleted)}
 
     def find(self, kind: str, node: str, key: str, text: str) -> None:
         """Record a broken promise."""
@@ -89,7 +89,7 @@ class Case:
         others = (other for other in self.running if not self.withholds(other, key))
         return all(self.values[other].get(key) is None for other in others)
 
-    def take(self, record: Record) -> None:
+    def take(self, record: Observation) -> None:
         """Advance to this record."""
         self.now, node = record.at, record.node
         match record:
@@ -97,41 +97,43 @@ class Case:
                 self.values[node].update(record.values)
                 for key in record.unsure:
                     self.values[node].pop(key, None)
-            case Health():
+            case HealthChecked():
                 self.health[node] = record
             case Logged(kind=NoticeKind.KEYS_WITHHELD):
                 self._withheld[node] += record.text
-            case Asked():
+            case WriteInvoked():
                 writes = self.writes[record.key]
                 bit = 1 << len(writes.all)
-                write = Write(record, self._answers.get(record), bit, self.faults)
+                write = TrackedWrite(record, self._answers.get(record), bit, self.faults)
                 writes.add(write, self.memories[node][record.key].now, self.slack)
                 self.write_of[record] = write
-            case Started():
+            case ProcessStarted():
                 self.running[node] = record
                 self.values[node].clear()
                 self.health.pop(node, None)
-            case Fault():
+            case InjectedFault():
                 self._suffer(record)
 
-    def _suffer(self, fault: Fault) -> None:
+    def _suffer(self, fault: InjectedFault) -> None:
         """Let a node forget what only its memory, its lost disk or its damaged row had."""
         node, memories = fault.node, self.memories[fault.node]
-        if fault.kind in (Kind.KILLED, Kind.STOPPED):
+        if fault.kind in (FaultKind.KILLED, FaultKind.STOPPED):
             self.running.pop(node, None)
             closed = fault.at + STOPS_WITHIN
-            if fault.kind is Kind.KILLED or self.faults.during(node, fault.at, closed, *_HELD_UP):
+            if fault.kind is FaultKind.KILLED or self.faults.during(
+                node, fault.at, closed, *_HELD_UP
+            ):
                 # Entries from peers are written behind.
                 stored = self.faults.stored_until(node, fault.at)
                 for memory in memories.values():
                     memory.forget(stored - self.slack, durable=False)
-        elif fault.kind is Kind.WIPED:
+        elif fault.kind is FaultKind.WIPED:
             memories.clear()
-        elif fault.kind is Kind.RESTORED:
+        elif fault.kind is FaultKind.RESTORED:
             stored = self.faults.stored_until(node, fault.at - fault.amount)
             for memory in memories.values():
                 memory.forget(stored - self.slack, durable=True)
                 memory.damaged = False
-        elif fault.kind is Kind.DAMAGED:
+        elif fault.kind is FaultKind.DAMAGED:
             memories[fault.key].forget(-inf, durable=True)
             memories[fault.key].damaged = True

@@ -8,8 +8,8 @@ from math import inf
 from typing import NamedTuple
 
 from gossip.core.effects import NoticeKind
-from gossip.sim.history import Answered, Fault, Kind, Logged, Record
-from gossip.sim.judge.case import Case
+from gossip.sim.history import FaultKind, InjectedFault, Logged, Observation, WriteCompleted
+from gossip.sim.judge.case import CheckerState
 from gossip.sim.judge.faults import STOPS_WITHIN
 from gossip.sim.judge.writes import Knowledge
 
@@ -28,16 +28,16 @@ class _Promise(NamedTuple):
 class Copies:
     """The promises of writes with copies, and of hand-overs."""
 
-    def __init__(self, case: Case) -> None:
+    def __init__(self, case: CheckerState) -> None:
         self._case = case
         self._promises: list[_Promise] = []
 
-    def take(self, record: Record) -> None:
+    def take(self, record: Observation) -> None:
         """Note what this record promises."""
         match record:
-            case Answered(refused=None) if record.write.copies != 1:
+            case WriteCompleted(refused=None) if record.write.copies != 1:
                 self._written(record)
-            case Fault(kind=Kind.STOPPED) if self._must_hand_over(record):
+            case InjectedFault(kind=FaultKind.STOPPED) if self._must_hand_over(record):
                 self._promises += (
                     _Promise("dropped", record.at, record.node, key, memory.now, 2)
                     for key, memory in self._case.memories[record.node].items()
@@ -67,7 +67,7 @@ class Copies:
                 text = f"on {disks} disks at {at:.3f} s, but lost with those of {sorted(lost)}"
                 case.find(kind, node, key, text)
 
-    def _written(self, answer: Answered) -> None:
+    def _written(self, answer: WriteCompleted) -> None:
         case, asked = self._case, answer.write
         wanted = len(answer.members) + 1 if asked.copies == "all" else asked.copies
         if answer.confirmed and answer.copies < wanted:
@@ -77,15 +77,15 @@ class Copies:
             _Promise("copies", asked.at, asked.node, asked.key, knowledge, answer.copies)
         )
 
-    def _must_hand_over(self, stop: Fault) -> bool:
+    def _must_hand_over(self, stop: InjectedFault) -> bool:
         """Return whether the node had the time to hand over or to warn, and a peer that stays."""
         case, faults, node = self._case, self._case.faults, stop.node
         span = stop.at, min(stop.until, stop.at + STOPS_WITHIN)
         health = case.health.get(node)
         if health is None or (health.alone and health.stale is None):
             return False
-        return not faults.during(node, *span, Kind.KILLED, Kind.STALLED) and not all(
-            faults.during(peer, *span, Kind.STOPPED) for peer in faults.nodes if peer != node
+        return not faults.during(node, *span, FaultKind.KILLED, FaultKind.STALLED) and not all(
+            faults.during(peer, *span, FaultKind.STOPPED) for peer in faults.nodes if peer != node
         )
 
     def _has(self, node: str, key: str, knowledge: Knowledge) -> bool:

@@ -4,10 +4,10 @@ from collections import defaultdict
 from collections.abc import Iterable
 from math import inf
 
-from gossip.sim.history import Fault, Kind, Record, Started
+from gossip.sim.history import FaultKind, InjectedFault, Observation, ProcessStarted
 
-DOWN = (Kind.KILLED, Kind.STOPPED)
-_AWAY = (*DOWN, Kind.STALLED, Kind.WRONG_KEY, Kind.RESTORED, Kind.CUT)
+DOWN = (FaultKind.KILLED, FaultKind.STOPPED)
+_AWAY = (*DOWN, FaultKind.STALLED, FaultKind.WRONG_KEY, FaultKind.RESTORED, FaultKind.CUT)
 STOPS_WITHIN = 5.0
 """Seconds from the request to stop until the process has ended."""
 _BLIP = 1.0
@@ -23,17 +23,19 @@ _RETRY = 5.0
 class Faults:
     """The faults of a whole history, including those that are still to come."""
 
-    def __init__(self, records: Iterable[Record]) -> None:
-        self._faults: dict[tuple[str, Kind], list[Fault]] = defaultdict(list)
+    def __init__(self, records: Iterable[Observation]) -> None:
+        self._faults: dict[tuple[str, FaultKind], list[InjectedFault]] = defaultdict(list)
         self._first_start: dict[str, float] = {}
         for record in records:
-            if isinstance(record, Fault):
+            if isinstance(record, InjectedFault):
                 self._faults[record.node, record.kind].append(record)
-            elif isinstance(record, Started):
+            elif isinstance(record, ProcessStarted):
                 self._first_start.setdefault(record.node, record.at)
         self.nodes = tuple(self._first_start)
 
-    def during(self, node: str, since: float, until: float, *kinds: Kind) -> list[Fault]:
+    def during(
+        self, node: str, since: float, until: float, *kinds: FaultKind
+    ) -> list[InjectedFault]:
         """Return the faults of these kinds that touch this time; `node` "" is the network."""
         return [
             fault
@@ -45,13 +47,13 @@ class Faults:
     def runs(self, node: str, since: float, until: float) -> bool:
         """Return whether one process ran all this time, without a stall."""
         started = self._first_start.get(node, inf) <= since
-        return started and not self.during(node, since, until, *DOWN, Kind.STALLED)
+        return started and not self.during(node, since, until, *DOWN, FaultKind.STALLED)
 
-    def cuts(self, one: str, other: str, since: float, until: float) -> list[Fault]:
+    def cuts(self, one: str, other: str, since: float, until: float) -> list[InjectedFault]:
         """Return the cuts between two nodes in this time."""
         return [
             cut
-            for cut in self.during("", since, until, Kind.CUT)
+            for cut in self.during("", since, until, FaultKind.CUT)
             if any(one in here and other in there for here, there in (cut.sides, cut.sides[::-1]))
         ]
 
@@ -66,8 +68,10 @@ class Faults:
         return (
             self.runs(one, before, until)
             and self.runs(other, before, until)
-            and not self.during("", before, until, Kind.LOSS, Kind.SLOW)
-            and not any(self.during(node, before, until, Kind.WRONG_KEY) for node in (one, other))
+            and not self.during("", before, until, FaultKind.LOSS, FaultKind.SLOW)
+            and not any(
+                self.during(node, before, until, FaultKind.WRONG_KEY) for node in (one, other)
+            )
             and not self.cuts(one, other, since, until)
             and all(cut.until - cut.at <= _BLIP for cut in self.cuts(one, other, before, since))
         )
@@ -88,14 +92,14 @@ class Faults:
 
     def lost_disk(self, node: str, key: str, since: float, until: float) -> bool:
         """Return whether the node may have lost its stored row of this key in this time."""
-        kinds = Kind.WIPED, Kind.RESTORED, Kind.DAMAGED
+        kinds = FaultKind.WIPED, FaultKind.RESTORED, FaultKind.DAMAGED
         return any(fault.key in ("", key) for fault in self.during(node, since, until, *kinds))
 
     def stored_until(self, node: str, at: float) -> float:
         """Return the time up to which the node's disk has worked without a backlog."""
         while held_up := [
             fault.at
-            for fault in self.during(node, at - _RETRY, at, Kind.DISK, Kind.STALLED)
+            for fault in self.during(node, at - _RETRY, at, FaultKind.DISK, FaultKind.STALLED)
             if fault.at < at
         ]:
             at = min(held_up)
@@ -103,7 +107,7 @@ class Faults:
 
     def ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
         """Return the least and the most by which the node's clock was ahead in this time."""
-        wrong = self.during(node, since, until, Kind.CLOCK)
+        wrong = self.during(node, since, until, FaultKind.CLOCK)
         amounts = [fault.amount for fault in wrong]
         if not any(fault.at <= since and fault.until > until for fault in wrong):
             amounts.append(0.0)

@@ -1,6 +1,6 @@
 """What one node must remember of one key, and what a fault lets it forget."""
 
-from gossip.sim.judge.writes import Knowledge, Write
+from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 
 class Memory:
@@ -8,7 +8,7 @@ class Memory:
 
     def __init__(self) -> None:
         self.now = Knowledge()
-        self.shown: Write | None = None
+        self.shown: TrackedWrite | None = None
         """The value that the latest read gave."""
         self.damaged = False
         """Its row was damaged, and the node has not answered for the key since."""

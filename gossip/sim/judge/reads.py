@@ -16,10 +16,20 @@ from collections import defaultdict
 from functools import reduce
 from math import inf
 
-from gossip.sim.history import Answered, Asked, Fault, Health, Heard, Kind, Read, Record, Started
-from gossip.sim.judge.case import Case, is_complete
+from gossip.sim.history import (
+    FaultKind,
+    HealthChecked,
+    InjectedFault,
+    Observation,
+    ProcessStarted,
+    Read,
+    WatchNotified,
+    WriteCompleted,
+    WriteInvoked,
+)
+from gossip.sim.judge.case import CheckerState, is_complete
 from gossip.sim.judge.faults import DOWN, STOPS_WITHIN
-from gossip.sim.judge.writes import Knowledge, Write
+from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 _OTHERS_WAIT = 60.0
 """Seconds that other nodes leave the tombstone of an expiry to its origin."""
@@ -34,32 +44,32 @@ _OF_PEERS = 1.5
 class Reads:
     """Judges reads and conditional writes, and lets nodes learn from them."""
 
-    def __init__(self, case: Case, found_after: float) -> None:
+    def __init__(self, case: CheckerState, found_after: float) -> None:
         self._case = case
         self._found_after = found_after
         self._faults = case.faults
         self._settled: dict[str, dict[str, bytes | None]] = {}
         """By node and key: an answer that stays right until the node learns or forgets."""
-        self._since: dict[tuple[str, Write], float] = {}
+        self._since: dict[tuple[str, TrackedWrite], float] = {}
         """When a node first showed a write."""
         self._new = set(case.faults.nodes)
         """Nodes that have not been complete on their present disk."""
-        self._began: dict[str, Started] = {}
+        self._began: dict[str, ProcessStarted] = {}
         """The first start of each node on its present disk."""
-        self._claims: dict[Asked, Knowledge] = {}
+        self._claims: dict[WriteInvoked, Knowledge] = {}
         """What the node knows for each conditional write that waits for its answer."""
-        self._batches: dict[int | None, list[Write]] = defaultdict(list)
+        self._batches: dict[int | None, list[TrackedWrite]] = defaultdict(list)
 
-    def take(self, record: Record) -> None:
+    def take(self, record: Observation) -> None:
         """Judge this record."""
         node = record.node
         match record:
             case Read():
                 self._read(record)
-            case Heard(key=key, value=bytes(value)):
+            case WatchNotified(key=key, value=bytes(value)):
                 if (write := self._written(node, key, value)) is not None:
                     self._learn(node, write)
-            case Health() if node in self._new and is_complete(record):
+            case HealthChecked() if node in self._new and is_complete(record):
                 for key in list(self._case.writes):
                     memory = self._case.memories[node][key]
                     owed = self._owed(node, key)
@@ -67,14 +77,14 @@ class Reads:
                     memory.gain(record.at, owed, durable=True)
                 self._new.discard(node)
                 self._settled[node] = {}
-            case Asked():
+            case WriteInvoked():
                 self._asked(record)
-            case Answered():
+            case WriteCompleted():
                 self._answered(record)
-            case Started():
+            case ProcessStarted():
                 self._settled[node] = {}
                 self._began.setdefault(node, record)
-            case Fault(kind=Kind.WIPED):
+            case InjectedFault(kind=FaultKind.WIPED):
                 self._new.add(node)
                 self._began.pop(node, None)
 
@@ -95,7 +105,7 @@ class Reads:
     def _ahead(self, node: str) -> float:
         return self._faults.ahead(node, self._case.now - self._case.slack, self._case.now)[1]
 
-    def _learn(self, node: str, write: Write, *, durable: bool = False) -> None:
+    def _learn(self, node: str, write: TrackedWrite, *, durable: bool = False) -> None:
         """Let the node know this write, and all of its batch if it has committed that itself."""
         case, asked = self._case, write.asked
         for each in self._batches.get(asked.batch, [write]) if node == asked.node else [write]:
@@ -132,10 +142,10 @@ class Reads:
         if (size := sum(map(len, filter(None, read.values.values())))) > _OF_PEERS * case.quota:
             case.find("quota", node, "", f"it holds {size} bytes with a quota of {case.quota}")
 
-    def _damages(self, node: str) -> list[Fault]:
-        return self._faults.during(node, -inf, self._case.now, Kind.DAMAGED)
+    def _damages(self, node: str) -> list[InjectedFault]:
+        return self._faults.during(node, -inf, self._case.now, FaultKind.DAMAGED)
 
-    def _written(self, node: str, key: str, value: bytes) -> Write | None:
+    def _written(self, node: str, key: str, value: bytes) -> TrackedWrite | None:
         write = self._case.writes[key].by_value.get(value)
         if write is None:
             self._case.find("invented", node, key, f"nobody wrote {value!r:.40}")
@@ -143,7 +153,7 @@ class Reads:
             self._case.find("refused", node, key, f"it shows {write}, which was refused")
         return None if write is None or write.refused else write
 
-    def _read_present(self, node: str, write: Write) -> None:
+    def _read_present(self, node: str, write: TrackedWrite) -> None:
         case = self._case
         memory = case.memories[node][write.asked.key]
         self._present(node, write, memory.now)
@@ -168,7 +178,7 @@ class Reads:
             self._learn(node, causes[0])
         memory.shown, memory.damaged = None, False
 
-    def _present(self, node: str, write: Write, knowledge: Knowledge) -> None:
+    def _present(self, node: str, write: TrackedWrite, knowledge: Knowledge) -> None:
         case, key = self._case, write.asked.key
         if write.bit & knowledge.followed:
             known = case.writes[key].among(knowledge.known)
@@ -181,7 +191,7 @@ class Reads:
 
     def _absent(
         self, node: str, key: str, knowledge: Knowledge, ahead: float, kind: str = ""
-    ) -> list[Write]:
+    ) -> list[TrackedWrite]:
         """Return the writes that explain why the key is absent; record a finding if one is due."""
         case, writes = self._case, self._case.writes[key]
         causes = writes.gone(knowledge.followed, case.now + case.slack, ahead)
@@ -197,7 +207,7 @@ class Reads:
             case.find("denied", node, key, "absent in place of a damaged row")
         return []
 
-    def _overdue(self, node: str, write: Write, ttl: float) -> bool:
+    def _overdue(self, node: str, write: TrackedWrite, ttl: float) -> bool:
         """Return whether the node's clock, the origin's stopwatch or its own has ended the ttl."""
         faults, now, origin = self._faults, self._case.now - self._case.slack, write.asked.node
         end = write.made_by + ttl
@@ -215,13 +225,13 @@ class Reads:
 
     # Writes
 
-    def _asked(self, asked: Asked) -> None:
+    def _asked(self, asked: WriteInvoked) -> None:
         if asked.if_absent:
             self._claims[asked] = self._case.memories[asked.node][asked.key].now
         if asked.batch is not None:
             self._batches[asked.batch].append(self._case.write_of[asked])
 
-    def _answered(self, answer: Answered) -> None:
+    def _answered(self, answer: WriteCompleted) -> None:
         case, node, asked = self._case, answer.node, answer.write
         write, knowledge = case.write_of[asked], self._claims.pop(asked, None)
         if answer.refused is not None:
@@ -275,4 +285,4 @@ class Reads:
             return not seeds
         span = started.at, case.now
         heard = (faults.runs(seed, *span) and not faults.cuts(node, seed, *span) for seed in seeds)
-        return not any(heard) or bool(faults.during("", *span, Kind.LOSS))
+        return not any(heard) or bool(faults.during("", *span, FaultKind.LOSS))

@@ -4,17 +4,17 @@ unheard    reads have shown something else than the watcher knows, for seconds
 twice      the watcher heard the same change again
 """
 
-from gossip.sim.history import Heard, Read, Record, Started, Watching
-from gossip.sim.judge.case import Case
+from gossip.sim.history import Observation, ProcessStarted, Read, Watching, WatchNotified
+from gossip.sim.judge.case import CheckerState
 
 _PROMPTLY = 1.5
 """Seconds by which a watcher may lag behind readers: nodes look for expiries once a second."""
 
 
-class Watchers:
+class WatchChecker:
     """The watcher of each node."""
 
-    def __init__(self, case: Case) -> None:
+    def __init__(self, case: CheckerState) -> None:
         self._case = case
         self._views: dict[str, dict[str, bytes | None]] = {}
         """By node and key: what the watcher takes for the present value."""
@@ -23,17 +23,17 @@ class Watchers:
         self._deletes: dict[tuple[str, str], tuple[int, int]] = {}
         """The number of deletes heard in a row, and the writes that were followed before them."""
 
-    def take(self, record: Record) -> None:
+    def take(self, record: Observation) -> None:
         """Judge this record."""
         node = record.node
         match record:
             case Read() if node in self._views:
                 self._compare(record)
-            case Heard():
+            case WatchNotified():
                 self._hear(record)
             case Watching():
                 self._views[node] = dict(record.values)
-            case Started():
+            case ProcessStarted():
                 self._views.pop(node, None)
                 self._lagging = {k: v for k, v in self._lagging.items() if k[0] != node}
                 self._deletes = {k: v for k, v in self._deletes.items() if k[0] != node}
@@ -55,7 +55,7 @@ class Watchers:
                 )
                 case.find("unheard", node, key, text)
 
-    def _hear(self, heard: Heard) -> None:
+    def _hear(self, heard: WatchNotified) -> None:
         case, node, key = self._case, heard.node, heard.key
         view = self._views[node]
         self._lagging.pop((node, key), None)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from math import inf
 from typing import NamedTuple
 
-from gossip.sim.history import Answered, Asked
+from gossip.sim.history import WriteCompleted, WriteInvoked
 from gossip.sim.judge.faults import Faults
 
 
@@ -29,10 +29,12 @@ class Knowledge(NamedTuple):
         return Knowledge(*(mine & theirs for mine, theirs in zip(self, other, strict=True)))
 
 
-class Write:
+class TrackedWrite:
     """One write with its outcome."""
 
-    def __init__(self, asked: Asked, answer: Answered | None, bit: int, faults: Faults) -> None:
+    def __init__(
+        self, asked: WriteInvoked, answer: WriteCompleted | None, bit: int, faults: Faults
+    ) -> None:
         self.asked = asked
         self.bit = bit
         self.follows = 0
@@ -67,15 +69,15 @@ class Write:
         return max(at, at + ahead - self.slow) >= asked.at + asked.ttl
 
 
-class Writes:
+class KeyWrites:
     """The writes of one key that clients have sent so far."""
 
     def __init__(self) -> None:
-        self.all: list[Write] = []
-        self.by_value: dict[bytes, Write] = {}
+        self.all: list[TrackedWrite] = []
+        self.by_value: dict[bytes, TrackedWrite] = {}
         self._from_the_future = False
 
-    def add(self, write: Write, knowledge: Knowledge, slack: float) -> None:
+    def add(self, write: TrackedWrite, knowledge: Knowledge, slack: float) -> None:
         """Add a write whose node had this knowledge."""
         write.follows = knowledge.known | knowledge.followed
         if not self._from_the_future and not write.slow:
@@ -87,10 +89,10 @@ class Writes:
         if write.asked.value is not None:
             self.by_value[write.asked.value] = write
 
-    def among(self, bits: int) -> Iterator[Write]:
+    def among(self, bits: int) -> Iterator[TrackedWrite]:
         """Yield the writes of this set that were not refused."""
         return (write for write in self.all if write.bit & bits and not write.refused)
 
-    def gone(self, followed: int, at: float, ahead: float) -> list[Write]:
+    def gone(self, followed: int, at: float, ahead: float) -> list[TrackedWrite]:
         """Return the writes outside `followed` that explain an absent key."""
         return [write for write in self.among(~followed) if write.may_be_gone(at, ahead)]

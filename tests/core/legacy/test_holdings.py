@@ -106,7 +106,7 @@ def test_a_node_gets_the_keys_that_it_lacks_once_the_state_is_small_again() -> N
 
 def test_a_node_that_catches_up_sends_no_part_of_a_state_of_unknown_size() -> None:
     subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
-    subject.handle(Started(WALL, standing=NEW))
+    subject.handle(Started(WALL, sync_status=NEW))
     subject.reach(NATIVE, BOOTSTRAP)
     frame = join("a")
     frame["data"]["root"] = root(1_000_000)

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import Effect, Show
+from gossip.core.effects import Effect, NotifyWatchers
 from gossip.core.events import KeyWrite
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, AtVersion
@@ -35,7 +35,9 @@ def written(subject: Subject, *writes: KeyWrite | Entry) -> list[Effect]:
 
 
 def shown(effects: list[Effect]) -> list[tuple[str, bytes | None]]:
-    return [(each.entry.key, each.entry.value) for each in effects if isinstance(each, Show)]
+    return [
+        (each.entry.key, each.entry.value) for each in effects if isinstance(each, NotifyWatchers)
+    ]
 
 
 def test_a_batch_is_one_commit_and_appears_at_once() -> None:

@@ -1,8 +1,8 @@
 """A new node among peers that a simulated cluster does not have: legacy nodes, and a balancer."""
 
-from gossip.core.effects import Effect, StoreStanding
-from gossip.core.events import DialFailed, StandingStored, Started
-from gossip.core.replica.catching_up import PATIENCE
+from gossip.core.effects import Effect, StoreSyncStatus
+from gossip.core.events import DialFailed, Started, SyncStatusStored
+from gossip.core.replica.catching_up import CATCH_UP_TIMEOUT
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.founding import SEARCH
 from gossip.core.replica.standing import NEW
@@ -13,15 +13,15 @@ from tests.support.plain import STATE, alive, answer, counting, fetches, keys, s
 
 def new() -> Subject:
     subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
-    subject.handle(Started(WALL, standing=NEW))
+    subject.handle(Started(WALL, sync_status=NEW))
     return subject
 
 
 def store(subject: Subject, effects: list[Effect]) -> None:
     """Report the standings of these effects as durable."""
     for effect in effects:
-        if isinstance(effect, StoreStanding):
-            subject.handle(StandingStored(effect.standing))
+        if isinstance(effect, StoreSyncStatus):
+            subject.handle(SyncStatusStored(effect.sync_status))
 
 
 def meet(subject: Subject, link: int, node_id: str, said: dict[str, object]) -> None:
@@ -71,7 +71,7 @@ def test_an_unreadable_legacy_node_holds_a_new_node_up_for_a_minute() -> None:
     subject = new()
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     subject.plain(1, "p")
-    for _ in range(0, int(PATIENCE) + 5, 5):
+    for _ in range(0, int(CATCH_UP_TIMEOUT) + 5, 5):
         assert subject.node.catching_up
         if fetches(alive(subject, 5, 3)):
             answer(subject, None)
@@ -107,7 +107,7 @@ def test_a_legacy_node_that_stays_unreadable_does_not_keep_a_new_node_behind() -
     subject.plain(2, "q")
     subject.wait(0.3)
     answer(subject, state(*keys(3), count=3))
-    for _ in range(0, int(PATIENCE) + 15, 5):
+    for _ in range(0, int(CATCH_UP_TIMEOUT) + 15, 5):
         subject.receive(2, counting(1, "q"))
         effects = answer(subject, None, url=STATE.replace("//p.", "//q.")) + alive(subject, 5, 3)
         store(subject, effects)

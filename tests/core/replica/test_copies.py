@@ -19,7 +19,7 @@ from gossip.core.events import (
 from gossip.core.limits import Limits
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, Standing
+from gossip.core.replica.standing import NEW, SyncStatus
 from tests.support.core import Subject, bootstrapped, commits, pushed, replies, sent
 from tests.support.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
 
@@ -246,7 +246,7 @@ def test_a_delete_of_a_key_that_never_was_is_confirmed_like_any_write() -> None:
 def test_a_withheld_key_is_neither_sent_nor_called_copied() -> None:
     subject = Subject(started=False)
     subject.hold(entry("k", 5))
-    subject.handle(Started(WALL, standing=Standing(contact=WALL, withheld=("k",))))
+    subject.handle(Started(WALL, sync_status=SyncStatus(contact=WALL, withheld=("k",))))
     subject.joined(1, "a", capabilities=CURRENT)
     reason, detail = refusal(subject, 2, entry("k", 5))
     assert reason == "copies"
@@ -270,7 +270,7 @@ def test_all_of_a_lone_node_is_one() -> None:
 
 def test_all_is_refused_in_doubt_and_unless_every_member_can_confirm() -> None:
     doubtful = bootstrapped(started=False)
-    doubtful.handle(Started(WALL, standing=NEW))
+    doubtful.handle(Started(WALL, sync_status=NEW))
     mixed, sparse = cluster(1), cluster(1)
     mixed.joined(2, "older")
     sparse.receive(1, rows(row(record("far", capabilities=CURRENT))))

@@ -4,7 +4,7 @@ import tracemalloc
 
 import pytest
 
-from gossip.core.effects import Effect, Show, StoreEntry
+from gossip.core.effects import Effect, NotifyWatchers, StoreEntry
 from gossip.core.events import Started
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, OneOf, Present
@@ -141,8 +141,8 @@ def test_a_damaged_timestamp_does_not_end_an_entry_early() -> None:
 
 def heard(effects: list[Effect]) -> list[bytes | None]:
     """The values that watchers are told."""
-    told = (each for each in effects if not getattr(each, "told", False))
-    return [each.entry.value for each in told if isinstance(each, Show | StoreEntry)]
+    told = (each for each in effects if not getattr(each, "notified", False))
+    return [each.entry.value for each in told if isinstance(each, NotifyWatchers | StoreEntry)]
 
 
 def test_watchers_hear_of_an_expiry_with_the_readers_and_only_once() -> None:

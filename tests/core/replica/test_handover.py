@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import Effect, HandedOver, NoticeKind, StoreStanding
-from gossip.core.events import HandOverRequested, StandingStored
+from gossip.core.effects import Effect, HandedOver, NoticeKind, StoreSyncStatus
+from gossip.core.events import HandOverRequested, SyncStatusStored
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.handover import WITHIN
 from tests.support.core import Subject, kinds, notices, sent
@@ -99,9 +99,9 @@ def test_peers_that_stop_too_cause_a_warning_only_if_one_breaks_off(in_order: bo
 # The peer that stays
 
 
-def flushes(effects: Iterable[Effect]) -> list[StandingStored]:
+def flushes(effects: Iterable[Effect]) -> list[SyncStatusStored]:
     """The answers that a working store would give."""
-    return [StandingStored(it.standing) for it in effects if isinstance(it, StoreStanding)]
+    return [SyncStatusStored(it.sync_status) for it in effects if isinstance(it, StoreSyncStatus)]
 
 
 def confirmations(effects: list[Effect], link: int = 1) -> list[Frame]:

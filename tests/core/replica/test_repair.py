@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from gossip.core.effects import More
+from gossip.core.effects import ScheduleResume
 from gossip.core.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MOST_AHEAD, Entry
@@ -243,7 +243,7 @@ def test_a_page_of_the_usual_length_leaves_no_work() -> None:
     frame = to_json(page("a", *ENTRIES, next=LAST))
     effects = subject.step(FrameReceived(LinkId(1), frame))
     assert requests(effects) == [LAST]
-    assert More() not in effects
+    assert ScheduleResume() not in effects
 
 
 def test_a_page_that_does_not_advance_ends_the_pull() -> None:

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from gossip.core.effects import Effect, ForgetEntry, More
+from gossip.core.effects import Effect, ForgetEntry, ScheduleResume
 from gossip.core.events import Resumed, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
@@ -161,7 +161,7 @@ def test_a_key_written_while_its_tombstone_is_being_dropped_stays() -> None:
     timer = subject.timers.pop("tick")
     effects = subject.step(TimerFired("tick", timer.generation))
     kept = None
-    while any(isinstance(effect, More) for effect in effects):
+    while any(isinstance(effect, ScheduleResume) for effect in effects):
         effects = subject.step(Resumed())
         if kept is None and dropped(effects):
             kept = held(subject)[0]

@@ -14,10 +14,10 @@ from gossip.core.wire.fields import pack
 from gossip.core.wire.messages import (
     Body,
     Entries,
+    EntryPage,
+    Envelope,
     Heartbeat,
     Join,
-    Message,
-    Page,
     PageRequest,
     PeerList,
     Ping,
@@ -44,7 +44,7 @@ from tests.support.frames import (
 LIMITS = Limits()
 
 
-def read(frame: Frame) -> Message:
+def read(frame: Frame) -> Envelope:
     return decode(msgspec.json.encode(frame), LIMITS)
 
 
@@ -116,7 +116,7 @@ def test_a_frame_with_a_bad_timestamp_is_still_accepted() -> None:
 
 def test_the_last_of_duplicate_fields_counts() -> None:
     data = b'{"type":"join","from":"a","data":{},"messageId":"m","type":"heartbeat","from":"b"}'
-    assert decode(data, LIMITS) == Message("b", "m", None, Heartbeat(None))
+    assert decode(data, LIMITS) == Envelope("b", "m", None, Heartbeat(None))
 
 
 @pytest.mark.parametrize(
@@ -265,7 +265,7 @@ def test_each_exchange_decodes_to_its_type() -> None:
     )
     assert body(exchange("a", "sketch-req")) == SketchRequest()
     assert body(exchange("a", "page-req", ranges="AwA=")) == PageRequest(b"\x03\x00")
-    assert body(exchange("a", "page", entries=[{"a": 1}, 5], next="AAAAAAAAAB8=")) == Page(
+    assert body(exchange("a", "page", entries=[{"a": 1}, 5], next="AAAAAAAAAB8=")) == EntryPage(
         (Raw(b'{"a":1}'), Raw(b"5")), pack([31])
     )
     assert body(exchange("a", "ping", target="b")) == Ping("b")

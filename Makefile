@@ -31,7 +31,7 @@ run: venv-runtime ## Run a node here; PORT, GOSSIP_BOOTSTRAP_PEERS and others fr
 	@exec $(BIN)/python manage.py rungossip
 
 cluster: venv-cluster ## Run three nodes here, one of them in several processes; PORT is their first
-	@exec $(BIN)/python -m gossipnode.cluster
+	@exec $(BIN)/python -m devtools.demo_cluster
 
 # More than a small machine has cores, for tests wait as well; a file stays together, for its
 # cluster's sake.

@@ -36,9 +36,9 @@ def embed(application: "A") -> "A":
     if wsgi.is_wsgi(application):
         return wsgi.embed(application)  # type: ignore[arg-type, return-value]
 
-    from gossip.host import guest
+    from gossip.host import embedded
 
-    return guest.embed(application)  # type: ignore[arg-type, return-value]
+    return embedded.embed(application)  # type: ignore[arg-type, return-value]
 
 
 def start_signals(**_: object) -> None:

@@ -5,11 +5,11 @@ from typing import Any
 from django.apps import AppConfig
 from django.conf import settings
 
-import gossip.host.tested  # listens for settings that tests override
+import gossip.host.django_project  # listens for settings that tests override
 import gossip.utils.integrity  # noqa: F401
 from gossip import checks
-from gossip.host import site
-from gossip.runtime import serving
+from gossip.host import django_project
+from gossip.runtime import registry
 
 
 class GossipConfig(AppConfig):
@@ -21,17 +21,17 @@ class GossipConfig(AppConfig):
     def __init__(self, app_name: str, app_module: Any) -> None:
         super().__init__(app_name, app_module)
         # Here, before any app loads its models, which may ask for the databases.
-        site.configure(settings)
+        django_project.configure(settings)
 
     def ready(self) -> None:
         checks.register_all()
-        serving.set_fallback(_node_beside)
+        registry.set_fallback(_node_beside)
         if settings.GOSSIP.embedded:
-            site.register()
+            django_project.register()
 
 
-def _node_beside() -> serving.NodeHandle | None:
+def _node_beside() -> registry.NodeHandle | None:
     # Imported here, because most commands never need it.
-    from gossip.host.client import connect_to_running
+    from gossip.host.workers.connect import connect_to_running
 
     return connect_to_running()

@@ -6,7 +6,7 @@ from typing import Final
 from channels.generic.websocket import AsyncWebsocketConsumer
 from django.conf import settings
 
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.runtime.ports import Hub, OpenLink
 from gossip.runtime.websocket import shortened
 from gossip.utils.asgi import Receive, Scope, Send
@@ -131,7 +131,7 @@ def _origin_is_allowed(scope: Scope) -> bool:
 
 
 def _hub() -> Hub | None:
-    running = None if settings.GOSSIP.offline else serving.running()
+    running = None if settings.GOSSIP.offline else registry.running()
     # A thread of this process may have found a node in another one. It takes no links of our loop.
     if running is None or running.port.loop is not asyncio.get_running_loop():
         return None

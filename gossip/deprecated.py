@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
-from gossip.runtime.histogram import Distribution
+from gossip.runtime.instruments import Distribution
 
 MOVED: Final = {
     "gossip.runtime.server_flow": ("gossip.host.uvicorn_server", ["STALLED"]),

@@ -1,5 +1,5 @@
 """The place from which programs import `attached`."""
 
-from gossip.host.client import attached
+from gossip.host.workers.connect import attached
 
 __all__ = ["attached"]

@@ -23,7 +23,7 @@ from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
-from gossip.services.listening import skip_expired
+from gossip.services.messages import skip_expired
 
 entry_changed: Final = Signal()
 """A key was set or deleted, on this node or another. Arguments: `key`; `entry`, its entry now,

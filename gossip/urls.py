@@ -10,7 +10,7 @@ from django.urls import include, path
 
 from gossip.api.urls import unnamed_path
 from gossip.api.urls import urlpatterns as of_the_api
-from gossip.api.views.operation import AliveView
+from gossip.api.views.monitoring import AliveView
 
 urlpatterns = [
     # Not by `include`, which would cost each request a second look-up.
@@ -23,6 +23,6 @@ if not settings.GOSSIP.embedded:
     # Likewise `/v1/`.
     urlpatterns.append(path("", include("gossip.consul.urls")))
 
-handler400 = "gossip.api.errors.bad_request"
-handler404 = "gossip.api.errors.not_found"
-handler500 = "gossip.api.errors.server_error"
+handler400 = "gossip.api.exceptions.bad_request"
+handler404 = "gossip.api.exceptions.not_found"
+handler500 = "gossip.api.exceptions.server_error"

@@ -13,8 +13,7 @@ from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler, ASGIRequest
 
 from gossip.api.uploads import Upload, UploadBudget
-from gossip.host.lazy import Lazy
-from gossip.host.local import is_refused_as_remote
+from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.loopback import is_loopback_address
 

@@ -92,7 +92,7 @@ CSRF_COOKIE_NAME = f"gossip_csrf_{_PUBLIC_PORT}"
 CSRF_COOKIE_PATH = SESSION_COOKIE_PATH
 CSRF_COOKIE_HTTPONLY = True
 CSRF_TRUSTED_ORIGINS = [GOSSIP.public_origin]
-CSRF_FAILURE_VIEW = "gossip.admin.refusals.form_refused"
+CSRF_FAILURE_VIEW = "gossip.admin.auth.form_refused"
 # Behind a proxy with TLS, browsers must not send the cookies without TLS.
 SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = GOSSIP.public_url.startswith("https:")
 MESSAGE_STORAGE = "django.contrib.messages.storage.cookie.CookieStorage"

@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, settings
 from pytest_django import DjangoDbBlocker
 from redis.asyncio import Redis
 
-from gossip.stores.redis_client import open_redis
+from gossip.host.workers.redis_client import open_redis
 from tests.support import system
 from tests.support.postgres import Postgres, postgres
 from tests.support.process import NodeProcess

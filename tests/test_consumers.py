@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 
 from gossip.consumers import GossipConsumer, came_by_tls, remote_is_loopback
 from gossip.routing import websocket_application, websocket_urlpatterns
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from tests.support.hub import Listening
 
@@ -37,9 +37,9 @@ async def hub() -> AsyncIterator[Listening]:
     """The hub of the node of this process."""
     port = SimpleNamespace(loop=asyncio.get_running_loop())
     node: Any = SimpleNamespace(hub=Listening(), port=port)
-    serving.register(node)
+    registry.register(node)
     yield node.hub
-    serving.unregister(node)
+    registry.unregister(node)
 
 
 async def connected(application: Application | None = None, **scope: Any) -> WebsocketCommunicator:

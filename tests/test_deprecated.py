@@ -10,7 +10,7 @@ from django.urls import get_resolver
 from gossip import services
 from gossip.core.members.record import NATIVE, PeerRecord
 from gossip.deprecated import MOVED
-from gossip.runtime.histogram import Histogram
+from gossip.runtime.instruments import Histogram
 from tests.support.process import ROOT, clean_environment
 
 RECORD = PeerRecord(node_id="a", gossip_endpoint="ws://a/ws", incarnation=7, started=5)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from gossip import services, signals
-from gossip.runtime import listeners, serving, watch
+from gossip.runtime import listeners, registry, watch
 from gossip.signals import (
     entry_changed,
     member_changed,
@@ -79,9 +79,9 @@ async def newcomer() -> AsyncIterator[FakePort]:
     """The port of a node that is catching up."""
     node = FakeNode(FakePort())
     node.port.fall_behind()
-    serving.register(node)
+    registry.register(node)
     yield node.port
-    serving.unregister(node)
+    registry.unregister(node)
 
 
 async def test_receivers_hear_once_of_what_a_new_node_fetched_and_whom_it_met(
@@ -108,12 +108,12 @@ async def test_receivers_hear_of_all_that_is_there_if_the_first_watch_failed(
     node.port.hold(services.Entry("earlier", 1, b"1"))
     sending = asyncio.create_task(send_changes(failed.set))
     await failed.wait()
-    serving.register(node)
+    registry.register(node)
     try:
         await until(lambda: told == [("b", "peer_joined"), ("earlier", 1)])
     finally:
         sending.cancel()
-        serving.unregister(node)
+        registry.unregister(node)
 
 
 @pytest.mark.usefixtures("node")

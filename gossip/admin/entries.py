@@ -20,16 +20,16 @@ from django.urls import reverse
 from django.utils.html import format_html
 
 from gossip import services
-from gossip.admin import filters, search
+from gossip.admin import changelist
+from gossip.admin.changelist import MAX_ROWS, IndexedChangeList, LargeTableAdmin, alias
 from gossip.admin.entry_form import EntryForm
-from gossip.admin.paging import MAX_ROWS, IndexedChangeList, LargeTableAdmin, alias
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment, preview, short_id
 from gossip.models import EntryRow
-from gossip.stores.checking import RowDamaged, entry_from_row
 from gossip.stores.damage import damaged_keys
-from gossip.stores.scanning import select_keys
+from gossip.stores.integrity import RowDamaged, entry_from_row
+from gossip.stores.row_scan import select_keys
 from gossip.utils.escaping import in_line, in_text, literal, visible
 
 __all__ = ["EntryAdmin", "EntryRow"]
@@ -38,7 +38,7 @@ PREVIEW: Final = 80
 """Characters of a value that a list shows."""
 SHOWN: Final = 100
 """Characters of a key that a list shows; a key may have 512 bytes."""
-_BY_COLUMNS: Final = (filters.StateFilter, filters.WrittenFilter, filters.WriterFilter)
+_BY_COLUMNS: Final = (changelist.StateFilter, changelist.WrittenFilter, changelist.WriterFilter)
 
 
 # It has the name of Django's own action, which would delete rows, and so replaces it.
@@ -89,12 +89,12 @@ class EntryList(IndexedChangeList):
     def get_results(self, request: HttpRequest) -> None:
         """Find the keys once, so that counting and paging read no others."""
         try:
-            prefixes = search.case_variants(literal(self.query))
-        except search.TooManyCaseVariants:
+            prefixes = changelist.case_variants(literal(self.query))
+        except changelist.TooManyCaseVariants:
             messages.warning(request, "Keys have too many spellings of this, so case counts.")
             prefixes = [literal(self.query)]
         chosen = request.GET.keys() & {each.parameter_name for each in _BY_COLUMNS}
-        keys = search.first_keys(
+        keys = changelist.first_keys(
             self.queryset if chosen else None,
             prefixes,
             literal(request.GET.get("key__gt", "")),
@@ -110,7 +110,7 @@ class EntryAdmin(LargeTableAdmin):
 
     form = EntryForm
     list_per_page = 100
-    list_filter = (filters.AfterKeyFilter, *_BY_COLUMNS)
+    list_filter = (changelist.AfterKeyFilter, *_BY_COLUMNS)
     lookups = tuple(each.parameter_name for each in list_filter)
     list_display = ("shown_key", "preview", "listed_version", "listed_time", "listed_end", "writer")
     list_display_links = ("shown_key",)
@@ -176,7 +176,7 @@ class EntryAdmin(LargeTableAdmin):
         entry = _listed(row)
         if entry is None or entry.value is None:
             return format_html("<em>{}</em>", "damaged" if entry is None else "deleted")
-        if not entry.lasts(filters.now()):
+        if not entry.lasts(changelist.now()):
             return format_html("<em>{}</em>", "expired")
         return preview(entry.value, PREVIEW)
 

@@ -16,8 +16,7 @@ from gossip.core.errors import (
     WriteUnanswered,
     WriteUnconfirmed,
 )
-from gossip.core.replica.losses import Loss, losses
-from gossip.core.replica.values import normalise
+from gossip.core.replica.canonical_json import Loss, losses, normalise
 from gossip.models import EntryRow
 from gossip.utils.escaping import in_line, in_text, literal
 
@@ -84,7 +83,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         given: dict[str, Any] = super().clean() or {}
         if self.errors:
             return given
-        # The row of an existing entry has an alias: see `gossip.admin.paging`.
+        # The row of an existing entry has an alias: see `gossip.admin.changelist`.
         key = given.get("key") or literal(self.instance.key)
         try:
             self._write(key, given["value"], given["seen"])

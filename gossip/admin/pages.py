@@ -20,9 +20,9 @@ from django.urls import URLPattern, path, reverse
 from gossip import services
 from gossip.core.errors import GossipError
 from gossip.core.stats import MemberView
-from gossip.dashboard import chronicle
+from gossip.dashboard import summaries
 from gossip.dashboard.rows import display_name, member_row, shown_tags, tag_texts
-from gossip.dashboard.words import REFUSED
+from gossip.dashboard.texts import REFUSED
 from gossip.utils.escaping import literal
 
 PER_PAGE: Final = 100
@@ -37,7 +37,7 @@ _STATUSES: Final[dict[str, Callable[[MemberView], bool]]] = {
     "lost": lambda view: view.status == "lost",
     "inactive": lambda view: view.status == "inactive",
 }
-_KINDS: Final[dict[str, Callable[[chronicle.HistoryLine], bool]]] = {
+_KINDS: Final[dict[str, Callable[[summaries.HistoryLine], bool]]] = {
     "trouble": lambda line: line.trouble
 }
 
@@ -131,7 +131,7 @@ def history(request: HttpRequest, site: AdminSite) -> HttpResponse:
     """List what happened to the node in the last days."""
 
     def context() -> dict[str, Any]:
-        lines = [chronicle.line(record) for record in services.history()]
+        lines = [summaries.line(record) for record in services.history()]
         found = _found(request, lines, lambda line: (line.text, line.detail, line.clock), _KINDS)
         return {**found, "embedded": settings.GOSSIP.embedded}
 

@@ -9,7 +9,7 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, URLResolver
 
 from gossip.admin import pages
-from gossip.admin.logins import BY_PROXY, FailedLogins
+from gossip.admin.auth import BY_PROXY, FailedLogins
 from gossip.utils.log import get_logger
 
 _log = get_logger()

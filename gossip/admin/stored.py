@@ -7,9 +7,9 @@ from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern
 
-from gossip.admin import filters
+from gossip.admin import changelist
+from gossip.admin.changelist import MAX_ROWS, LargeTableAdmin
 from gossip.admin.pages import FORGET, HISTORY, MEMBERS, REFUSED_INPUT, AdminPage, contains
-from gossip.admin.paging import MAX_ROWS, LargeTableAdmin
 from gossip.admin.site import NodeAdminSite
 from gossip.dashboard.rows import moment
 from gossip.models import NodeRow, PeerRow
@@ -56,7 +56,7 @@ class PeerAdmin(_ReadOnly):
         *("node_id", "public_key", "gossip_endpoint", "api_endpoint", "region", "capabilities"),
         *("version", "incarnation", "seen", "row"),
     )
-    list_filter = (filters.LastSeenFilter, "region")
+    list_filter = (changelist.LastSeenFilter, "region")
     lookups = ("seen", "region")
     search_fields = ("node_id", "gossip_endpoint", "region")
     ordering = ("node_id",)

@@ -8,7 +8,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.api import conditions, parsers, turns
+from gossip.api import parsers, throttling
 from gossip.services import LIMITS, EntryFault
 
 MAX_BATCH: Final = LIMITS.batch_bytes
@@ -44,9 +44,9 @@ _decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 async def read(request: HttpRequest) -> BatchBody:
     """Return the body, once it has its turn. Raises DRF's exceptions, and `WriteRefused`."""
-    conditions.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
+    parsers.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
     text = parsers.body(request, MAX_BATCH)
-    await turns.throttle(len(text), services.WriteRefused)
+    await throttling.throttle(len(text), services.WriteRefused)
     batch = parsers.decoded(text, _decode_batch, BatchBody)
     if (batch.writes is None) == (batch.entries is None):
         raise ParseError("Invalid request body: expected either `writes` or `entries`")
@@ -58,7 +58,7 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
     for index, text in enumerate(texts):
         try:
             wanted = _decode_write(text)
-            only_if = conditions.at_version(wanted.if_version)
+            only_if = parsers.at_version(wanted.if_version)
         except (*_MALFORMED, ParseError) as error:
             problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
             raise EntryFault("batch", problem, _key(text)) from None

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from gossip import services
-from gossip.api import scopes
+from gossip.api import permissions
 from gossip.api.responses import PIECE, iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.services import Change, ChangeKind, Entry, Watch
@@ -81,12 +81,12 @@ async def stream(
         lists = current and not watch.resumed
         yield await _opening(watch, after, lists=lists)
         try:
-            with scopes.while_valid(rights, watch):
+            with permissions.while_valid(rights, watch):
                 if lists:
                     async for piece in _listing(watch, rights):
                         yield piece
                 while True:
-                    changes = await scopes.batch(rights, "read", watch, now() + heartbeat)
+                    changes = await permissions.batch(rights, "read", watch, now() + heartbeat)
                     if not changes:
                         yield comment(beats=beats)
                     elif len(changes) == 1 and len(text := _texts.of(changes[0])) <= PIECE:
@@ -178,11 +178,11 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
     prefix, key = watch.interest.prefix, watch.interest.key
     await watch.wait_for_turn()
     if key is None:
-        async for page in scopes.slices(rights, prefix=prefix, after=after):
+        async for page in permissions.slices(rights, prefix=prefix, after=after):
             yield page
     elif key.startswith(prefix):
         # Not a read of the key, which would show a withheld one.
-        async for page in scopes.slices(rights, prefix=key, after=after, limit=1):
+        async for page in permissions.slices(rights, prefix=key, after=after, limit=1):
             if page[0].key == key:
                 yield page
 

@@ -38,7 +38,7 @@ MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 """Outermost first."""
 
 BODIES: Final = 32 * 1_048_576
-"""Bytes of all bodies under way: more batches than get their turn in time (`gossip.api.turns`)."""
+"""Bytes of all bodies under way: more batches than get their turn in time (`gossip.api.throttling`)."""
 PATHS: Final = 64
 """Recent paths whose routes are remembered."""
 _KEYS: Final = "/gossip/data/"

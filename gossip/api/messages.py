@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import ParseError
 
 from gossip import services
-from gossip.api import conditions, events, parsers, scopes, turns
+from gossip.api import events, parsers, permissions, throttling
 from gossip.api.batches import MAX_BATCH
 from gossip.api.responses import iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
@@ -53,13 +53,13 @@ class SendBody(NamedTuple):
 
 async def read(request: HttpRequest) -> SendBody:
     """Return the body. Raises DRF's exceptions, and `SendRefused`."""
-    conditions.refuse(request, "A message takes no condition")
+    parsers.refuse(request, "A message takes no condition")
     for name in _Single.__struct_fields__:
         # An ignored `?to=` would send the message to all.
         if name in request.GET:
             raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
     text = parsers.body(request, MAX_BATCH)
-    await turns.throttle(len(text), services.SendRefused)
+    await throttling.throttle(len(text), services.SendRefused)
     if parsers.decoded(text, _decode_form).messages:
         several = parsers.decoded(text, _decode_several, _Several, _Message)
         return SendBody(list(map(_outgoing, several.messages)))
@@ -77,8 +77,8 @@ async def stream(
         now = time.time_ns() // 1_000_000
         hello = {"nodeId": node.me.node_id, "startedAt": iso(node.started), "now": now}
         yield events.event("hello", hello)
-        with scopes.while_valid(rights, listener):
-            heard = partial(scopes.batch, rights, "listen", listener)
+        with permissions.while_valid(rights, listener):
+            heard = partial(permissions.batch, rights, "listen", listener)
             async for text in _events(heard, "message", heartbeat, beats):
                 yield text
 
@@ -90,7 +90,7 @@ async def replies(
     async with services.aask(query.topic, query.value, to=query.to, wait=wait) as listener:
         # Some servers and proxies send the status only with the first bytes of the body.
         yield events.comment()
-        with scopes.while_valid(rights, listener):
+        with permissions.while_valid(rights, listener):
             async for text in _events(listener.batch, "reply", heartbeat, beats):
                 yield text
 

@@ -2,21 +2,28 @@
 
 These are functions, and no DRF parsers: `request.data` takes a body in chunks for an empty one, and
 a value must stay the text that was sent. They raise DRF's exceptions or `EntryFault`.
+
+Reads the form that legacy nodes take for `POST /gossip/data`: `curl -d 'key=a&value=1'`.
+
+A page of any site can make a browser post a form, but never with a bearer token. So a form needs
+one, also on loopback, where JSON needs none.
 """
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Any, TypeAlias, TypeVar
-from urllib.parse import quote, unquote_to_bytes
+from typing import Any, Final, TypeAlias, TypeVar
+from urllib.parse import parse_qsl, quote, unquote_to_bytes
 
 import msgspec
+from django.conf import settings
 from django.http import HttpRequest
 from rest_framework.exceptions import ParseError, UnsupportedMediaType
 
 from gossip.api.exceptions import BodyTooLarge, CompressedBody
-from gossip.core.replica.values import depth_exceeds
+from gossip.core.replica.canonical_json import depth_exceeds
+from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.spelling import suggestion
-from gossip.services import LIMITS
+from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simple
 from gossip.utils.texts import Undecodable, utf8
 
 ENVELOPE = 4_096
@@ -182,3 +189,122 @@ def _end_of(count: int, raw: bytes) -> int:
     for _, unit in zip(range(count), _unit(raw), strict=False):
         position = unit.end()
     return position
+
+
+HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
+
+_our_tags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
+
+
+def refuse(request: HttpRequest, why: str) -> None:
+    """Raise `ParseError` if a header has a condition, which this request would ignore."""
+    if any(name in request.headers for name in HEADERS):
+        raise ParseError(why)
+
+
+def condition(
+    request: HttpRequest, if_version: float | msgspec.UnsetType = msgspec.UNSET
+) -> All | None:
+    """Return the conditions of a write: `ifVersion`, `If-Match` and `If-None-Match: *`.
+
+    Unsupported ones are refused: to ignore them could overwrite what the client protects.
+    """
+    headers = request.headers
+    if "If-Unmodified-Since" in headers:
+        raise ParseError("`If-Unmodified-Since` is not supported for writes: use `If-Match`")
+    parts: list[Simple] = []
+    if (version := at_version(if_version)) is not None:
+        parts.append(version)
+    if "If-Match" in headers:
+        parts.append(_matching(headers["If-Match"]))
+    if "If-None-Match" in headers:
+        if headers["If-None-Match"].strip() != "*":
+            raise ParseError("`If-None-Match` of a write can only be `*`")
+        parts.append(Absent())
+    return All(tuple(parts)) if parts else None
+
+
+def at_version(number: float | msgspec.UnsetType) -> Simple | None:
+    """Return the condition of an `ifVersion`, if there is one."""
+    if isinstance(number, msgspec.UnsetType):
+        return None
+    # 5.0 is accepted: for JavaScript it is the same as 5.
+    if not 0 <= number <= MAX_VERSION or number != int(number):
+        raise ParseError(f"`ifVersion` must be an integer from 0 to {MAX_VERSION}")
+    return AtVersion(int(number)) if number else Absent()
+
+
+def _matching(header: str) -> Simple:
+    # Tags that are not ours never match.
+    return Present() if header.strip() == "*" else OneOf(tags(header))
+
+
+def tags(header: str) -> frozenset[str]:
+    """Return our tags in `If-Match` or `If-None-Match`, without quotes.
+
+    A proxy that compresses an answer marks its tag: nginx as weak (`W/"…"`), Apache and Caddy with
+    `-gzip` at its end. `If-Match` has to ignore weak tags (RFC 9110, 13.1.1), because the content
+    may differ. Our tags name a version of the value, not the bytes of an answer, so they are valid
+    with these marks as well.
+    """
+    return frozenset(_our_tags(header))
+
+
+MEDIA_TYPE: Final = "application/x-www-form-urlencoded"
+_CHARSETS: Final = ("utf-8", "iso-8859-1")
+_FIELDS: Final = frozenset(WriteBody.__struct_encode_fields__)
+
+
+def is_form(request: HttpRequest) -> bool:
+    """Whether the request declares its body as a form."""
+    return media_type(request) == MEDIA_TYPE
+
+
+def form_write(request: HttpRequest) -> WriteBody:
+    """Return the write, whose value is a text. Raises DRF's exceptions."""
+    body = raw_body(request)
+    if body.lstrip().startswith(b"{"):
+        # curl declares every body as a form unless it is told otherwise.
+        raise UnsupportedMediaType(MEDIA_TYPE, NOT_JSON)
+    # With tokens, the guard has let only a bearer token through.
+    if not settings.GOSSIP.has_tokens:
+        why = f"{NOT_JSON}; a form needs a bearer token of GOSSIP_API_TOKENS"
+        raise UnsupportedMediaType(MEDIA_TYPE, why)
+    fields = _fields(body, (request.content_params or {}).get("charset", "utf-8").lower())
+    for name in ("key", "value"):
+        if name not in fields:
+            raise ParseError(f"Invalid form: the field `{name}` is missing")
+    return WriteBody(
+        key=fields["key"],
+        value=msgspec.Raw(msgspec.json.encode(fields["value"])),
+        ttl=number(fields, "ttl"),
+        if_version=number(fields, "ifVersion"),
+        copies=copies(fields),
+    )
+
+
+def _fields(body: bytes, charset: str) -> dict[str, str]:
+    if charset not in _CHARSETS:
+        raise UnsupportedMediaType(MEDIA_TYPE, f"A form must be in {' or '.join(_CHARSETS)}")
+    # Legacy nodes make a list of a repeated field, and an object of `value[name]`.
+    unexpected = ParseError(
+        "Invalid form: expected `key` and `value`, and optionally `ttl`, `ifVersion` and `copies`,"
+        " each once. For a list or an object, send JSON"
+    )
+    try:
+        pairs = parse_qsl(
+            body.decode(charset),
+            keep_blank_values=True,
+            encoding=charset,
+            errors="strict",
+            # A final `&` counts as a field.
+            max_num_fields=len(_FIELDS) + 1,
+        )
+    except UnicodeDecodeError:
+        raise ParseError(f"Invalid form: it is not in {charset}") from None
+    except ValueError:
+        raise unexpected from None
+    fields = dict(pairs)
+    if len(fields) < len(pairs) or fields.keys() - _FIELDS:
+        raise unexpected
+    return fields

@@ -13,26 +13,29 @@ meant for the programs of the cluster.
 Everybody may read everything, unless `GOSSIP_READ_ACCESS=token`.
 """
 
+import asyncio
 import base64
 import binascii
 import hmac
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import AbstractContextManager
 from enum import StrEnum, auto
 from functools import wraps
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypeVar
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
+from gossip import services
 from gossip.api.exceptions import RETRY_AFTER, OutOfScope
 from gossip.api.middleware import NOT_LOCAL, is_allowed_host, is_local
 from gossip.api.responses import empty, failure
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
-from gossip.services import LIMITS
+from gossip.services import LIMITS, Change, Entry, Gap, Message, Subscription, WatchEnded
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 CHALLENGE = 'Bearer realm="gossip"'
@@ -304,3 +307,48 @@ def _is_one_of(given: bytes, tokens: frozenset[str]) -> bool:
     # Compare with all tokens, so that the time reveals nothing.
     equal = [hmac.compare_digest(given, token.encode()) for token in tokens]
     return any(equal)
+
+
+T = TypeVar("T", bound=Change | Message | Gap)
+
+REVOKED: Final = "the token was removed, or its rights have changed"
+
+
+def slices(rights: Rights, *, prefix: str = "", **options: Any) -> AsyncIterator[list[Entry]]:
+    """`services.aslices` of the keys that the client may read. `limit` counts only those."""
+    if rights.scope is None:
+        return services.aslices(prefix=prefix, **options)
+    return _within(rights, prefix, **options)
+
+
+async def batch(
+    rights: Rights, right: Right, subscription: Subscription[T], deadline: float | None = None
+) -> list[T]:
+    """`Subscription.batch` of the changes or messages that the client has this right for."""
+    while True:
+        items = await subscription.batch(deadline)
+        if rights.scope is not None:
+            items = [item for item in items if item.key is None or rights.allows(right, item.key)]
+        if items or (deadline is not None and deadline <= asyncio.get_running_loop().time()):
+            return items
+        # If a batch never has to wait, no other task would run.
+        await asyncio.sleep(0)
+
+
+def while_valid(rights: Rights, subscription: Subscription[Any]) -> AbstractContextManager[None]:
+    """End the subscription if its token is revoked during the block."""
+    return rights.on_revoke(lambda: subscription.end(WatchEnded("refused", REVOKED)))
+
+
+async def _within(
+    rights: Rights, prefix: str, limit: int | None = None, **options: Any
+) -> AsyncIterator[list[Entry]]:
+    for each in rights.within("read", prefix):
+        async for step in services.aslices(prefix=each, limit=limit, **options):
+            if rights.revoked.is_set():
+                raise services.Unavailable(REVOKED)
+            if limit is not None:
+                limit -= len(step)
+            yield step
+        if limit == 0:
+            return

@@ -5,12 +5,25 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import chain, repeat
 from typing import Any, Generic, Self, TypeVar
+from urllib.parse import urlsplit
 
 import msgspec
+from django.conf import settings
 from django.http import HttpResponse, StreamingHttpResponse
+from rest_framework.negotiation import BaseContentNegotiation
+from rest_framework.renderers import BaseRenderer
+from rest_framework.request import Request
 
 from gossip.core.replica.entries import Entry
 from gossip.services import Written
+
+
+def own_sources() -> str:
+    """Return the sources of such a policy: this server, and the server of the static files."""
+    files = urlsplit(settings.STATIC_URL or "")
+    scheme = files.scheme and f"{files.scheme}://"
+    return f"'self' {scheme}{files.netloc}".rstrip()
+
 
 CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
@@ -162,3 +175,32 @@ async def _chunks(steps: AsyncIterator[Iterable[bytes]]) -> AsyncIterator[bytes]
             # If sending never has to wait, no other task would run.
             await asyncio.sleep(0)
     yield rest
+
+
+class JSONRenderer(BaseRenderer):
+    """Unlike DRF's own, it reads no settings, and it takes JSON text as `msgspec.Raw`."""
+
+    media_type = CONTENT_TYPE
+    format = "json"
+    charset = None
+
+    def render(
+        self,
+        data: Any,
+        accepted_media_type: str | None = None,  # noqa: ARG002  (DRF's signature)
+        renderer_context: Mapping[str, Any] | None = None,  # noqa: ARG002
+    ) -> bytes:
+        return msgspec.json.encode(data)
+
+
+class FirstRenderer(BaseContentNegotiation):
+    """Ignores `Accept` and `?format=`."""
+
+    def select_renderer(
+        self,
+        request: Request,  # noqa: ARG002  (DRF's signature)
+        renderers: Iterable[BaseRenderer],
+        format_suffix: str | None = None,  # noqa: ARG002
+    ) -> tuple[BaseRenderer, str]:
+        first, *_ = renderers
+        return first, first.media_type

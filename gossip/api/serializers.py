@@ -6,29 +6,78 @@ Each view keeps one instance of its serializers, and calls only methods that sto
 instance copies all its fields, which costs more than the rest of a request.
 """
 
-# ruff: noqa: N815  (the fields have the names of the JSON)
-
+import re
 from collections.abc import Callable
 from functools import cached_property
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, TypeVar, get_args
 
+import msgspec
 from rest_framework import serializers
 from rest_framework.request import Request
 
 from gossip.api.events import HEARTBEAT
-from gossip.api.fields import (
-    CountField,
-    FlagParameter,
-    PositiveParameter,
-    RawObjectField,
-    TextParameter,
-    TimeField,
-)
+from gossip.api.responses import iso
 from gossip.core.links import Encryption
 from gossip.core.members.member import Status
 from gossip.core.stats import MemberView, Overview
 from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
+
+DIGITS: Final = 18
+
+
+class TimeField(serializers.DateTimeField):
+    """Renders milliseconds since 1970 as ISO 8601 in UTC; 0 means never, and becomes null."""
+
+    def to_representation(self, value: Any) -> Any:
+        return iso(value)
+
+
+class CountField(serializers.IntegerField):
+    """A number of things."""
+
+    def __init__(self, **kwargs: Any) -> None:
+        super().__init__(min_value=0, **kwargs)
+
+
+class RawObjectField(serializers.DictField):
+    """Renders the JSON text of an object without parsing it."""
+
+    def to_representation(self, value: Any) -> Any:
+        return msgspec.Raw(value)
+
+
+class TextParameter(serializers.CharField):
+    """Any text, exactly as it was sent: a key may begin with a space."""
+
+    def __init__(self, default: str | None = "", **kwargs: Any) -> None:
+        super().__init__(default=default, allow_blank=True, trim_whitespace=False, **kwargs)
+        # DRF refuses null characters.
+        self.validators = []
+
+
+class FlagParameter(serializers.BooleanField):
+    """An option that is off unless the query turns it on."""
+
+    def __init__(self, **kwargs: Any) -> None:
+        messages = {"invalid": "must be true or false"}
+        super().__init__(default=False, error_messages=messages, **kwargs)
+
+
+class PositiveParameter(serializers.IntegerField):
+    """A positive integer in plain digits. DRF's own field also takes `1.0`, `+1` and `1_0`."""
+
+    def __init__(self, **kwargs: Any) -> None:
+        super().__init__(min_value=1, max_value=10**DIGITS - 1, required=False, **kwargs)
+
+    def to_internal_value(self, data: Any) -> int:
+        if not re.fullmatch(f"[0-9]{{1,{DIGITS}}}", data) or int(data) == 0:
+            raise serializers.ValidationError("must be a positive integer")
+        return int(data)
+
+
+# ruff: noqa: N815  (the fields have the names of the JSON)
+
 
 PAGE: Final = 100
 """Records of an answer to `GET /gossip/history`, if the request has no limit."""

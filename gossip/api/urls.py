@@ -5,35 +5,35 @@ from typing import Final
 from django.urls import URLPattern, re_path
 
 from gossip.api.permissions import AccessLevel, guarded
-from gossip.api.views import bulk, cluster, data, docs, events, messages, operation, tags
+from gossip.api.views import cluster, data, docs, monitoring, streams
 from gossip.api.views.base import NodeView, outside_transactions
 
 VIEWS: Final[dict[str, type[NodeView]]] = {
     # The data comes first, because a request is compared with each pattern in turn.
     "gossip/data/<key>": data.KeyView,
     "gossip/data": data.DataView,
-    "gossip/batch": bulk.BatchView,
-    "gossip/messages": messages.MessagesView,
-    "gossip/tags": tags.TagsView,
-    "gossip/tags/<name>": tags.TagView,
+    "gossip/batch": data.BatchView,
+    "gossip/messages": streams.MessagesView,
+    "gossip/tags": cluster.TagsView,
+    "gossip/tags/<name>": cluster.TagView,
     "gossip/peers": cluster.PeersView,
     "gossip/peers/<id>": cluster.PeerView,
     "gossip/stats": cluster.StatsView,
     "gossip/health": cluster.HealthView,
     "gossip/history": cluster.HistoryView,
     "gossip/state": data.StateView,
-    "gossip/export": bulk.ExportView,
+    "gossip/export": data.ExportView,
     "gossip/aside": data.AsideView,
     "gossip/aside/<key>": data.AsideKeyView,
-    "gossip/events": events.EventsView,
+    "gossip/events": streams.EventsView,
     "p2p/peers": cluster.OldPeersView,
     "p2p/stats": cluster.OldStatsView,
     "api/schema": docs.SchemaView,
     "api/docs": docs.DocsView,
-    "metrics": operation.MetricsView,
-    "healthz": operation.AliveView,
-    "readyz": operation.ReadyView,
-    "ws": operation.LinkView,
+    "metrics": monitoring.MetricsView,
+    "healthz": monitoring.AliveView,
+    "readyz": monitoring.ReadyView,
+    "ws": monitoring.LinkView,
 }
 
 

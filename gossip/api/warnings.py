@@ -6,7 +6,7 @@ from typing import Any, Final
 import msgspec
 
 from gossip.core.errors import WriteUnconfirmed
-from gossip.core.replica.losses import Reason, losses
+from gossip.core.replica.canonical_json import Reason, losses
 
 MOST: Final = 100
 """Warnings that a response lists. One more for each reason, without a key, counts the rest."""

@@ -16,13 +16,12 @@ from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache, InvalidC
 from django.core.exceptions import ImproperlyConfigured
 
 from gossip import services
-from gossip.cache import keys as key_names
-from gossip.cache import writes
-from gossip.cache.values import encode
+from gossip.cache import encoding, writes
+from gossip.cache.encoding import encode
 from gossip.core.events import Copies, KeyWrite
-from gossip.services import asking
+from gossip.services import dispatch
 from gossip.services.batches import batched
-from gossip.services.checks import checked_copies, lifetime
+from gossip.services.validation import checked_copies, lifetime
 
 T = TypeVar("T")
 Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
@@ -35,7 +34,7 @@ class GossipCache(BaseCache):
     """
 
     def __init__(self, _location: str, params: dict[str, Any]) -> None:
-        super().__init__({"TIMEOUT": None, "KEY_FUNCTION": key_names.state_key, **params})
+        super().__init__({"TIMEOUT": None, "KEY_FUNCTION": encoding.state_key, **params})
         if isinstance(timeout := params.get("TIMEOUT"), float):
             # Django cuts off the fraction, and with 0.5 every `set` would delete.
             self.default_timeout = timeout
@@ -140,7 +139,7 @@ class GossipCache(BaseCache):
     def clear(self) -> None:
         """Delete all versions of all keys below `KEY_PREFIX`, at every node."""
         prefix = self._namespace()
-        asking.refuse_own_loop(asking.serving_port(), "aclear")
+        dispatch.refuse_own_loop(dispatch.serving_port(), "aclear")
         services.delete_prefix(prefix, copies=self._copies)
 
     async def aclear(self) -> None:
@@ -191,7 +190,7 @@ class GossipCache(BaseCache):
         )
 
     def _namespace(self) -> str:
-        found = key_names.namespace(self.key_prefix, self.make_key("key"))
+        found = encoding.namespace(self.key_prefix, self.make_key("key"))
         if found is None:
             raise ImproperlyConfigured(
                 "clear() would delete the state of the whole cluster. It needs a KEY_PREFIX, and a"
@@ -213,8 +212,8 @@ def _copies(options: Mapping[str, Any]) -> Copies | None:
 
 
 def _wait(instead: str, write: Write[T]) -> T:
-    return asking.wait(instead, write, services.WriteUnanswered)
+    return dispatch.wait(instead, write, services.WriteUnanswered)
 
 
 async def _run(write: Write[T]) -> T:
-    return await asking.write(asking.serving_port(), write())
+    return await dispatch.write(dispatch.serving_port(), write())

@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 from weakref import WeakValueDictionary
 
 from gossip import services
-from gossip.cache.values import encode
+from gossip.cache.encoding import encode
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.services import Absent, Entry, OneOf, UnknownKey, WriteRefused
 from gossip.services.batches import abatch_checked

@@ -12,12 +12,16 @@ from typing import Generic, TypeAlias, TypeVar, overload
 from urllib.parse import urlsplit
 
 import idna
+import msgspec
 
 from gossip.conf.cluster_key import PREFIX, reveals_key
 from gossip.conf.redis_url import UrlFault, parse_redis_url
+from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
+from gossip.core.members.tags import MOST_BYTES, checked_name, checked_value
 from gossip.core.wire.addresses import api_url, gossip_url, node_js_takes, place
+from gossip.core.wire.fields import MALFORMED, to_json
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -372,3 +376,31 @@ def _host(text: str) -> str:
         if len(name) > 253 or not _HOST_NAME.fullmatch(name) or name.replace(".", "").isdecimal():
             raise InvalidValue(text) from None
         return name
+
+
+def tags_parser() -> Parser[dict[str, str]]:
+    """Tags by name."""
+    return Parser(
+        _parse,
+        "name=value separated by commas, or a JSON object of texts, with each name once and at most"
+        f" {MOST_BYTES:,} bytes as JSON; a name has 1 to 64 ASCII letters, digits, '_', '.' or '-',"
+        " and does not begin with '.' or '-'",
+    )
+
+
+def _parse(text: str) -> dict[str, str]:
+    try:
+        pairs = _pairs(text)
+        tags = {checked_name(name): checked_value(value) for name, value in pairs}
+    except (EntryFault, *MALFORMED):
+        raise InvalidValue(text) from None
+    if len(tags) < len(pairs) or len(to_json(tags)) > MOST_BYTES:
+        raise InvalidValue(text)
+    return tags
+
+
+def _pairs(text: str) -> list[tuple[str, str]]:
+    if text.startswith("{"):
+        return list(msgspec.json.decode(text, type=dict[str, str]).items())
+    items = (item.partition("=") for item in text.split(",") if item.strip())
+    return [(name.strip(), value.strip()) for name, _, value in items]

@@ -15,16 +15,15 @@ from urllib.parse import urlsplit
 
 from gossip import __version__
 from gossip.conf import parsers
-from gossip.conf.database_url import Database, postgres
+from gossip.conf.databases import Database, postgres
 from gossip.conf.fields import variable
 from gossip.conf.memory_limit import memory_limit
-from gossip.conf.parsers import HostRule
-from gossip.conf.tags import tags_parser
+from gossip.conf.parsers import HostRule, tags_parser
 from gossip.core.config import Config
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.members.record import NodeKey
-from gossip.core.members.rules import Admission, Rules
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.utils.loopback import is_loopback
 
@@ -427,7 +426,7 @@ class NodeSettings:
     offline: str = ""
     """The directory whose copy is shown, without peers and writes; empty: a normal node."""
     embedded: bool = False
-    """Whether the node runs within a host project: see `gossip.host.site`."""
+    """Whether the node runs within a host project: see `gossip.host.django_project`."""
     ignored: tuple[str, ...] = ()
     """Variables of the host project that have the name of one of ours, but another meaning."""
     binds_itself: bool = True
@@ -523,7 +522,7 @@ class NodeSettings:
     ) -> Config:
         """Return the configuration of the core, with times in seconds.
 
-        `rules` come from `gossip.stores.admission`, which reads the files that the settings name.
+        `rules` come from `gossip.stores.admission_files`, which reads the files that the settings name.
         """
         return Config(
             node_id=node_id,

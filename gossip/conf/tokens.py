@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, Literal, TypeAlias, get_args
 
-from gossip.conf.files import POLL_INTERVAL, UnusableFile, WatchedFile
+from gossip.conf.followed_files import POLL_INTERVAL, UnusableFile, WatchedFile
 from gossip.conf.settings import NodeSettings
 from gossip.core.errors import EntryFault
 from gossip.core.members.tags import checked_name

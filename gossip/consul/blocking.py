@@ -21,7 +21,7 @@ from weakref import WeakValueDictionary
 
 from django.http import HttpRequest
 
-from gossip.api import scopes
+from gossip.api import permissions
 from gossip.api.handler import RECEIVE
 from gossip.api.permissions import rights_of
 from gossip.services import Unavailable, Watch, WatchEnded
@@ -111,12 +111,12 @@ class BlockingQuery:
         gone = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
         gone.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
-            with scopes.while_valid(rights, watch):
+            with permissions.while_valid(rights, watch):
                 while (result := await self.read(PAUSE)).index(index) == index:
                     if loop.time() >= deadline:
                         break
                     del result
-                    await scopes.batch(rights, "read", watch, deadline)
+                    await permissions.batch(rights, "read", watch, deadline)
                     while watch.has_changes:
                         await watch.batch()
         except WatchEnded as ended:
@@ -128,7 +128,7 @@ class BlockingQuery:
         finally:
             gone.cancel()
         if rights.revoked.is_set():
-            raise Unavailable(scopes.REVOKED)
+            raise Unavailable(permissions.REVOKED)
         return result
 
     async def _outcome(self) -> Result | str:

@@ -11,7 +11,7 @@ from rest_framework.exceptions import ParseError
 from rest_framework.request import Request
 
 from gossip import services
-from gossip.api import conditions, parsers, scopes
+from gossip.api import parsers, permissions
 from gossip.api.permissions import AccessLevel, require_right, rights_of
 from gossip.api.responses import json_text
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
@@ -109,13 +109,13 @@ class KvView(QueryView):
             yield b"[]"
 
     async def _pairs(self) -> AsyncIterator[list[object]]:
-        async for step in scopes.slices(rights_of(self.request), prefix=self.key):
+        async for step in permissions.slices(rights_of(self.request), prefix=self.key):
             yield [_pair(entry) for entry in step]
 
     async def _names(self) -> AsyncIterator[list[object]]:
         """Yield the keys, each cut behind its first separator after the prefix."""
         separator, last = self.request.GET.get("separator", ""), None
-        async for step in scopes.slices(rights_of(self.request), prefix=self.key):
+        async for step in permissions.slices(rights_of(self.request), prefix=self.key):
             names: list[object] = []
             for entry in step:
                 at = entry.key.find(separator, len(self.key)) if separator else -1
@@ -144,7 +144,7 @@ def _pair(entry: Entry) -> dict[str, object]:
 
 
 def _condition(request: Request) -> Condition | None:
-    conditions.refuse(request, "Conditions in headers are not supported here: use `cas`")
+    parsers.refuse(request, "Conditions in headers are not supported here: use `cas`")
     if (version := integer(request, "cas")) is None:
         return None
     # A key that has expired keeps its version for a while.

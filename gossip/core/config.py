@@ -7,8 +7,8 @@ the core never reads the environment.
 import msgspec
 
 from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import Rules
 from gossip.core.members.record import NodeKey
-from gossip.core.members.rules import Rules
 
 
 class Config(msgspec.Struct, frozen=True, kw_only=True):

@@ -22,7 +22,7 @@ from gossip.core.events import Instant
 from gossip.core.links import Link, Links
 from gossip.core.members.record import CONFIRMS, NATIVE, PeerRecord
 from gossip.core.posts import CAPABILITY
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
 from gossip.core.wire.encoding import Encoder
 

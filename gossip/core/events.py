@@ -9,12 +9,12 @@ from typing import Final, Literal, NamedTuple, NewType, TypeAlias
 
 import msgspec
 
+from gossip.core.members.admission_rules import Rules
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.rules import Rules
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 
 LinkId = NewType("LinkId", int)
 """One connection, dialed or accepted. The caller assigns increasing numbers, each only once."""

@@ -4,14 +4,14 @@ from collections.abc import Mapping
 
 from gossip.core.context import Context
 from gossip.core.links import Link
-from gossip.core.members.graph import Topology
+from gossip.core.members.failure_detector import FailureDetector
+from gossip.core.members.member_table import MemberTable
 from gossip.core.members.missing import MissingMembers
-from gossip.core.members.probes import FailureDetector
-from gossip.core.members.table import MemberTable
-from gossip.core.posts.posts import UserMessages
+from gossip.core.members.overlay import Topology
+from gossip.core.posts.outbound import UserMessages
+from gossip.core.replica.anti_entropy import AntiEntropy
 from gossip.core.replica.copies import CopyRequests, CopyResponder
 from gossip.core.replica.handover import Handover
-from gossip.core.replica.repair import AntiEntropy
 from gossip.core.wire import messages
 from gossip.core.wire.messages import Body, Envelope, Round
 

@@ -8,10 +8,10 @@ from gossip.core.effects import NoticeKind
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import FrameReceived
 from gossip.core.links import Link
-from gossip.core.members.contacts import Reconnector
-from gossip.core.members.gate import AdmissionControl
-from gossip.core.members.slow import SlowLinks
-from gossip.core.members.table import MemberTable
+from gossip.core.members.admission import AdmissionControl
+from gossip.core.members.member_table import MemberTable
+from gossip.core.members.reconnect import Reconnector
+from gossip.core.members.slow_links import SlowLinks
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Envelope, Heartbeat, Join, Leave
 

@@ -7,8 +7,8 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from gossip.core.events import Instant, LinkId
-from gossip.core.line import LinkTiming
-from gossip.core.replica.roots import Root
+from gossip.core.link_timing import LinkTiming
+from gossip.core.replica.digests import Root
 from gossip.core.wire.ciphers import Cipher
 
 SETTLED = 10.0

@@ -12,12 +12,12 @@ from django.templatetags.static import static
 
 import gossip
 from gossip import services
-from gossip.api.policy import own_sources
+from gossip.api.responses import own_sources
 from gossip.core.stats import MemberView, Overview
-from gossip.dashboard import chronicle, figures, queries, words
-from gossip.dashboard.headline import headline
-from gossip.dashboard.picture import picture
+from gossip.dashboard import charts, queries, summaries, texts
+from gossip.dashboard.charts import picture
 from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags, size
+from gossip.dashboard.summaries import headline
 from gossip.services import SAMPLE, Health, Record
 
 _OURS: Final = own_sources()
@@ -67,7 +67,7 @@ async def status(request: HttpRequest) -> HttpResponseBase:
 
 async def explained(request: HttpRequest) -> HttpResponseBase:
     """`GET /help`: every kind of trouble, with what to do."""
-    context = {"reasons": (words.SUSPECTED, *words.REASONS)}
+    context = {"reasons": (texts.SUSPECTED, *texts.REASONS)}
     return _page(request, "gossip/help.html", context)
 
 
@@ -128,7 +128,7 @@ async def _read(query: queries.PageParams) -> _Reading:
             await services.ask_for_links()
             past = HistoryPage(
                 await services.ahistory(before=query.before or None, limit=queries.ROWS + 1),
-                await services.ahistory(SAMPLE, limit=figures.MINUTES),
+                await services.ahistory(SAMPLE, limit=charts.MINUTES),
                 await services.ahistory("trouble", limit=TROUBLES),
                 await services.ahistory("trouble_over", limit=TROUBLES),
             )
@@ -168,7 +168,7 @@ def _context(
         "health": health,
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
-        "reasons": [(reason, words.explain_reason(reason)) for reason in health.overview.reasons],
+        "reasons": [(reason, texts.explain_reason(reason)) for reason in health.overview.reasons],
         "silent": sum(view.silent_since is not None for view in everybody),
         "picture": picture(health.overview.me, everybody),
         "members": members,
@@ -181,11 +181,11 @@ def _context(
         "lacking": _lacks_keys(health.overview),
         "data_behind": query.link(after=data.next_after) if data.next_after else "",
         "data_first": query.link(after="") if query.after else "",
-        "lines": [chronicle.line(record) for record in records[: queries.ROWS]],
+        "lines": [summaries.line(record) for record in records[: queries.ROWS]],
         "history_behind": query.link(before=records[queries.ROWS - 1].number) if more else "",
         "history_first": query.link(before=0) if query.before else "",
         "history_known": past is not None,
-        "figures": figures.figures(samples),
+        "figures": charts.figures(samples),
         "minutes": len(samples),
         "groups": _groups(health, watching),
         "refused": _refused(health),
@@ -221,7 +221,7 @@ def _groups(health: Health, watching: int) -> list[dict[str, Any]]:
         "watchers": watching,
     }
 
-    def row(counter: words.Counter) -> dict[str, Any]:
+    def row(counter: texts.Counter) -> dict[str, Any]:
         if counter.gauge:
             return {"counter": counter, "value": f"{gauges[counter.name]:,}"}
         value = getattr(now.stats, _snake(counter.name))
@@ -231,7 +231,7 @@ def _groups(health: Health, watching: int) -> list[dict[str, Any]]:
 
     return [
         {"title": group.title, "rows": [row(counter) for counter in group.counters]}
-        for group in words.COUNTERS
+        for group in texts.COUNTERS
     ]
 
 
@@ -239,7 +239,7 @@ def _refused(health: Health) -> list[dict[str, Any]]:
     """Return the refused input by reason, the most frequent first."""
     counted = health.overview.stats.refused
     return [
-        {"reason": reason, "words": words.REFUSED.get(reason, reason), "count": f"{count:,}"}
+        {"reason": reason, "words": texts.REFUSED.get(reason, reason), "count": f"{count:,}"}
         for reason, count in sorted(counted.items(), key=lambda item: (-item[1], item[0]))
     ]
 

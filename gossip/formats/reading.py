@@ -15,15 +15,14 @@ import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
+from gossip.core.replica.canonical_json import Reason, losses, normalise
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.losses import Reason, losses
-from gossip.core.replica.values import normalise
 from gossip.core.wire import fields
 from gossip.core.wire.exported import CAUSES, NO_VALUE, check_names, decode_line
 from gossip.formats import export
+from gossip.formats.detection import Format, recognize
+from gossip.formats.json_scanner import ArchiveFault, Scanner, Value, refuse
 from gossip.formats.keys import NamedKeys
-from gossip.formats.recognizing import Format, recognize
-from gossip.formats.scanning import ArchiveFault, Scanner, Value, refuse
 
 Placed: TypeAlias = tuple[int, Entry]
 """An entry, after the line at which it begins."""

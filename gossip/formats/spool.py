@@ -11,7 +11,7 @@ from typing import Final
 
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import BULK_BYTES, in_steps
-from gossip.formats.scanning import refuse
+from gossip.formats.json_scanner import refuse
 
 BATCH: Final = 200
 """Most entries in one query."""

@@ -9,11 +9,11 @@ from typing import Final
 from django.conf import settings
 
 from gossip.core.errors import GossipError
-from gossip.host import signals
-from gossip.host.election import Role
+from gossip.host import process
 from gossip.host.runner import Runner, run_command
+from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
@@ -52,8 +52,8 @@ class NodeApplication:
             await _lifespan(receive, send)
         elif scope["type"] == "websocket":
             await self._websocket(scope, receive, send)
-        elif serving.has_own_node() or serving.running() is not None:
-            await self._http(scope, receive, _closing(scope, send) if serving.draining() else send)
+        elif registry.has_own_node() or registry.running() is not None:
+            await self._http(scope, receive, _closing(scope, send) if registry.draining() else send)
         else:
             await _explain(send)
 
@@ -117,14 +117,14 @@ async def _stop_before_the_server(
         caught = number
         runner.stop(drain=True)
 
-    restore = signals.on_stop(stop)
+    restore = process.on_stop(stop)
     shutdown.add_done_callback(lambda _: runner.recycle())
     await asyncio.wait((running,))
     restore()
     if line := _failure(running):
         unblocked().write(f"{line}\n")
     if not shutdown.done():
-        signals.forward_signal(caught)
+        process.forward_signal(caught)
     await shutdown
 
 

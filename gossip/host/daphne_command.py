@@ -3,6 +3,12 @@
 The command parses its arguments, imports the application, and then creates its server. During the
 import we tell the settings where it will listen, and ask Twisted's reactor to start the node once
 it runs. Daphne and Twisted are imported within functions: other servers import this module too.
+
+Bounds the memory of a standalone node under the `daphne` command.
+
+Daphne stores a whole body, all output that a client has not read, and all frames that the
+application has not taken. The guard counts these and parses nothing. Importing this module imports
+neither Daphne nor Twisted, because other servers load the same application.
 """
 
 import asyncio
@@ -12,7 +18,17 @@ from collections.abc import Callable, Coroutine, MutableMapping, Sequence
 from typing import Any, Final
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.ending import force_exit_soon
+from gossip.host.process import force_exit_soon
+
+
+def install() -> None:
+    """Call this while the command imports the application. Never call it in a host site."""
+    from daphne.cli import CommandLineInterface
+
+    from gossip.host.daphne_server import GuardedServer
+
+    CommandLineInterface.server_class = GuardedServer
+
 
 LAST_ANSWERS: Final = 0.2
 """Seconds between the end of the node and that of the server."""

@@ -12,7 +12,7 @@ from twisted.internet.interfaces import ISSLTransport
 from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from zope.interface import directlyProvides, providedBy
 
-from gossip.host.descriptors import BACKLOG, SOCKETS, accepted_sockets
+from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
 from gossip.runtime.websocket import message_limit
 from gossip.utils.asgi import Application, Message
 

@@ -18,11 +18,11 @@ last request of its site, and dials a peer to send `leave`.
 
 Without Redis, all of these processes stand for election. With Redis, only workers do, and the
 others stay clients. Shells, commands and WSGI processes run no `Runner`: they are always clients
-(`gossip.host.client`).
+(`gossip.host.workers.connect`).
 
 A start takes these steps. A stop first serves on for `GOSSIP_DRAIN_TIME`, unless this is a worker,
 and then undoes them from the last to the first; it may come at any step. A process that its server
-recycles first waits until another one has the tags (`gossip.runtime.tags`).
+recycles first waits until another one has the tags (`gossip.runtime.shared_tags`).
 
     1. Stand for election. If it loses, a worker stands by, and any other process serves as a
        client; both stand again, and carry the tags of the node meanwhile.
@@ -47,16 +47,17 @@ from gossip import background
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import GossipError
-from gossip.host import client, descriptors, memory, signals
-from gossip.host.election import Election, Role, election_of
-from gossip.host.parts import EngineBuilder
+from gossip.host import process
+from gossip.host.builder import EngineBuilder
+from gossip.host.workers import connect
+from gossip.host.workers.election import Election, Role, election_of
 from gossip.layer import publisher
-from gossip.rpc.carrier import TagFollower
 from gossip.rpc.remote import RemoteNode
-from gossip.runtime import following, serving
+from gossip.rpc.tag_carrier import TagFollower
+from gossip.runtime import config_reload, registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import Unavailable
-from gossip.runtime.tags import REPLACED_WITHIN, SharedTags, TagTable
+from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
@@ -134,15 +135,15 @@ class Runner:
 
     async def run(self) -> None:
         """Take part in the node until `stop`. Raises `GossipError` if that fails."""
-        serving.claim()
+        registry.claim()
         if self._role is not Role.GUEST:
             # Also in a worker, which has a socket for each watcher of its web processes.
-            descriptors.raise_limit()
+            process.raise_limit()
         living = asyncio.create_task(self._live())
         try:
             await _first(living, self._asked_to_stop.wait())
             if self._drain_for:
-                await _first(living, serving.drain(self._drain_for))
+                await _first(living, registry.drain(self._drain_for))
             if self._recycled:
                 # The site has shut down, and may have closed what its jobs need.
                 await self._jobs.stop()
@@ -191,7 +192,7 @@ class Runner:
         if settings.tokens_file and (
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
-            following.register_problems(tokens.problems)
+            config_reload.register_problems(tokens.problems)
         self._tags = carrier = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             if settings.redis_url is not None and self._role is not Role.WORKER:
@@ -204,7 +205,7 @@ class Runner:
             follower = None
             if not await self._wait(election.campaign()):
                 if self._role is Role.WORKER:
-                    node = await self._wait(client.connect(settings))
+                    node = await self._wait(connect.connect(settings))
                     until_won.push_async_callback(node.close)
                     await until_won.enter_async_context(carrier.following(node.client))
                     _log.info("standing_by")
@@ -220,16 +221,16 @@ class Runner:
         self, held: AsyncExitStack, until_won: AsyncExitStack, carrier: TagFollower
     ) -> RemoteNode:
         """Serve as a client of the process that runs the node, or without one."""
-        node = await self._wait(client.connect(self._settings))
-        held.callback(serving.unregister, node)
+        node = await self._wait(connect.connect(self._settings))
+        held.callback(registry.unregister, node)
         held.push_async_callback(node.close)
         await until_won.enter_async_context(carrier.following(node.client))
         try:
-            await self._wait(node.client.wait_connected(client.startup_timeout(self._settings)))
+            await self._wait(node.client.wait_connected(connect.startup_timeout(self._settings)))
         except Unavailable as error:
             _log.warning("worker_missing", detail=str(error))
         await self._open_port()
-        serving.register(node)
+        registry.register(node)
         self._admit_requests()
         return node
 
@@ -252,9 +253,9 @@ class Runner:
             held.push_async_callback(self._leave, engine, election)
             await self._open_port()
             if follower is not None:
-                serving.unregister(follower)
+                registry.unregister(follower)
             await engine.begin()
-            held.push_async_callback(cancel, asyncio.create_task(client.show_life(self._settings)))
+            held.push_async_callback(cancel, asyncio.create_task(connect.show_life(self._settings)))
             if any(self._published):
                 publishing = Tasks()
                 held.push_async_callback(publishing.stop)
@@ -278,7 +279,7 @@ class Runner:
     async def _open_port(self) -> None:
         server, self._server = self._server, nullcontext()
         if self._role is not Role.GUEST and not self.started.is_set():
-            memory.freeze()
+            process.freeze()
         await self._outer.enter_async_context(server)
 
     def _admit_requests(self) -> None:
@@ -310,7 +311,7 @@ async def run_command(runner: Runner) -> int:
 
     If it is not 0, one line on standard error says why.
     """
-    signals.on_stop(lambda _: runner.stop(drain=True))
+    process.on_stop(lambda _: runner.stop(drain=True))
     try:
         await runner.run()
     except GossipError as error:

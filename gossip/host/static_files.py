@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.conf import settings
 
-from gossip.host.lazy import Lazy
-from gossip.host.local import is_refused_as_remote
+from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 
 if TYPE_CHECKING:

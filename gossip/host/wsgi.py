@@ -17,8 +17,8 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction
 
 from gossip import background, signals
-from gossip.host.tested import is_tested
-from gossip.runtime import serving
+from gossip.host.django_project import is_tested
+from gossip.runtime import registry
 from gossip.utils.log import get_logger
 
 START_WITHIN: Final = 2.0
@@ -54,7 +54,7 @@ def start_signals() -> None:
     pid = os.getpid()
     if (sender := _senders.get(pid)) is None:
         # A process with a node of its own sends them already.
-        if is_tested() or serving.has_own_node():
+        if is_tested() or registry.has_own_node():
             return
         new = _Sender()
         # Atomic: of several first requests, one starts the thread.
@@ -67,7 +67,7 @@ class _Sender:
     """Sends the signals of this process until it ends."""
 
     def __init__(self) -> None:
-        self._used_before = serving.was_used()
+        self._used_before = registry.was_used()
         """As at an import under `--preload`, perhaps days before this process was forked."""
         self._admitted = Event()
         """Set once requests are served, which may keep what they read."""
@@ -110,7 +110,7 @@ _senders: Final[dict[int, _Sender]] = {}
 
 
 async def _warn_without_node() -> None:
-    if (node := serving.running()) is None or not node.port.ready:
+    if (node := registry.running()) is None or not node.port.ready:
         detail = "signals begin once `manage.py rungossip` is ready, with the same settings"
         _log.warning("node_missing", detail=detail)
 

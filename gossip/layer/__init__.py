@@ -15,7 +15,6 @@
 `groups` names the groups, `messages` says what arrives there, and `publisher` sends it.
 """
 
-from gossip.layer.groups import entries_group, members_group, messages_group
-from gossip.layer.messages import Position
+from gossip.layer.groups import Position, entries_group, members_group, messages_group
 
 __all__ = ["Position", "entries_group", "members_group", "messages_group"]

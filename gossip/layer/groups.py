@@ -1,16 +1,95 @@
-"""The names of a node's groups.
+"""The messages in a node's groups, and how a consumer notices that it missed one.
+
+    {"type": "gossip.entries", "stream": "5f0c…", "number": 7, "changes": '[{"kind": …}, …]'}
+
+`number` counts the messages of one group within a stream. A new stream begins whenever the
+publisher may have missed changes itself. `changes` is JSON text, for two reasons: MessagePack has
+no integers beyond 64 bits, and the layer in memory copies every list and dict for each consumer.
+In the group for the messages of members, that field is called `messages`.
+
+The names of a node's groups.
 
 They depend on the node's id. The instances of a site often share their settings and their layer,
 and each has a node that publishes the same change.
 """
 
 import asyncio
+from collections.abc import Iterable, Mapping
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from hashlib import sha256
-from typing import Final
+from typing import Any, Final, TypeAlias
+
+import msgspec
 
 from gossip import services
+from gossip.services import Change, Gap, Message
+
+Item: TypeAlias = Change | Message | Gap
+
+_encode = msgspec.json.Encoder().encode
+
+
+class Position:
+    """The last message that one consumer got from one group."""
+
+    def __init__(self) -> None:
+        self._next: tuple[str, int] | None = None
+
+    def missed(self, message: Mapping[str, Any]) -> bool:
+        """Note this message, and return whether changes before it may be missing.
+
+        That is so for the first message too: one may have been lost since `group_add`.
+        """
+        stream, number = message["stream"], message["number"]
+        expected, self._next = self._next, (stream, number + 1)
+        return expected != (stream, number)
+
+
+def message_of(
+    message_type: str, stream: str, number: int, changes: Iterable[Item]
+) -> dict[str, Any]:
+    """Return the message that carries these changes."""
+    text = _encode([_described(change) for change in changes]).decode()
+    field = "messages" if message_type == MESSAGES else "changes"
+    return {"type": message_type, "stream": stream, "number": number, field: text}
+
+
+def _described(item: Item) -> dict[str, object]:
+    if isinstance(item, Change):
+        return _described_change(item)
+    if isinstance(item, Gap):
+        return {"kind": "gap", "from": item.sender}
+    return {
+        "kind": "message",
+        "from": item.sender,
+        "topic": item.topic,
+        "value": msgspec.Raw(item.value),
+        "to": item.to,
+        "reply": item.reply,
+    }
+
+
+def _described_change(change: Change) -> dict[str, object]:
+    entry = change.entry
+    if entry is None:
+        # The text of an error may have lone surrogates. Keys, values and ids never do.
+        detail = change.detail.encode(errors="backslashreplace").decode()
+        return {
+            "kind": change.kind,
+            "nodeId": change.subject,
+            "detail": detail,
+            "tags": change.tags,
+        }
+    return {
+        "kind": change.kind,
+        "key": entry.key,
+        "value": None if entry.value is None else msgspec.Raw(entry.value),
+        "version": entry.version,
+        "expiresAt": entry.expires_at,
+        "origin": entry.origin,
+    }
+
 
 ENTRIES: Final = "gossip.entries"
 MEMBERS: Final = "gossip.members"

@@ -21,11 +21,17 @@ from channels.layers import InMemoryChannelLayer, get_channel_layer
 
 from gossip import services
 from gossip.core.errors import GossipError
-from gossip.layer.groups import ENTRIES, MEMBERS, MESSAGES, group_name, wait_until_used
-from gossip.layer.messages import Item, message_of
-from gossip.rpc.outage import Outage
+from gossip.layer.groups import (
+    ENTRIES,
+    MEMBERS,
+    MESSAGES,
+    Item,
+    group_name,
+    message_of,
+    wait_until_used,
+)
 from gossip.services import Subscription, WatchEnded
-from gossip.utils.log import get_logger
+from gossip.utils.log import Outage, get_logger
 
 PAUSE: Final = 0.025
 """Seconds in which changes gather after a message. To send one costs as much as a write."""

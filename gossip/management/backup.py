@@ -20,9 +20,9 @@ from gossip.conf import NodeSettings
 from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.errors import ConfigurationError
 from gossip.management.terminating import exit_at_sigterm
-from gossip.stores.checking import RowDamaged, entry_from_row, key_of
 from gossip.stores.files import sync_path
 from gossip.stores.identity import KEY_FILE
+from gossip.stores.integrity import RowDamaged, entry_from_row, key_of
 from gossip.stores.location import SQLITE_FILE
 from gossip.stores.sqlite import uri_to_read
 
@@ -119,9 +119,9 @@ def _copy_files(database_file: Path, data_dir: Path, target: Path) -> None:
 def _damage(copy: Path) -> str | None:
     """Return what is damaged in the copy of a database, if anything. It may be of any release."""
     # Imported here: models need Django's apps, which are loaded once a command runs.
-    from gossip.stores.gaps import named
+    from gossip.stores.damage import named
+    from gossip.stores.row_scan import lenient
     from gossip.stores.rows import ENTRY_COLUMNS
-    from gossip.stores.scanning import lenient
 
     # The first release has no column for signatures.
     query = f"SELECT {', '.join(ENTRY_COLUMNS)}, NULL FROM gossip_entry"  # noqa: S608

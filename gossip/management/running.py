@@ -73,7 +73,7 @@ def _look(*, needs_tables: bool) -> None:
 
 def _explained(error: Exception) -> str:
     # Needs the settings, which are loaded by now: only a command raises these errors.
-    from gossip.stores.trouble import database_error
+    from gossip.stores.errors import database_error
 
     return str(error if isinstance(error, GossipError) else database_error("default", error))
 

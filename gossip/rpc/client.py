@@ -14,18 +14,15 @@ from websockets.exceptions import ConnectionClosed, InvalidHandshake
 from websockets.protocol import State
 
 from gossip.core.errors import GossipError, WriteUnanswered
-from gossip.rpc import calls
-from gossip.rpc.calls import Method, P, RemotePort, Stream, T
-from gossip.rpc.outage import Outage
-from gossip.rpc.outbox import SendBuffer
-from gossip.rpc.patience import lag_tolerant_timeout
+from gossip.rpc import protocol
+from gossip.rpc.protocol import Method, P, RemotePort, SendBuffer, Stream, T, lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
 from gossip.runtime.driver import SETTLE_WITHIN
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.timers import instant
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
-from gossip.utils.log import get_logger
+from gossip.utils.log import Outage, get_logger
 
 NO_WORKER: Final = "no worker of this node answers at present"
 """The message for people."""
@@ -124,7 +121,7 @@ class RpcClient:
         if a write was sent and its answer is lost.
         """
         session = await self._connected()
-        result: T = calls.result_of(method, self._result(await session.ask(method, arguments)))
+        result: T = protocol.result_of(method, self._result(await session.ask(method, arguments)))
         return result
 
     async def stream(
@@ -132,15 +129,15 @@ class RpcClient:
     ) -> AsyncGenerator[T, None]:
         """Yield the items of this stream, as `call` does; each must come `within` seconds."""
         await self._connected()
-        connection = await self.connect(calls.STREAM)
+        connection = await self.connect(protocol.STREAM)
         try:
-            await connection.send(calls.encode(calls.call(0, method, arguments)))
+            await connection.send(protocol.encode(protocol.call(0, method, arguments)))
             while True:
                 async with lag_tolerant_timeout(within):
-                    answer = calls.decode_response(await connection.recv(decode=False))
+                    answer = protocol.decode_response(await connection.recv(decode=False))
                 if method is RemotePort.entries:
                     self.partial = answer.partial
-                if (item := calls.result_of(method, self._result(answer))) is None:
+                if (item := protocol.result_of(method, self._result(answer))) is None:
                     return
                 yield item
                 # `recv` returns at once for messages that came together: let other tasks run.
@@ -164,18 +161,18 @@ class RpcClient:
         """Return the last known result of one of the methods `KEPT`. Raises `Unavailable`."""
         if method not in self._kept:
             raise Unavailable(self.trouble)
-        result: T = calls.result_of(method, self._kept[method][1])
+        result: T = protocol.result_of(method, self._kept[method][1])
         return result
 
     def kept_at(self, method: Callable[..., object]) -> float:
         """Return the monotonic time of the result of `last`; minus infinity if there is none."""
         return self._kept.get(method, (-inf, None))[0]
 
-    def _result(self, answer: calls.RpcResponse) -> msgspec.Raw:
+    def _result(self, answer: protocol.RpcResponse) -> msgspec.Raw:
         """Note the mark of an answer, and return its result or raise its error."""
         self.stale = answer.stale
         if answer.fault is not None:
-            raise calls.to_exception(answer.fault)
+            raise protocol.to_exception(answer.fault)
         return answer.result
 
     async def _connected(self) -> "_Session":
@@ -212,7 +209,7 @@ class RpcClient:
             raise Unavailable(NO_WORKER)
         if self._session and self._place and place.epoch <= self._place.epoch:
             return
-        connection = await _opened(place, calls.CALLS)
+        connection = await _opened(place, protocol.CALLS)
         if place != self._place:
             self._cut()
         self._open.add(connection)
@@ -278,17 +275,17 @@ class _Session:
         self._lost = lost
         self._outbox = SendBuffer(connection, tasks)
         self._numbers = count(1)
-        self._asked: dict[int, tuple[str, asyncio.Future[calls.RpcResponse]]] = {}
+        self._asked: dict[int, tuple[str, asyncio.Future[protocol.RpcResponse]]] = {}
         self._reading = asyncio.create_task(self._read(), name="answers")
 
     async def ask(
         self, method: Callable[..., object], arguments: tuple[object, ...]
-    ) -> calls.RpcResponse:
+    ) -> protocol.RpcResponse:
         number = next(self._numbers)
-        answer: asyncio.Future[calls.RpcResponse] = asyncio.get_running_loop().create_future()
+        answer: asyncio.Future[protocol.RpcResponse] = asyncio.get_running_loop().create_future()
         self._asked[number] = method.__name__, answer
         try:
-            self._outbox.put(calls.call(number, method, arguments))
+            self._outbox.put(protocol.call(number, method, arguments))
             return await answer
         finally:
             del self._asked[number]
@@ -309,13 +306,13 @@ class _Session:
         self._lost(self)
         for method, answer in self._asked.values():
             if not answer.done():
-                error = WriteUnanswered if method in calls.WRITING else Unavailable
+                error = WriteUnanswered if method in protocol.WRITING else Unavailable
                 answer.set_exception(error(why))
 
     async def _read(self) -> None:
         try:
             while True:
-                for answer in calls.decode_responses(await self._connection.recv(decode=False)):
+                for answer in protocol.decode_responses(await self._connection.recv(decode=False)):
                     _, waiting = self._asked.get(answer.number, (None, None))
                     if waiting is not None and not waiting.done():
                         waiting.set_result(answer)
@@ -339,7 +336,7 @@ async def _opened(place: Address, path: str) -> ClientConnection:
         "compression": None,
         "max_size": None,
         # The library counts messages. What a slow reader has not taken must wait at the worker.
-        "max_queue": 1 if path == calls.STREAM else 16,
+        "max_queue": 1 if path == protocol.STREAM else 16,
         "open_timeout": None,
         "close_timeout": CONNECT_WITHIN,
         "ping_interval": PING_INTERVAL,

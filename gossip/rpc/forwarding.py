@@ -11,7 +11,7 @@ from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import ConnectionClosed
 
 from gossip.consumers import TRY_AGAIN_LATER
-from gossip.rpc import calls
+from gossip.rpc import protocol
 from gossip.rpc.client import RpcClient
 from gossip.runtime.ports import OpenLink, Unavailable, Wire
 from gossip.runtime.tasks import Tasks
@@ -46,8 +46,8 @@ class ForwardingHub:
         if dialed is not None:
             raise ValueError("only the process that runs the node dials")
         link = ForwardedLink(wire, self._upstream, self._tasks)
-        path = calls.LOCAL_PEER if remote_is_loopback else calls.PEER
-        self._tasks.start(link.carry(path + calls.BY_TLS if tls else path))
+        path = protocol.LOCAL_PEER if remote_is_loopback else protocol.PEER
+        self._tasks.start(link.carry(path + protocol.BY_TLS if tls else path))
         return link
 
     async def close(self) -> None:

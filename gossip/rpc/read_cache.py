@@ -5,7 +5,7 @@ from time import time_ns
 from typing import Final
 
 from gossip.core.replica.entries import Entry
-from gossip.runtime.counters import CounterReader
+from gossip.runtime.change_counters import CounterReader
 
 BYTES: Final = 8 * 1_048_576
 """Memory at which all entries are dropped: a guess, about 10,000 small ones."""

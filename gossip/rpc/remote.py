@@ -13,28 +13,28 @@ from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
-from gossip.rpc.calls import WORKER, Method, P, RemotePort, T
 from gossip.rpc.client import NO_WORKER, RESPONSE_TIMEOUT, RpcClient
+from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
+from gossip.rpc.protocol import WORKER, Method, P, RemotePort, T
 from gossip.rpc.read_cache import ReadCache
 from gossip.rpc.server import Address
-from gossip.rpc.stored import StoredEntries
-from gossip.rpc.view import ClusterSnapshot
-from gossip.rpc.watches import RemoteListeners, RemoteWatches
-from gossip.runtime.counters import CounterReader
+from gossip.rpc.snapshot import ClusterSnapshot
+from gossip.rpc.subscriptions import RemoteListeners, RemoteWatches
+from gossip.runtime.backpressure import Written
+from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import CATCH_UP_WITHIN
+from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable, Unsure
 from gossip.runtime.timers import instant
-from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
-from gossip.runtime.writers import Written
 
 
 class RemoteNode:
-    """Implements `gossip.runtime.serving.NodeHandle` and `gossip.runtime.ports.NodePort`.
+    """Implements `gossip.runtime.registry.NodeHandle` and `gossip.runtime.ports.NodePort`.
 
     Create it in the event loop that uses it. `find` is that of `RpcClient`; `alias` names the
     node's database, which has every acknowledged write. While the node does not answer, entries

@@ -3,12 +3,14 @@
 import asyncio
 import errno
 import logging
-from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing, suppress
-from functools import partial
+import os
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from contextlib import aclosing, asynccontextmanager, suppress
+from functools import cache, partial
 from hmac import compare_digest
 from http import HTTPStatus
 from math import inf
+from pathlib import Path
 from typing import Any, Final, Protocol
 from weakref import WeakSet
 
@@ -19,15 +21,16 @@ from websockets.http11 import Request, Response
 
 from gossip.core.errors import ConfigurationError, GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.rpc import calls, carrier
-from gossip.rpc.outbox import SendBuffer
-from gossip.runtime.counters import ChangeCounters, Location
+from gossip.rpc import protocol, tag_carrier
+from gossip.rpc.protocol import SendBuffer
+from gossip.runtime.change_counters import ChangeCounters, Location
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable
-from gossip.runtime.tags import SharedTags
+from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.watch import Change, ChangeFilter
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
+from gossip.stores.files import LONGEST_SOCKET
 from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.log import get_logger
 
@@ -91,15 +94,15 @@ class RpcServer:
         self._callers: WeakSet[ServerConnection] = WeakSet()
         """All connections but those of peers."""
         self._handlers: dict[str, Callable[[ServerConnection], Awaitable[None]]] = {
-            calls.CALLS: self._answer_calls,
-            calls.STREAM: self._answer_stream,
-            calls.PEER: partial(self._bring_peer, local=False),
-            calls.LOCAL_PEER: partial(self._bring_peer, local=True),
-            calls.PEER + calls.BY_TLS: partial(self._bring_peer, local=False, tls=True),
-            calls.LOCAL_PEER + calls.BY_TLS: partial(self._bring_peer, local=True, tls=True),
+            protocol.CALLS: self._answer_calls,
+            protocol.STREAM: self._answer_stream,
+            protocol.PEER: partial(self._bring_peer, local=False),
+            protocol.LOCAL_PEER: partial(self._bring_peer, local=True),
+            protocol.PEER + protocol.BY_TLS: partial(self._bring_peer, local=False, tls=True),
+            protocol.LOCAL_PEER + protocol.BY_TLS: partial(self._bring_peer, local=True, tls=True),
         }
         if shared is not None:
-            self._handlers[calls.TAGS] = partial(self._supply_tags, shared.tags)
+            self._handlers[protocol.TAGS] = partial(self._supply_tags, shared.tags)
         self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
             "entries": self._entries,
             "changes": self._changes,
@@ -155,7 +158,7 @@ class RpcServer:
 
     async def _serve(self, connection: ServerConnection) -> None:
         path = "" if connection.request is None else connection.request.path
-        if not path.startswith(calls.PEER):
+        if not path.startswith(protocol.PEER):
             self._callers.add(connection)
         with suppress(ConnectionClosed):
             try:
@@ -170,12 +173,12 @@ class RpcServer:
         answers = SendBuffer(connection, self._answers)
         try:
             while True:
-                group = calls.decode_requests(await connection.recv(decode=False))
+                group = protocol.decode_requests(await connection.recv(decode=False))
                 try:
                     await self._check()
                 except Unavailable as error:
                     for asked in group:
-                        answers.put(calls.error_response(asked.number, error, calls.WORKER))
+                        answers.put(protocol.error_response(asked.number, error, protocol.WORKER))
                     continue
                 # Every process calls once a second, so this needs no timer.
                 self._extend()
@@ -191,19 +194,19 @@ class RpcServer:
         finally:
             self._connected -= 1
 
-    async def _answer(self, answers: SendBuffer, asked: calls.RpcRequest) -> None:
+    async def _answer(self, answers: SendBuffer, asked: protocol.RpcRequest) -> None:
         try:
             ours = asked.method == "counters"
             method = self._counters if ours else getattr(self._port, asked.method)
-            result = await method(*calls.arguments_of(asked))
-            answer = calls.result_response(asked.number, result, self._port.stale)
+            result = await method(*protocol.arguments_of(asked))
+            answer = protocol.result_response(asked.number, result, self._port.stale)
         except GossipError as error:
-            answer = calls.error_response(asked.number, error, self._port.stale)
+            answer = protocol.error_response(asked.number, error, self._port.stale)
         except Exception as error:  # noqa: BLE001  # a bug: the caller must not wait for ever
             _log.error("request_failed", exc_info=error)
-            failure = WriteUnanswered if asked.method in calls.WRITING else Unavailable
-            answer = calls.error_response(
-                asked.number, failure("the node failed to answer"), calls.WORKER
+            failure = WriteUnanswered if asked.method in protocol.WRITING else Unavailable
+            answer = protocol.error_response(
+                asked.number, failure("the node failed to answer"), protocol.WORKER
             )
         answers.put(answer)
 
@@ -218,21 +221,21 @@ class RpcServer:
 
     async def _supply_tags(self, tags: SharedTags, connection: ServerConnection) -> None:
         offer = msgspec.msgpack.decode(
-            await connection.recv(decode=False), type=carrier.FollowerHello
+            await connection.recv(decode=False), type=tag_carrier.FollowerHello
         )
         self._standbys += offer.standby
         try:
             with suppress(Unavailable):
                 await self._check()
-                await carrier.serve_follower(connection, tags, offer)
+                await tag_carrier.serve_follower(connection, tags, offer)
         finally:
             self._standbys -= offer.standby
 
     # Streams
 
     async def _answer_stream(self, connection: ServerConnection) -> None:
-        asked = calls.decode_request(await connection.recv(decode=False))
-        items = self._streams[asked.method](*calls.arguments_of(asked))
+        asked = protocol.decode_request(await connection.recv(decode=False))
+        items = self._streams[asked.method](*protocol.arguments_of(asked))
         sending = asyncio.create_task(
             self._send(connection, items, listing=asked.method == "entries")
         )
@@ -256,13 +259,13 @@ class RpcServer:
                     # Once, because it looks at every withheld key.
                     omits = listing and port.partial
                     while item is not None:
-                        answer = calls.result_response(0, item, port.stale, omits)
-                        await connection.send(calls.encode(answer))
+                        answer = protocol.result_response(0, item, port.stale, omits)
+                        await connection.send(protocol.encode(answer))
                         item = await anext(items, None)
-                end = calls.result_response(0, None, port.stale, omits)
+                end = protocol.result_response(0, None, port.stale, omits)
             except GossipError as error:
-                end = calls.error_response(0, error, port.stale)
-            await connection.send(calls.encode(end))
+                end = protocol.error_response(0, error, port.stale)
+            await connection.send(protocol.encode(end))
 
     async def _entries(self, prefix: str, after: str) -> AsyncGenerator[list[Entry], None]:
         async for step in self._port.entries(prefix, after):
@@ -270,12 +273,12 @@ class RpcServer:
 
     async def _changes(
         self, interest: ChangeFilter, after: str | None
-    ) -> AsyncGenerator[calls.ChangeBatch, None]:
+    ) -> AsyncGenerator[protocol.ChangeBatch, None]:
         watch = await self._port.watch(interest, after, asyncio.get_running_loop())
         try:
             changes: list[Change] = []
             while True:
-                yield calls.ChangeBatch(watch.start, watch.resumed, changes)
+                yield protocol.ChangeBatch(watch.start, watch.resumed, changes)
                 changes = await watch.batch()
         finally:
             watch.close()
@@ -318,3 +321,49 @@ _OPTIONS: Final[dict[str, Any]] = {
     "close_timeout": STOP_WITHIN,
     "server_header": None,
 }
+
+
+SOCKET: Final = "node.sock"
+"""In the data directory, for its owner alone."""
+
+
+def local_address(data_dir: Path) -> Address | None:
+    """Return where the node of this directory listens; None if we can use no socket there."""
+    # The directory may not exist yet, or be another user's.
+    with suppress(OSError):
+        if (data_dir / SOCKET).is_socket():
+            return _address(data_dir)
+    return None
+
+
+@cache
+def _address(data_dir: Path) -> Address:
+    path = data_dir / SOCKET
+    if len(os.fsencode(path)) <= LONGEST_SOCKET:
+        return Address(path=str(path))
+    # Short enough, and works while this process lives.
+    directory = os.open(data_dir, os.O_RDONLY | os.O_DIRECTORY)
+    return Address(path=f"/proc/self/fd/{directory}/{SOCKET}")
+
+
+@asynccontextmanager
+async def serve_locally(server: RpcServer, data_dir: Path) -> AsyncIterator[None]:
+    """Let other processes on this machine reach the node during this block."""
+    path, ours = data_dir / SOCKET, None
+    try:
+        # We have won the election, so the process that left a socket here no longer counts.
+        path.unlink(missing_ok=True)
+        await server.open_socket(_address(data_dir).path)
+        path.chmod(0o600)
+        ours = path.stat()
+    except OSError as error:
+        _log.warning("no_socket", path=str(path), detail=str(error))
+    try:
+        yield
+    finally:
+        # A disk that became read-only must not keep the node from stopping.
+        with suppress(OSError):
+            # After a takeover the socket is that of the other worker.
+            if ours is not None and os.path.samestat(ours, path.stat()):
+                path.unlink()
+        await server.close()

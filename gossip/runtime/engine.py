@@ -19,18 +19,18 @@ from gossip.core.config import Config
 from gossip.core.events import Copies, Restored, Started
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
-from gossip.runtime import serving
-from gossip.runtime.counters import ChangeCounters
+from gossip.core.replica.sync_status import SyncStatus
+from gossip.runtime import registry
+from gossip.runtime.change_counters import ChangeCounters
+from gossip.runtime.config_reload import RulesFiles, process_problems, reload_rules
 from gossip.runtime.driver import Core, Driver, JournalFactory
-from gossip.runtime.following import RulesFiles, process_problems, reload_rules
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessPort
+from gossip.runtime.instruments import Vitals
 from gossip.runtime.ports import Dialer, Fetcher, Hub, NodePort, OwnershipGuard, TakenOver
-from gossip.runtime.tags import SharedTags
+from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.runtime.timers import instant
-from gossip.runtime.vitals import Vitals
 from gossip.utils.log import get_logger
 
 _log = get_logger()
@@ -66,7 +66,7 @@ class StoredState(Protocol):
 
 @dataclass(frozen=True, kw_only=True)
 class EngineComponents:
-    """The parts of an engine. `gossip.host.parts` creates them."""
+    """The parts of an engine. `gossip.host.builder` creates them."""
 
     config: Config
     node: Core
@@ -209,7 +209,7 @@ class Engine:
         """Start the node. The port that its peers dial must be bound."""
         if self._started is None:
             raise RuntimeError("the engine is not prepared")
-        serving.register(self)
+        registry.register(self)
         if not self._parts.offline_dir:
             # A backup shows the history of its node, not that of this process.
             self._prepared.recorder.begin(self._parts.config.software)
@@ -277,7 +277,7 @@ class Engine:
             if self._driver is not None:
                 await self._end_driver(self._driver)
         finally:
-            serving.unregister(self)
+            registry.unregister(self)
             if self.error is None and self._running is not None:
                 _log.info("stopped")
 

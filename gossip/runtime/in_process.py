@@ -11,23 +11,22 @@ import msgspec
 
 from gossip.core.errors import WriteRefused
 from gossip.core.events import Copies, ForgetRequested, KeyWrite, LinksWanted, TagRequested
-from gossip.core.members.contacts import STARTS_WITHIN
+from gossip.core.members.reconnect import STARTS_WITHIN
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
 from gossip.core.replica.steps import BULK_BYTES, STEP_BYTES, in_steps
 from gossip.core.stats import MemberView, Overview
+from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
+from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import STEP, Unsure
-from gossip.runtime.senders import SendRefused
 from gossip.runtime.timers import instant
-from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
-from gossip.runtime.writers import Written
 
 CATCH_UP_WITHIN = 3.0
 """Seconds that a request waits for the node to catch up: enough for a small state, or to find out

@@ -9,9 +9,33 @@ from typing import Any, Final
 import structlog
 from structlog.typing import EventDict, Processor
 
+from gossip.core.effects import Notice, NoticeKind
 from gossip.utils.escaping import in_line
-from gossip.utils.log import NAME
+from gossip.utils.log import NAME, get_logger
 from gossip.utils.stderr import unblocked
+
+_log = get_logger()
+_WARNINGS = frozenset(
+    {
+        NoticeKind.PEER_REMOVED,
+        NoticeKind.LINK_FAULTED,
+        NoticeKind.BOOTSTRAP_SILENT,
+        NoticeKind.ID_TAKEN,
+        NoticeKind.FETCH_FAILED,
+        NoticeKind.NOT_ADMITTED,
+        NoticeKind.KEYS_WITHHELD,
+        NoticeKind.DELETES_FORGOTTEN,
+        NoticeKind.NOT_HANDED_OVER,
+    }
+)
+
+
+def log_notice(notice: Notice) -> None:
+    """Log a notice; as a warning if an operator may have to act."""
+    tell = _log.warning if notice.kind in _WARNINGS else _log.info
+    named = {"name": notice.name} if notice.name else {}
+    tell(notice.kind.value, subject=notice.subject, **named, detail=notice.detail)
+
 
 _LEVELS_OF_LIBRARIES: Final = {
     # Logs a line for each connection or refused request, so strangers could fill the log.

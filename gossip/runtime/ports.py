@@ -18,15 +18,14 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView, Overview
-from gossip.runtime.histogram import Histogram
+from gossip.runtime.backpressure import Written
 from gossip.runtime.history import Record
+from gossip.runtime.instruments import Histogram, Vitals
 from gossip.runtime.listeners import Listener, Topics
-from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
-from gossip.runtime.writers import Written
 
 
 class Wire(Protocol):

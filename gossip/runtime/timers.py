@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from gossip.core.effects import SetTimer
 from gossip.core.events import Event, Instant, TimerFired
-from gossip.runtime.histogram import Histogram
+from gossip.runtime.instruments import Histogram
 
 
 def instant() -> Instant:

@@ -16,8 +16,7 @@ from typing import Final, Generic, NamedTuple
 import msgspec
 
 from gossip.runtime.watch import Filter, Subscription, T, WatchRefused
-from gossip.utils.log import get_logger
-from gossip.utils.rare_warnings import ThrottledWarnings
+from gossip.utils.log import ThrottledWarnings, get_logger
 
 WATCHERS: Final = 1_024
 """Maximum number of watchers: a thousand services, and some status pages."""

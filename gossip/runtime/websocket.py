@@ -1,9 +1,15 @@
-"""Limits and time-outs for WebSockets, dialed or accepted."""
+"""How much a link reads at once, so that many flooding links delay others no more than one.
 
+In each turn the event loop reads once from every socket that has data, and parses all of it. A
+request needs several turns. So the links that have more to read share one budget.
+"""
+
+import asyncio
 from typing import Final
+from weakref import WeakSet
 
 from gossip.core.limits import Limits
-from gossip.core.members.rules import Admission
+from gossip.core.members.admission_rules import Admission
 
 PATH: Final = "/ws"
 """The path at which a node accepts links."""
@@ -29,3 +35,37 @@ def message_limit(admission: Admission) -> int:
 def shortened(reason: str) -> str:
     """Cut a reason to what a close frame has room for, in whole characters (RFC 6455, 5.5)."""
     return reason.encode()[:_REASON_BYTES].decode(errors="ignore")
+
+
+BUDGET: Final = 16_384
+"""Bytes that the flooding links read together in one turn: about a hundred short frames."""
+LEAST: Final = 2_048
+"""Bytes that every link may read in one turn. Shorter reads would cost more than their frames."""
+
+_flooding: Final["WeakSet[BudgetedReads]"] = WeakSet()
+
+
+class BudgetedReads(asyncio.Protocol):
+    """Gives `data_received` of a protocol its share of `BUDGET`.
+
+    List it as the first base, and `asyncio.BufferedProtocol` as the last.
+    """
+
+    def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
+        """Return where to read to. TLS reads into slices, and those of a bytearray are copies."""
+        share = BUDGET // len(_flooding) if self in _flooding else 0
+        self._read_into = memoryview(bytearray(max(LEAST, share)))
+        return self._read_into
+
+    def buffer_updated(self, nbytes: int) -> None:
+        """Pass on what was read. A link floods as long as it fills its buffer."""
+        if nbytes == len(self._read_into):
+            _flooding.add(self)
+        else:
+            _flooding.discard(self)
+        self.data_received(bytes(self._read_into[:nbytes]))
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Leave the budget to the others."""
+        _flooding.discard(self)
+        super().connection_lost(exc)

@@ -32,15 +32,13 @@ from gossip.core.events import Copies
 from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present, Simple
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
-from gossip.runtime.histogram import Distribution
+from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.history import SAMPLE, Record, Sample
+from gossip.runtime.instruments import Distribution, Vitals
 from gossip.runtime.listeners import Gap, Listener, Message
 from gossip.runtime.ports import Unavailable
-from gossip.runtime.senders import SendRefused
-from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import Change, ChangeKind, Subscription, Watch, WatchEnded, WatchRefused
 from gossip.runtime.watchers import WatchCounts
-from gossip.runtime.writers import Written
 from gossip.services.batches import (
     Write,
     abatch,
@@ -50,7 +48,6 @@ from gossip.services.batches import (
     delete_prefix,
     merge,
 )
-from gossip.services.checks import LIMITS, LONGEST_TTL, checked_key
 from gossip.services.cluster import (
     Health,
     PeerCounts,
@@ -61,6 +58,9 @@ from gossip.services.cluster import (
     amembers,
     aoverview,
     ask_for_links,
+    atag,
+    atags,
+    auntag,
     avitals,
     forget,
     health,
@@ -69,27 +69,46 @@ from gossip.services.cluster import (
     overview,
     ready,
     stale_for,
+    tag,
+    tags,
+    untag,
     vitals,
 )
 from gossip.services.data import (
     aaside,
     adelete,
     adrop_aside,
+    aentries,
     aget,
     aget_many,
     aset,
     aside,
+    aslices,
     delete,
     drop_aside,
+    entries,
     get,
     get_many,
     set,  # noqa: A004  (the word that users know)
+    slices,
 )
-from gossip.services.errors import ForgetRefused, NoEngine, UnknownKey, UnknownMember
-from gossip.services.listening import LONGEST_WAIT, aask, alisten, ask, listen, listener_counts
-from gossip.services.listing import aentries, aslices, entries, slices
-from gossip.services.sending import Outgoing, areply, asend, asend_many, reply, send, send_many
-from gossip.services.tagging import atag, atags, auntag, tag, tags, untag
+from gossip.services.dispatch import ForgetRefused, NoEngine, UnknownKey, UnknownMember
+from gossip.services.messages import (
+    LONGEST_WAIT,
+    Outgoing,
+    aask,
+    alisten,
+    areply,
+    asend,
+    asend_many,
+    ask,
+    listen,
+    listener_counts,
+    reply,
+    send,
+    send_many,
+)
+from gossip.services.validation import LIMITS, LONGEST_TTL, checked_key
 from gossip.services.watching import watch, watch_counts
 
 __all__ = [

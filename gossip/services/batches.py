@@ -13,11 +13,11 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.exported import decode_line
+from gossip.runtime.backpressure import Written
 from gossip.runtime.ports import STEP
-from gossip.runtime.writers import Written
-from gossip.services import asking, listing
-from gossip.services.checks import LIMITS, checked_copies, checked_key, lifetime, value_text
+from gossip.services import data, dispatch
 from gossip.services.data import checked_condition
+from gossip.services.validation import LIMITS, checked_copies, checked_key, lifetime, value_text
 
 T = TypeVar("T")
 
@@ -54,7 +54,7 @@ async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> li
 def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
     """`abatch` for threads."""
     checked = _checked_writes(writes), checked_copies(copies)
-    return asking.wait("abatch", lambda: abatch_checked(*checked), WriteUnanswered).result
+    return dispatch.wait("abatch", lambda: abatch_checked(*checked), WriteUnanswered).result
 
 
 async def abatch_counted(writes: Iterable[Write], copies: object) -> Written[list[Entry | None]]:
@@ -66,8 +66,8 @@ async def abatch_checked(
     writes: list[KeyWrite], copies: Copies | None
 ) -> Written[list[Entry | None]]:
     """`abatch_counted` for writes of different keys that are valid and within the limits."""
-    port = asking.serving_port()
-    written = await asking.write(port, port.batch(writes, copies))
+    port = dispatch.serving_port()
+    written = await dispatch.write(port, port.batch(writes, copies))
     by_key = {entry.key: entry for entry in written.result}
     return Written([by_key.get(write.key) for write in writes], written.copies)
 
@@ -86,7 +86,7 @@ async def amerge(
 def merge(entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | None = None) -> int:
     """`amerge` for threads."""
     checked = _checked_entries(entries), checked_copies(copies)
-    return asking.wait("amerge", lambda: _merge(*checked), WriteUnanswered).result
+    return dispatch.wait("amerge", lambda: _merge(*checked), WriteUnanswered).result
 
 
 async def amerge_counted(
@@ -111,7 +111,7 @@ async def adelete_prefix(
         return len(keys) if dry_run else _done(await abatch(_deletes(keys), copies=copies))
 
     # Keys are gathered, because a step of a listing may have a single large value.
-    async for entry in listing.aentries(prefix=_checked_prefix(prefix)):
+    async for entry in data.aentries(prefix=_checked_prefix(prefix)):
         keys.append(entry.key)
         if len(keys) == STEP:
             count += await delete()
@@ -121,9 +121,9 @@ async def adelete_prefix(
 
 def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None = None) -> int:
     """`adelete_prefix` for threads."""
-    asking.refuse_own_loop(asking.serving_port(), "adelete_prefix")
+    dispatch.refuse_own_loop(dispatch.serving_port(), "adelete_prefix")
     copies = checked_copies(copies)
-    keys = (entry.key for entry in listing.entries(prefix=_checked_prefix(prefix)))
+    keys = (entry.key for entry in data.entries(prefix=_checked_prefix(prefix)))
     steps = iter(lambda: list(islice(keys, STEP)), [])
     return sum(
         len(step) if dry_run else _done(batch(_deletes(step), copies=copies)) for step in steps
@@ -146,8 +146,8 @@ def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:
 
 
 async def _merge(entries: list[Entry], copies: Copies | None) -> Written[int]:
-    port = asking.serving_port()
-    return await asking.write(port, port.merge(entries, copies))
+    port = dispatch.serving_port()
+    return await dispatch.write(port, port.merge(entries, copies))
 
 
 def _deletes(keys: list[str]) -> list[Write]:

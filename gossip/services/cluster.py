@@ -9,13 +9,57 @@ from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberView, Overview
-from gossip.runtime import serving
-from gossip.runtime.following import process_problems
+from gossip.runtime import registry
+from gossip.runtime.config_reload import process_problems
 from gossip.runtime.history import Record
+from gossip.runtime.instruments import Vitals
 from gossip.runtime.ports import NodePort
-from gossip.runtime.vitals import Vitals
-from gossip.services.asking import read, serving_port, wait, write
-from gossip.services.errors import ForgetRefused, UnknownMember
+from gossip.services.dispatch import ForgetRefused, UnknownMember, read, serving_port, wait, write
+from gossip.services.validation import lifetime
+
+
+async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
+    """Set a tag of this node, for `ttl` seconds or until the node as a whole stops.
+
+    The node publishes changes at most once a second. To set the same value again renews the `ttl`,
+    and sends nothing. The tag covers one of `GOSSIP_TAGS` with its name, which returns afterwards.
+    Raises `EntryFault`, `WriteRefused("tags")` if all tags would take more than 1,024 bytes as
+    JSON, `WriteUnanswered` and `NoEngine`.
+    """
+    checked = checked_name(name), checked_value(value), lifetime(ttl)
+    port = serving_port()
+    await write(port, port.tag(*checked))
+
+
+def tag(name: str, value: str, *, ttl: float | None = None) -> None:
+    """`atag` for threads."""
+    wait("atag", lambda: atag(name, value, ttl=ttl), WriteUnanswered)
+
+
+async def auntag(name: str) -> None:
+    """End a tag that was set at run time. It is no error if this node has no such tag.
+
+    Raises `WriteRefused("setting")` for a tag of `GOSSIP_TAGS`, and what `atag` raises.
+    """
+    port = serving_port()
+    await write(port, port.tag(checked_name(name), None, None))
+
+
+def untag(name: str) -> None:
+    """`auntag` for threads."""
+    wait("auntag", lambda: auntag(name), WriteUnanswered)
+
+
+async def atags() -> dict[str, str]:
+    """Return the tags of this node, ordered by name, with changes that it has yet to publish."""
+    port = serving_port()
+    return dict((await read(port, port.overview())).me.tags)
+
+
+def tags() -> dict[str, str]:
+    """`atags` for threads."""
+    return wait("atags", atags)
+
 
 _STATUSES: Final = (*Status, "all", "absent")
 
@@ -159,10 +203,10 @@ def ready() -> Readiness:
 
     Never raises: a missing engine is one of the reasons why not.
     """
-    found = serving.running()
+    found = registry.running()
     if found is None:
         return Readiness(ready=False, reasons=("no node runs in this process",))
-    if serving.draining():
+    if registry.draining():
         return Readiness(ready=False, reasons=("stopping",))
     if found.port.ready:
         return Readiness(ready=True)
@@ -183,7 +227,7 @@ def mark(*, listing: bool = False) -> str | None:
 
     `listing`: whether that answer lists keys. Does not ask the node, and never raises.
     """
-    if (found := serving.running()) is None:
+    if (found := registry.running()) is None:
         return None
     return found.port.stale or ("partial" if listing and found.port.partial else None)
 

@@ -2,20 +2,130 @@
 
 import asyncio
 import reprlib
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable, Iterator
 from collections.abc import Set as AbstractSet
-from typing import Any, cast
+from itertools import chain
+from typing import Any, NamedTuple, cast
 
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.events import Copies
 from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present
 from gossip.core.replica.entries import Entry
+from gossip.runtime.backpressure import Written
 from gossip.runtime.ports import STEP, NodePort, Unsure
 from gossip.runtime.timers import instant
-from gossip.runtime.writers import Written
-from gossip.services.asking import read, reading_port, refuse_own_loop, serving_port, wait, write
-from gossip.services.checks import checked_copies, checked_key, lifetime, value_text
-from gossip.services.errors import UnknownKey
+from gossip.services.dispatch import (
+    UnknownKey,
+    read,
+    reading_port,
+    refuse_own_loop,
+    serving_port,
+    wait,
+    write,
+)
+from gossip.services.validation import checked_copies, checked_key, lifetime, value_text
+
+
+class Listing(NamedTuple):
+    """The entries that a caller wants."""
+
+    prefix: str
+    after: str
+    limit: int | None
+    tombstones: bool = False
+
+
+def aslices(
+    *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
+) -> AsyncIterator[list[Entry]]:
+    """Like `aentries`, in steps of up to 500 entries or about 64 KiB, with `tombstones` or not.
+
+    Other tasks run between two steps. In the event loop of a node in this process, the first step
+    has the keys at the time of this call, so that they match what was read just before.
+    """
+    port, wanted = reading_port(), _checked(Listing(prefix, after, limit, tombstones))
+    if asyncio.get_running_loop() is port.loop:
+        return _steps(port, wanted)
+    return _brought(port, wanted)
+
+
+def slices(
+    *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
+) -> Iterator[list[Entry]]:
+    """`aslices` for threads."""
+    return _waited("aslices", Listing(prefix, after, limit, tombstones))
+
+
+def aentries(
+    *, prefix: str = "", after: str = "", limit: int | None = None
+) -> AsyncIterator[Entry]:
+    """Iterate over the entries with a value, ordered by key: those with this prefix, after `after`.
+
+    Each entry is as it was at some time after this call. Works in any event loop. Any step may
+    raise `Unavailable`.
+    """
+    return _each(aslices(prefix=prefix, after=after, limit=limit))
+
+
+def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> Iterator[Entry]:
+    """`aentries` for threads."""
+    return chain.from_iterable(_waited("aentries", Listing(prefix, after, limit)))
+
+
+def _checked(wanted: Listing) -> Listing:
+    if wanted.limit is not None and wanted.limit < 0:
+        raise EntryFault("limit", f"a limit is at least 0, not {wanted.limit}")
+    return wanted
+
+
+async def _each(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
+    async for step in steps:
+        for entry in step:
+            yield entry
+
+
+def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    """Read the steps in the node's own event loop."""
+    return _chosen(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
+
+
+async def _chosen(
+    steps: AsyncIterator[list[Entry]], wanted: Listing, now: int
+) -> AsyncIterator[list[Entry]]:
+    left = wanted.limit
+    async for step in steps:
+        found = step if wanted.tombstones else [entry for entry in step if entry.lasts(now)]
+        if left is not None:
+            found = found[:left]
+            left -= len(found)
+        if found:
+            yield found
+        if left == 0:
+            return
+
+
+async def _brought(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    """Bring the steps from the node's event loop into the running one."""
+    steps = await read(port, _begun(port, wanted))
+    while step := await read(port, _next(steps)):
+        yield step
+
+
+def _waited(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
+    """Bring the steps from the node's event loop into this thread."""
+    port, wanted = reading_port(), _checked(wanted)
+    steps = wait(instead, lambda: _begun(port, wanted), port=port)
+    return iter(lambda: wait(instead, lambda: _next(steps), port=reading_port()), [])
+
+
+async def _begun(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    return _steps(port, wanted)
+
+
+async def _next(steps: AsyncIterator[list[Entry]]) -> list[Entry]:
+    """Return the next step, or an empty one after the last."""
+    return await anext(steps, [])
+
 
 _SEVERAL = (AbstractSet, list, tuple)
 """Not a text, in which `in` would find a part of a tag; nor an iterator, which is read once."""
@@ -92,7 +202,7 @@ def set(  # noqa: A001  (the word that users know)
 ) -> Entry:
     """`aset` for threads."""
     # Checked in this thread: a large value takes milliseconds, too long for the event loop.
-    checked = _checked(key, value, ttl, only_if, copies)
+    checked = _checked_write(key, value, ttl, only_if, copies)
     return wait("aset", lambda: aset_checked(*checked), WriteUnanswered).result
 
 
@@ -100,13 +210,13 @@ async def aset_counted(
     key: str, value: object, ttl: float | None, only_if: Condition | None, copies: object
 ) -> Written[Entry]:
     """`aset`, with the number of copies."""
-    return await aset_checked(*_checked(key, value, ttl, only_if, copies))
+    return await aset_checked(*_checked_write(key, value, ttl, only_if, copies))
 
 
 async def aset_checked(
     key: str, text: bytes, only_if: Condition | None, millis: int | None, copies: Copies | None
 ) -> Written[Entry]:
-    """`aset_counted` for arguments that `gossip.services.checks` has returned."""
+    """`aset_counted` for arguments that `gossip.services.validation` has returned."""
     port = serving_port()
     return await write(port, port.write(key, text, only_if, millis, copies))
 
@@ -178,7 +288,7 @@ def _is_simple(condition: object) -> bool:
     return isinstance(condition, Absent | Present)
 
 
-def _checked(
+def _checked_write(
     key: str, value: object, ttl: float | None, only_if: object, copies: object
 ) -> tuple[str, bytes, Condition | None, int | None, Copies | None]:
     key, condition = checked_key(_text(key)), checked_condition(only_if)

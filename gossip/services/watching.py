@@ -7,8 +7,8 @@ from typing import Any, TypeVar
 
 from gossip.runtime.watch import ChangeFilter, ChangeKind, Subscription, Watch, WatchEnded
 from gossip.runtime.watchers import WatchCounts
-from gossip.services.asking import read, serving_port
-from gossip.services.checks import checked_key
+from gossip.services.dispatch import read, serving_port
+from gossip.services.validation import checked_key
 from gossip.utils.streams import STREAMS
 
 S = TypeVar("S", bound=Subscription[Any])

@@ -18,8 +18,8 @@ from gossip.sim.clients import Clients
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault
 from gossip.sim.host import Host, MakeNode
+from gossip.sim.invariants import InvariantBroken
 from gossip.sim.judge import judge
-from gossip.sim.ledger import InvariantBroken
 from gossip.sim.world import Noticed, World
 
 

@@ -15,7 +15,7 @@ from gossip.core.effects import Commit
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, SyncStatus
+from gossip.core.replica.sync_status import NEW, SyncStatus
 from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 
 from gossip.core.config import Config
 from gossip.core.events import Copies, Instant, KeyWrite, RequestId, Restored, Started
-from gossip.core.members.rules import Admission, ClusterKey, Rules
+from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.core.replica.conditions import Condition
 from gossip.sim import history
 from gossip.sim.disk import Disk
 from gossip.sim.history import FaultKind, InjectedFault
-from gossip.sim.ledger import Request
+from gossip.sim.invariants import Request
 from gossip.sim.process import Machine, Process
 from gossip.sim.world import World
 

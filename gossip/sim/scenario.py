@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from gossip.core.events import Copies
-from gossip.core.replica.standing import ESTABLISHED, SyncStatus
+from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 

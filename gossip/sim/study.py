@@ -18,7 +18,7 @@ from gossip.core.effects import NoticeKind
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import Host
-from gossip.sim.ledger import InvariantBroken
+from gossip.sim.invariants import InvariantBroken
 from gossip.sim.network import End
 
 HEADERS = 60

@@ -8,7 +8,7 @@ import msgspec
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault, Logged
-from gossip.sim.ledger import Ledger
+from gossip.sim.invariants import Ledger
 from gossip.sim.network import Network
 from gossip.sim.scheduler import Scheduler
 from gossip.sim.trace import Trace

@@ -6,7 +6,7 @@ from typing import NamedTuple, TypeVar
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import Record
 
 RECORDS = 1_000

@@ -11,13 +11,16 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from django.db import DatabaseError, connections
+from django.db import Error as DatabaseFailure
 from django.db.models import Exists, OuterRef, QuerySet
 
 from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
-from gossip.stores.checking import Row, RowDamaged, entry_from_row, key_of
+from gossip.stores.errors import database_error
+from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
+from gossip.stores.row_scan import Placed, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
-from gossip.stores.scanning import Placed, delete_row, select_after, select_keys
+from gossip.stores.sync_status import is_complete
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -108,3 +111,42 @@ def _sound_or_kept(alias: str, row: Row) -> Entry | None:
 
 def _has_row() -> Exists:
     return Exists(EntryRow.objects.filter(key=OuterRef("key")))
+
+
+NAMED: Final = 10
+"""Keys that a message names."""
+
+
+def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str) -> str | None:
+    """Return why the database may lack entries; None if it has all. The connection stays open.
+
+    It looks at one `key`, or at the keys that have this prefix and follow `after`. Raises
+    `ConfigurationError`.
+    """
+    try:
+        if not is_complete(alias):
+            return "the node has not caught up with its cluster yet"
+        keys = damaged_keys(alias)
+        if key is not None:
+            lacking = list(keys.filter(key=key))
+        else:
+            lacking = [each for each in keys if each.startswith(prefix) and each > after]
+    except DatabaseFailure as error:
+        connections[alias].close()
+        raise database_error(alias, error) from error
+    return f"damaged and not yet repaired: {named(lacking)}" if lacking else None
+
+
+def records_gaps(alias: str) -> bool:
+    """Return whether `gap` can be asked: the database of an earlier release lacks its tables."""
+    try:
+        tables = connections[alias].introspection.table_names()
+    except DatabaseFailure as error:
+        raise database_error(alias, error) from error
+    return DamagedRow._meta.db_table in tables  # noqa: SLF001  (documented)
+
+
+def named(keys: list[str]) -> str:
+    """Return the first of these keys, for a message."""
+    more = f" and {len(keys) - NAMED:,} more" if len(keys) > NAMED else ""
+    return ", ".join(map(repr, keys[:NAMED])) + more

@@ -15,16 +15,16 @@ from django.db import connections, transaction
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
 from gossip.core.replica.steps import BULK_BYTES
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
-from gossip.stores.checking import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.damage import damaged_keys, move_aside, note_repairs, repair_index
+from gossip.stores.errors import database_error
+from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
+from gossip.stores.row_scan import Placed, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
-from gossip.stores.scanning import Placed, select_after, select_keys, select_rows
-from gossip.stores.standing import begin_sync_status
-from gossip.stores.trouble import database_error
+from gossip.stores.sync_status import begin_sync_status
 from gossip.utils.log import get_logger
 
 log = get_logger()

@@ -13,7 +13,7 @@ from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.migrations.executor import MigrationExecutor
 
-from gossip.stores.trouble import database_error
+from gossip.stores.errors import database_error
 from gossip.utils.log import get_logger
 
 log = get_logger()

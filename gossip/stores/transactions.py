@@ -25,7 +25,7 @@ from gossip.stores.rows import (
     upsert_entries,
     upsert_peers,
 )
-from gossip.stores.standing import write_sync_status
+from gossip.stores.sync_status import write_sync_status
 
 
 class Transactions:

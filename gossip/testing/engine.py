@@ -1,24 +1,88 @@
 """The real core and its real driver, without transports and store."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 
-from gossip.core.effects import Dial, Fetch
-from gossip.core.events import Started
+from gossip.core.effects import Dial, Fetch, Notice, NoticeKind
+from gossip.core.events import RequestId, Started
+from gossip.core.members.member import Status
 from gossip.core.posts import DeliveredMessage, DeliveryGap, Outgoing
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessPort
-from gossip.runtime.ports import DialRefused, FetchRefused, Hub
+from gossip.runtime.instruments import Histogram
+from gossip.runtime.ports import Committed, DialRefused, Failed, FetchRefused, Hub, Journal
 from gossip.runtime.timers import instant
-from gossip.testing import changes
-from gossip.testing.journal import NullJournal
 from gossip.testing.messages import MessageRecorder
 from gossip.testing.resettable import ResettableNode, SavedState
 
 
+class NullJournal(Journal):
+    """Stores nothing. The methods that it inherits do nothing and return at once."""
+
+    commit_seconds = Histogram()
+    backlog = 0
+    full = False
+    error = None
+
+    def __init__(self, committed: Committed, failed: Failed) -> None:  # noqa: ARG002  # never fails
+        self._committed = committed
+
+    def commit(self, request: RequestId, *entries: Entry) -> None:  # noqa: ARG002
+        asyncio.get_running_loop().call_soon(self._committed, (request,))
+
+    def store_sync_status(self, standing: SyncStatus, stored: Callable[[SyncStatus], None]) -> None:
+        asyncio.get_running_loop().call_soon(stored, standing)
+
+
+_KINDS: Mapping[str, NoticeKind] = {
+    Status.ACTIVE: NoticeKind.PEER_JOINED,
+    Status.SUSPECTED: NoticeKind.PEER_SUSPECTED,
+    Status.INACTIVE: NoticeKind.PEER_LEFT,
+    Status.LOST: NoticeKind.PEER_REMOVED,
+}
+
+
+def of_entries(before: Mapping[str, Entry], after: Mapping[str, Entry]) -> Iterator[Entry]:
+    """Yield the new entry of each key that changed; a tombstone for a key that is gone."""
+    for key, entry in before.items():
+        if key not in after and not entry.deleted:
+            yield Entry(key, entry.version, None)
+    for key, entry in after.items():
+        if before.get(key) != entry:
+            yield entry
+
+
+def of_members(
+    before: Mapping[str, MemberView], after: Mapping[str, MemberView]
+) -> Iterator[Notice]:
+    """Yield a notice for each member whose status or tags changed."""
+    for node_id in sorted(before.keys() | after.keys()):
+        was, now = before.get(node_id), after.get(node_id)
+        tags = (now or before[node_id]).tags
+        if (kind := _kind(_status(was), _status(now))) is not None:
+            yield Notice(kind, node_id, tags=tags)
+        elif was is not None and was.tags != tags:
+            yield Notice(NoticeKind.PEER_UPDATED, node_id, tags=tags)
+
+
+def _status(view: MemberView | None) -> str:
+    # Lists leave out lost members by default, so a member that is not listed counts as lost.
+    return Status.LOST if view is None else view.status
+
+
+def _kind(was: str, is_now: str) -> NoticeKind | None:
+    if was == is_now or {was, is_now} == {Status.INACTIVE, Status.LOST}:
+        return None
+    if (was, is_now) == (Status.SUSPECTED, Status.ACTIVE):
+        return NoticeKind.PEER_REFUTED
+    return _KINDS[is_now]
+
+
 class MemoryEngine:
-    """Runs a node without transports or store. Implements `gossip.runtime.serving.NodeHandle`.
+    """Runs a node without transports or store. Implements `gossip.runtime.registry.NodeHandle`.
 
     Create it in the event loop that is to run it. It takes the place of
     `gossip.runtime.engine.Engine`, which would log two lines for each test.
@@ -63,7 +127,7 @@ class MemoryEngine:
         for request in state.lasting_tags(instant()):
             await self._driver.tag(request)
         if self._driver.feed.watched:
-            for entry in changes.of_entries(before.entries, state.entries):
+            for entry in of_entries(before.entries, state.entries):
                 self._driver.feed.entry(entry)
         self._tell_of_members(before.members)
 
@@ -79,7 +143,7 @@ class MemoryEngine:
 
     def _tell_of_members(self, before: Mapping[str, MemberView]) -> None:
         if self._driver.feed.watched:
-            for notice in changes.of_members(before, self.node.listed):
+            for notice in of_members(before, self.node.listed):
                 self._driver.feed.member(notice)
 
 

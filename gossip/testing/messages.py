@@ -7,7 +7,7 @@ from gossip.core import posts
 from gossip.core.members.member import Status
 from gossip.core.stats import MemberView
 from gossip.runtime.listeners import Message
-from gossip.services.checks import value_text
+from gossip.services.validation import value_text
 from gossip.testing.resettable import NODE_ID
 
 Answer: TypeAlias = Callable[[Message], object]

@@ -1,10 +1,12 @@
 """The node of a test."""
 
+import asyncio
 import os
 import secrets
-from collections.abc import Iterator
+import threading
+from collections.abc import Coroutine, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any
+from typing import Any, Self, TypeVar
 
 import msgspec
 
@@ -12,14 +14,42 @@ from gossip.core import posts
 from gossip.core.members.member import Status
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.runtime.listeners import REPLIES, Message
 from gossip.runtime.timers import instant
-from gossip.services.checks import checked_topic, value_text
-from gossip.testing.background import BackgroundLoop
+from gossip.services.validation import checked_topic, value_text
 from gossip.testing.engine import MemoryEngine
 from gossip.testing.messages import Answer
 from gossip.testing.resettable import NODE_ID
+
+T = TypeVar("T")
+
+
+class BackgroundLoop:
+    """An event loop that runs in a thread of its own for as long as the context lasts."""
+
+    def __init__(self) -> None:
+        # With a factory, the runner does not replace the event loop of the current thread.
+        self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
+        self._loop = self._runner.get_loop()
+        self._thread = threading.Thread(target=self._live, name="gossip-testing", daemon=True)
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        """Run this coroutine in the loop and return its result. Call it from another thread."""
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+
+    def __enter__(self) -> Self:
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join()
+
+    def _live(self) -> None:
+        # The runner's exit cancels all tasks and closes the loop, which only this thread may do.
+        with self._runner:
+            self._loop.run_forever()
 
 
 class MemoryNode:
@@ -123,12 +153,12 @@ def _started() -> Iterator[MemoryNode]:
     with BackgroundLoop() as background:
         engine = background.run(_made())
         try:
-            serving.register(engine)
+            registry.register(engine)
             _current = MemoryNode(engine, background)
             yield _current
         finally:
             _current = None
-            serving.unregister(engine)
+            registry.unregister(engine)
             background.run(engine.finish())
 
 

@@ -14,8 +14,13 @@ from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidSta
 from gossip.core.effects import Dial
 from gossip.core.wire.addresses import place, without_final_dot
 from gossip.runtime.ports import DialRefused, Hub, OpenLink
-from gossip.runtime.reading import BudgetedReads
-from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT, shortened
+from gossip.runtime.websocket import (
+    MESSAGE_LIMIT,
+    PING_INTERVAL,
+    PING_TIMEOUT,
+    BudgetedReads,
+    shortened,
+)
 from gossip.transport.connecting import ConnectFailed, connect_first
 from gossip.transport.resolver import Resolver
 from gossip.transport.tls import PeerTls

@@ -10,8 +10,7 @@ from typing import Final, TypeVar
 from aiohappyeyeballs import start_connection
 
 from gossip.core.errors import GossipError
-from gossip.transport.causes import cause, errnos
-from gossip.transport.resolver import Address, Candidates
+from gossip.transport.resolver import Address, Candidates, cause, errnos
 
 NEXT_AFTER: Final = 0.25
 """Seconds that an address has before the next one is tried as well (RFC 8305, section 8)."""

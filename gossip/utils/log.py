@@ -6,7 +6,9 @@ program has configured structlog, the events go there. Otherwise they go to the 
 """
 
 import logging
+from collections import Counter
 from functools import cache
+from time import monotonic
 from typing import Any, Final
 
 import structlog
@@ -49,3 +51,43 @@ def _as_record(logger: Any, name: str, event: EventDict) -> tuple[tuple[str], di
     error = event.pop("exc_info", None)
     extra = {NAME: dict(event)}
     return (in_line(str(_render(logger, name, event))),), {"exc_info": error, "extra": extra}
+
+
+WARN_EVERY: Final = 60.0
+"""Seconds between two warnings of one kind."""
+
+_log = get_logger()
+
+
+class ThrottledWarnings:
+    """Logs each kind of warning at most once in `WARN_EVERY`, with the count since the last."""
+
+    def __init__(self) -> None:
+        self._unreported: Counter[str] = Counter()
+        self._quiet_until: dict[str, float] = {}
+
+    def warn(self, event: str, **details: object) -> None:
+        self._unreported[event] += 1
+        if (now := monotonic()) >= self._quiet_until.get(event, now):
+            self._quiet_until[event] = now + WARN_EVERY
+            _log.warning(event, count=self._unreported.pop(event), **details)
+
+
+class Outage:
+    """Logs `<name>_failing` as it begins and `<name>_recovered` as it ends."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self.lasts = False
+
+    def begin(self, error: object) -> None:
+        """A try failed."""
+        if not self.lasts:
+            self.lasts = True
+            _log.warning(f"{self._name}_failing", detail=str(error))
+
+    def end(self) -> None:
+        """A try succeeded."""
+        if self.lasts:
+            self.lasts = False
+            _log.info(f"{self._name}_recovered")

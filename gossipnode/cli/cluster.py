@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import Json, Token, Url
-from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import node
-from gossipnode.cli.tables import show
-from gossipnode.cli.text import as_json, print_line, print_value, tag_list
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.options import Json, Token, Url
+from gossipnode.cli.output import as_json, print_line, print_value, show, tag_list
 
 if TYPE_CHECKING:
     from gossipnode.client import Member

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from gossipnode.cli.codes import ExitCode, Failure
-from gossipnode.cli.text import print_stderr
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.output import print_stderr
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Entry

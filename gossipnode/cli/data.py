@@ -6,19 +6,20 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import CopiesText, Json, Key, Token, Url, parsed_copies
-from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import node, read_entry
-from gossipnode.cli.progress import counted, waiting
-from gossipnode.cli.tables import show
-from gossipnode.cli.text import (
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.options import CopiesText, Json, Key, Token, Url, parsed_copies
+from gossipnode.cli.output import (
     as_json,
     as_text,
+    counted,
     parsed,
     print_line,
     print_stderr,
     print_value,
     read_input,
+    show,
+    waiting,
 )
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import read_entry
-from gossipnode.cli.text import print_stderr, print_value
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.output import print_stderr, print_value
 
 if TYPE_CHECKING:
     import typer
@@ -75,8 +75,8 @@ def application() -> "typer.Typer":
     """Return the application with all commands."""
     import typer
 
-    from gossipnode.cli import asking, changes, cluster, data, messages
-    from gossipnode.cli.operating import OPERATIONS, Forwarded, operate
+    from gossipnode.cli import cluster, data, messages, options, watch
+    from gossipnode.cli.django_commands import OPERATIONS, Forwarded, operate
 
     made = typer.Typer(
         # Boxes and colours are only for a terminal.
@@ -84,14 +84,14 @@ def application() -> "typer.Typer":
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
     )
-    made.callback(invoke_without_command=True)(asking.global_options)
+    made.callback(invoke_without_command=True)(options.global_options)
     for name, function in (
         ("get", data.get),
         ("set", data.set_value),
         ("delete", data.delete),
         ("list", data.list_entries),
-        ("watch", changes.watch),
-        ("wait", changes.wait),
+        ("watch", watch.watch),
+        ("wait", watch.wait),
         ("members", cluster.members),
         ("health", cluster.health),
         ("forget", cluster.forget),

@@ -6,11 +6,10 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 import typer
 
 from gossip.utils.escaping import in_line
-from gossipnode.cli.asking import Json, Token, Url
-from gossipnode.cli.codes import ExitCode, Failure
 from gossipnode.cli.connection import node
-from gossipnode.cli.programs import Program
-from gossipnode.cli.text import (
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.options import Json, Token, Url
+from gossipnode.cli.output import (
     as_json,
     as_text,
     decoded,
@@ -19,6 +18,7 @@ from gossipnode.cli.text import (
     print_stderr,
     read_input,
 )
+from gossipnode.cli.programs import Program
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Gap, Message

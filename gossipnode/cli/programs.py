@@ -14,8 +14,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import IO, Final, TypeAlias
 
-from gossipnode.cli.codes import ExitCode, Failure
-from gossipnode.cli.text import LONGEST_INPUT, print_stderr
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.output import LONGEST_INPUT, print_stderr
 
 STOP_TIMEOUT: Final = 5.0
 """Seconds between SIGTERM and SIGKILL: half of what Docker gives the command itself."""

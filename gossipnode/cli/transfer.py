@@ -11,19 +11,17 @@ from typing import Final, cast
 from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.core.replica.owners import OWNED, is_forged, owner_of
+from gossip.core.replica.owned_keys import OWNED, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.management.terminating import exit_at_sigterm
+from gossip.management.transfer.files import atomic_write, plan_import, writer
 from gossip.management.transfer.options import STDIO, Options
-from gossip.management.transfer.plan import ImportPlan
-from gossip.management.transfer.progress import Progress
-from gossip.management.transfer.sources import plan_import
-from gossip.management.transfer.targets import atomic_write, writer
-from gossipnode.cli.asking import parsed_copies
-from gossipnode.cli.codes import ExitCode, Failure
+from gossip.management.transfer.plan import ImportPlan, Progress
 from gossipnode.cli.connection import node
-from gossipnode.cli.text import print_stderr
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.options import parsed_copies
+from gossipnode.cli.output import print_stderr
 from gossipnode.client import (
     AnswerLost,
     BadRequest,

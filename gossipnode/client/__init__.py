@@ -12,9 +12,8 @@ answers: `calls`, `batches`, `messages`, `answers`, `attempts`, `nodes`, `events
 `hearing`. `errors` lists the exceptions.
 """
 
+from gossipnode.client.async_client import AsyncClient
 from gossipnode.client.batches import in_batches
-from gossipnode.client.blocking import Client
-from gossipnode.client.coroutines import AsyncClient
 from gossipnode.client.errors import (
     AnswerLost,
     BadRequest,
@@ -32,8 +31,9 @@ from gossipnode.client.errors import (
     Unsupported,
     WaitTimeout,
 )
-from gossipnode.client.streams import AsyncStream, Stream
-from gossipnode.client.values import Change, Copies, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.models import Change, Copies, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.sse import AsyncStream, Stream
+from gossipnode.client.sync_client import Client
 
 __all__ = [
     "AnswerLost", "AsyncClient", "AsyncStream", "BadRequest", "Change", "Client", "ClientError",

@@ -5,11 +5,11 @@ from typing import Any, Final, TypeVar
 
 import httpx
 
-from gossipnode.client.answers import fields, require_route
-from gossipnode.client.calls import FIRST, Call, checked_key, copies_option, json_text
+from gossipnode.client.endpoints import FIRST, Call, checked_key, copies_option, json_text
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
-from gossipnode.client.events import LONGEST
-from gossipnode.client.values import Change, Copies, Write
+from gossipnode.client.models import Change, Copies, Write
+from gossipnode.client.responses import fields, require_route
+from gossipnode.client.sse import LONGEST
 
 KEYS: Final = 1_000
 """Keys that a node takes in one batch."""

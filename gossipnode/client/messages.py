@@ -6,11 +6,11 @@ from typing import Final
 
 import httpx
 
-from gossipnode.client.answers import fields, log_query_warnings, require_route
-from gossipnode.client.calls import Call, json_text
+from gossipnode.client.endpoints import Call, json_text
 from gossipnode.client.errors import BadRequest, Congested, MemberMissing
-from gossipnode.client.following import check_stream
-from gossipnode.client.values import Message
+from gossipnode.client.models import Message
+from gossipnode.client.responses import fields, log_query_warnings, require_route
+from gossipnode.client.watch import check_stream
 
 PATH: Final = "gossip/messages"
 

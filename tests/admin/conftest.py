@@ -3,8 +3,8 @@ from collections.abc import Iterator
 import pytest
 from pytest_django import Settings
 
-from gossip.runtime import serving
-from gossip.testing.background import BackgroundLoop
+from gossip.runtime import registry
+from gossip.testing.node import BackgroundLoop
 from tests.api.conftest import FakeNode
 from tests.support.fake_port import FakePort
 
@@ -25,6 +25,6 @@ def port() -> Iterator[FakePort]:
     with BackgroundLoop() as background:
         fake = background.run(make())
         node = FakeNode(fake)
-        serving.register(node)
+        registry.register(node)
         yield fake
-        serving.unregister(node)
+        registry.unregister(node)

@@ -15,10 +15,10 @@ from django.test.utils import CaptureQueriesContext
 from pytest_django import Settings
 
 from gossip import services
-from gossip.admin import search
+from gossip.admin import changelist
+from gossip.admin.auth import ATTEMPTS, FailedLogins
+from gossip.admin.changelist import MAX_ROWS, IndexedChangeList
 from gossip.admin.entry_form import EntryForm
-from gossip.admin.logins import ATTEMPTS, FailedLogins
-from gossip.admin.paging import MAX_ROWS, IndexedChangeList
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.models import EntryRow, NodeRow
@@ -131,7 +131,7 @@ def test_a_search_ignores_case_and_reads_escapes(client: Client) -> None:
 def test_a_search_with_too_many_spellings_says_that_case_counts(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(search, "JUMPS", 2)
+    monkeypatch.setattr(changelist, "JUMPS", 2)
     upsert_entries("default", [Entry(key, 1, b"1") for key in ("AB", "Ab", "aB", "ab")])
     assert "so case counts" in listed(client, "?q=aB")[0]
     assert keys_of(client, "?q=aB") == ["aB"]

@@ -11,7 +11,7 @@ from django.test import Client
 from django.urls import path
 
 from gossip.admin import tables
-from gossip.admin.paging import BoundedPaginator
+from gossip.admin.changelist import BoundedPaginator
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries

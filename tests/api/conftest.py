@@ -10,7 +10,7 @@ from django.conf import settings
 from django.test import override_settings
 
 from gossip.api.handler import ApiHandler
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.runtime.ports import Hub
 from tests.support.fake_port import FakePort
 
@@ -36,9 +36,9 @@ class FakeNode:
 async def node() -> AsyncIterator[FakeNode]:
     """A running node."""
     fake = FakeNode(FakePort())
-    serving.register(fake)
+    registry.register(fake)
     yield fake
-    serving.unregister(fake)
+    registry.unregister(fake)
 
 
 @pytest.fixture

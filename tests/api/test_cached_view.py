@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from gossip.core.stats import Stats
-from gossip.rpc.view import parse, take
+from gossip.rpc.snapshot import parse, take
 from tests.support.fake_port import NOW, FakePort
 
 PATHS = ("/gossip/peers?status=all", "/gossip/stats", "/gossip/health", "/metrics", "/")

@@ -13,7 +13,7 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP, Unavailable
 from gossip.runtime.watch import QUEUED, ChangeKind
-from gossipnode.client.events import EventReader, ServerSentEvent
+from gossipnode.client.sse import EventReader, ServerSentEvent
 from tests.api.test_events import ALL, browsing, heard
 from tests.support.fake_port import FakePort
 from tests.support.runtime import until

@@ -11,7 +11,7 @@ from gossip.api.parsers import MAX_BODY
 from gossip.core.errors import WriteRefused, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP
-from gossip.services import asking
+from gossip.services import dispatch
 from tests.support.asgi import ask, scope
 from tests.support.fake_port import NOW, FakePort
 
@@ -403,7 +403,7 @@ async def test_a_thousand_writes_can_wait_at_once_without_more_threads(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # The first writes wait until the last ones have arrived.
-    monkeypatch.setattr(asking, "TIMEOUT", 60.0)
+    monkeypatch.setattr(dispatch, "TIMEOUT", 60.0)
     port.gate.clear()
     threads = threading.active_count()
     writes = [

@@ -31,7 +31,7 @@ def test_the_openapi_document_is_valid() -> None:
 
 
 def test_the_document_is_what_drf_spectacular_makes_of_the_views() -> None:
-    options = "--settings gossip.api.schema.settings --fail-on-warn --format openapi-json"
+    options = "--settings devtools.openapi.settings --fail-on-warn --format openapi-json"
     command = [sys.executable, "manage.py", "spectacular", *options.split()]
     made = subprocess.run(command, cwd=PROJECT, stdout=subprocess.PIPE, check=True).stdout
     shipped = (PROJECT / "gossip" / "api" / "schema" / "openapi.json").read_bytes()

@@ -15,7 +15,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
-from gossipnode.client.events import COMMENT, EventReader, ServerSentEvent
+from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from tests.support.asgi import ask, scope
 from tests.support.fake_port import ME, NOW, FakePort
 from tests.support.runtime import until

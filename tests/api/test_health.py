@@ -4,7 +4,7 @@ import httpx
 import pytest
 
 from gossip.core.stats import Stats
-from gossip.runtime import serving
+from gossip.runtime import registry
 from tests.api.conftest import Configure, FakeNode
 from tests.support.fake_port import NOW, FakePort
 
@@ -105,8 +105,8 @@ async def test_a_node_that_is_not_ready_gives_its_reasons(
 async def test_a_draining_node_is_not_ready_but_reports_its_health(
     client: httpx.AsyncClient, node: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(serving, "_draining", False)
-    await serving.drain(0)
+    monkeypatch.setattr(registry, "_draining", False)
+    await registry.drain(0)
     answer = await client.get("/readyz")
     assert (answer.status_code, answer.json()["reasons"]) == (503, ["stopping"])
     assert (await client.get("/gossip/health")).status_code == 200

@@ -13,8 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from gossip.api.metrics import COUNTERS
 from gossip.core.stats import Stats
-from gossip.runtime.histogram import Histogram
-from gossip.runtime.vitals import LayerCounts
+from gossip.runtime.instruments import Histogram, LayerCounts
 from tests.support.fake_port import FakePort
 from tests.support.process import ROOT
 

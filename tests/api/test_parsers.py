@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from rest_framework.exceptions import APIException
 
 from gossip.api import parsers
-from gossip.core.replica.values import parse
+from gossip.core.replica.canonical_json import parse
 from tests.support.asgi import scope
 
 JSON = {"content-type": "application/json"}

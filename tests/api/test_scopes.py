@@ -10,7 +10,7 @@ import pytest
 from django.conf import settings
 
 from gossip import services
-from gossip.api import scopes
+from gossip.api import permissions
 from gossip.api.handler import ApiHandler
 from gossip.conf import load
 from gossip.conf.tokens import TokensFile, tokens_file
@@ -134,7 +134,7 @@ async def test_removing_a_token_breaks_its_listing_off(change: Callable[[str], N
     followed = tokens_file(settings.GOSSIP)
     rights = followed and followed.find(b"shop")
     assert rights is not None
-    steps = scopes.slices(rights)
+    steps = permissions.slices(rights)
     await anext(steps)
     change(OTHER)
     with pytest.raises(services.Unavailable, match="removed"):

@@ -20,7 +20,7 @@ from gossip.services import (
     Unavailable,
     UnknownKey,
     UnknownMember,
-    asking,
+    dispatch,
 )
 from tests.support.fake_port import NOW, FakePort
 from tests.support.runtime import until
@@ -178,7 +178,7 @@ async def test_every_read_fails_while_the_node_is_unavailable(port: FakePort) ->
 async def test_reading_from_another_thread_times_out(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(asking, "TIMEOUT", 0.01)
+    monkeypatch.setattr(dispatch, "TIMEOUT", 0.01)
     outcomes: list[BaseException] = []
 
     def read() -> None:
@@ -288,7 +288,7 @@ async def test_a_refusal_reaches_the_writer(port: FakePort) -> None:
 async def test_a_write_without_an_answer_times_out_and_may_still_happen(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(asking, "TIMEOUT", 0.01)
+    monkeypatch.setattr(dispatch, "TIMEOUT", 0.01)
     port.gate.clear()
     with pytest.raises(WriteUnanswered, match="may still happen"):
         await services.aset("k", 1)

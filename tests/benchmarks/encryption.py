@@ -12,7 +12,7 @@ from websockets.sync.client import ClientConnection, connect
 
 from gossip.conf.cluster_key import write_key
 from gossip.core.limits import Limits
-from gossip.core.members.proofs import DIALER, Handshake
+from gossip.core.members.admission_rules import DIALER, Handshake
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.ciphers import KEY_SIZE, Cipher, KeyPair
 from gossip.core.wire.decoding import decode

@@ -9,7 +9,7 @@ import pytest
 from asgiref.sync import SyncToAsync
 
 from gossip.cache import GossipCache
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.testing import memory_node
 
 
@@ -34,7 +34,7 @@ def node() -> Iterator[None]:
 def make(request: pytest.FixtureRequest, node: None, monkeypatch: pytest.MonkeyPatch) -> Any:
     """Makes a cache from the settings of its alias."""
     monkeypatch.setattr(SyncToAsync, "__call__", lambda *_, **__: pytest.fail("a thread was used"))
-    loop = serving.running().port.loop
+    loop = registry.running().port.loop
 
     def run(work: Any) -> Any:
         if request.param == "loop of the node":

@@ -14,7 +14,7 @@ from gossip.core.config import Config
 from gossip.core.events import Committed, Started, StopRequested
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.runtime.driver import Driver
 from gossip.runtime.in_process import InProcessPort
 from gossip.testing.resettable import ResettableNode
@@ -24,7 +24,7 @@ from tests.support.runtime import MemoryJournal, ScriptedNode, no_fetcher
 @contextmanager
 def busy_loop() -> Iterator[None]:
     began, done = threading.Event(), threading.Event()
-    serving.running().port.loop.call_soon_threadsafe(lambda: (began.set(), done.wait()))
+    registry.running().port.loop.call_soon_threadsafe(lambda: (began.set(), done.wait()))
     began.wait()
     try:
         yield

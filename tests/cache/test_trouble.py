@@ -10,7 +10,7 @@ from django.core.exceptions import ImproperlyConfigured
 
 from gossip import services
 from gossip.cache import GossipCache, writes
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_port import FakePort
 from tests.support.runtime import MemoryJournal, until
@@ -37,9 +37,9 @@ def both(name: str) -> list[Callable[[], Awaitable[Any]]]:
 @pytest.fixture
 async def port() -> AsyncIterator[FakePort]:
     node: Any = SimpleNamespace(port=FakePort())
-    serving.register(node)
+    registry.register(node)
     yield node.port
-    serving.unregister(node)
+    registry.unregister(node)
 
 
 @pytest.fixture
@@ -47,9 +47,9 @@ async def journal() -> AsyncIterator[MemoryJournal]:
     """The store of a real core, whose commits the test can hold up."""
     journal = MemoryJournal()
     engine = MemoryEngine(journal)
-    serving.register(engine)
+    registry.register(engine)
     yield journal
-    serving.unregister(engine)
+    registry.unregister(engine)
     journal.held = False
     journal.release()
     await engine.finish()

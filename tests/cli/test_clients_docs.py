@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipnode.cli.codes import ExitCode
+from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import application
 from tests.support.asked_node import url
 from tests.support.command import COMMAND, environment

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from gossipnode.cli.codes import ExitCode
+from gossipnode.cli.django_commands import BY_URL, OPERATIONS
+from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import main
-from gossipnode.cli.operating import BY_URL, OPERATIONS
 from gossipnode.cli.transfer import FEW
 from gossipnode.client import BadRequest, Client
 from tests.support.asked_node import url

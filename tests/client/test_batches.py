@@ -15,7 +15,7 @@ from gossipnode.client import (
     Unsupported,
     Write,
     batches,
-    calls,
+    endpoints,
     in_batches,
 )
 from tests.client.answers import answer, refused
@@ -101,7 +101,11 @@ def test_an_unknown_member_cannot_be_forgotten(client: Client) -> None:
 def test_an_older_node_is_named_as_the_cause() -> None:
     unknown = refused(404, "Cannot POST /gossip/batch", "POST")
     batch = batches.batch([Write("a", 1)])
-    for read in (batch.parse_response, calls.forget("a").parse_response, batches.Export("").check):
+    for read in (
+        batch.parse_response,
+        endpoints.forget("a").parse_response,
+        batches.Export("").check,
+    ):
         with pytest.raises(Unsupported, match="too old"):
             read(unknown)
     with pytest.raises(BadRequest, match="too old"):

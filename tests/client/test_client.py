@@ -17,7 +17,7 @@ from gossipnode.client import (
     Unreachable,
     WaitTimeout,
 )
-from gossipnode.client.calls import PAGE
+from gossipnode.client.endpoints import PAGE
 from tests.client.conftest import Connect
 from tests.support.asked_node import url
 from tests.support.nowhere import CLOSED

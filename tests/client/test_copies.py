@@ -18,7 +18,7 @@ from gossipnode.client import (
     Unsupported,
     Write,
     batches,
-    calls,
+    endpoints,
     in_batches,
 )
 from tests.client.answers import answer, refused
@@ -108,7 +108,7 @@ def test_only_the_504_of_a_node_says_that_the_write_is_made(
 ) -> None:
     # The default of a node may ask for copies, although the client has not.
     with pytest.raises(error) as raised:
-        calls.delete("k", if_version=None).parse_response(answer(504, body, "DELETE"))
+        endpoints.delete("k", if_version=None).parse_response(answer(504, body, "DELETE"))
     if error is Unconfirmed:
         assert pickle.loads(pickle.dumps(raised.value)).copies == 2
 
@@ -117,8 +117,8 @@ def test_a_node_that_ignores_or_refuses_copies_is_noticed() -> None:
     ignored = answer(200, {"success": True, "version": 7}, "DELETE")
     for copies in (2, "all"):
         with pytest.raises(Unconfirmed, match="is made with one copy"):
-            calls.delete("k", if_version=None, copies=copies).parse_response(ignored)
-    assert calls.delete("k", if_version=None, copies=1).parse_response(ignored) == 7
+            endpoints.delete("k", if_version=None, copies=copies).parse_response(ignored)
+    assert endpoints.delete("k", if_version=None, copies=1).parse_response(ignored) == 7
     unknown = refused(400, "Invalid request body: Object contains unknown field `copies`", "POST")
     with pytest.raises(Unsupported, match="nothing was written"):
         batches.batch([Write("k", 1)], 2).parse_response(unknown)

@@ -6,7 +6,8 @@ from itertools import count
 
 import pytest
 
-from gossipnode.client import AnswerLost, Client, Unreachable, Write, attempts, following
+from gossipnode.client import AnswerLost, Client, Unreachable, Write, retry
+from gossipnode.client import watch as following
 from tests.client.conftest import Connect, Waited
 from tests.support.asked_node import url
 from tests.support.cluster import Cluster
@@ -24,7 +25,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(attempts, "HASTE", 0.5)
+    monkeypatch.setattr(retry, "HASTE", 0.5)
     monkeypatch.setattr(following, "SHORT_SILENCE", 0.5)
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 import httpx
 
-from gossipnode.client.nodes import Probe
+from gossipnode.client.failover import Probe
 from tests.client.answers import answer
 
 SILENT = "silent"

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load
-from gossip.conf.database_url import Database, postgres
+from gossip.conf.databases import Database, postgres
 from gossip.core.errors import ConfigurationError
 
 SECRET = "hunter2"

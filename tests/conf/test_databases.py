@@ -5,8 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.conf.database_url import Database
-from gossip.conf.databases import settings_of
+from gossip.conf.databases import Database, settings_of
 from gossip.core.errors import ConfigurationError
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load
-from gossip.conf.database_url import Database
+from gossip.conf.databases import Database
 
 ROOT = Path(__file__).parents[2]
 NODE = "docs/deployment/node.env"

@@ -14,7 +14,7 @@ from gossip.conf.memory_limit import memory_limit
 from gossip.conf.variables import VARIABLES, describe_variables
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
-from gossip.core.members.rules import Admission
+from gossip.core.members.admission_rules import Admission
 
 CWD = Path("/somewhere")
 SECRET_NAMES = sorted(variable.name for variable in VARIABLES if variable.secret)

@@ -14,7 +14,7 @@ from pytest_django import DjangoDbBlocker
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import MOST, Record
 from gossip.runtime.ports import Committed, EpochOver, Failed, Journal
 from gossip.stores.backlog import RECORDS

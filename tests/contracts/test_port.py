@@ -21,17 +21,17 @@ from gossip.core.node import Node
 from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
-from gossip.host.backends import open_layer
-from gossip.host.lease_election import LeaseElection
+from gossip.host.workers.lease import worker_address
+from gossip.host.workers.lease_election import LeaseElection
+from gossip.host.workers.redis_backends import open_layer
+from gossip.host.workers.redis_client import open_redis
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
+from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.ports import STEP, DialRefused, Hub, NodePort
-from gossip.runtime.senders import SendRefused
 from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
-from gossip.stores.lease import worker_address
-from gossip.stores.redis_client import open_redis
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_port import FakePort
 from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until

@@ -13,12 +13,11 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from gossip.core.context import CloseCode
 from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import ACCEPTOR, DIALER, ClusterKey, Handshake
 from gossip.core.members.member import Verdict, read_row
-from gossip.core.members.proofs import ACCEPTOR, DIALER, Handshake
 from gossip.core.members.record import NodeKey
-from gossip.core.members.rules import ClusterKey
+from gossip.core.replica.digests import PARTS, element_of
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from gossip.core.replica.summary import PARTS, element_of
 from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown

@@ -10,11 +10,11 @@ from msgspec import Raw
 from gossip.core.effects import Deliver, Effect
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import NATIVE, NodeKey, bound_id
-from gossip.core.members.rules import Admission
 from gossip.core.posts import CAPABILITY, DeliveryGap, Outgoing
-from gossip.core.posts.posts import signed_text
-from gossip.core.posts.senders import FRESH
+from gossip.core.posts.inbound import FRESH
+from gossip.core.posts.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_POSTED, Ack, Post, Round
 from tests.support import meeting

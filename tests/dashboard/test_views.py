@@ -13,8 +13,8 @@ from pytest_django import Settings
 from gossip import apps
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import Stats
+from gossip.dashboard.texts import OTHER, REASONS, REFUSED, STATUSES
 from gossip.dashboard.views import PIPS
-from gossip.dashboard.words import OTHER, REASONS, REFUSED, STATUSES
 from gossip.runtime.history import SAMPLE, Sample
 from gossip.runtime.ports import Unavailable
 from tests.support.fake_port import ME, NOW, FakePort

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from gossip.core.limits import Limits
-from gossip.formats import scanning
+from gossip.formats import json_scanner
+from gossip.formats.detection import Format
+from gossip.formats.json_scanner import ArchiveFault
 from gossip.formats.reading import Reader
-from gossip.formats.recognizing import Format
-from gossip.formats.scanning import ArchiveFault
 from gossip.utils.texts import Undecodable, lines
 
 VALUES = {"a/ä": "Grüße", "b": '{"n": 1}'}
@@ -155,7 +155,7 @@ def test_a_fault_is_named_with_line_and_cause(given: bytes | str, told: str) -> 
 
 @pytest.fixture
 def short_sight(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scanning, "LONGEST", 200)
+    monkeypatch.setattr(json_scanner, "LONGEST", 200)
 
 
 @pytest.mark.usefixtures("short_sight")

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from gossip.core.replica.entries import Entry
-from gossip.formats.scanning import ArchiveFault
+from gossip.formats.json_scanner import ArchiveFault
 from gossip.formats.spool import BATCH, Spool
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.host import descriptors
+from gossip.host import process
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess, cpu_seconds
 from tests.support.waiting import eventually
@@ -59,7 +59,7 @@ KINDS = {
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[NodeProcess]:
-    descriptors.raise_limit()
+    process.raise_limit()
     settings = {"GOSSIP_API_TOKENS": TOKEN, "GOSSIP_MAX_STATE_BYTES": str(QUOTA)}
     with NodeProcess(free_port(), tmp_path / "node", settings=settings) as started:
         write_and_send(started, 20)

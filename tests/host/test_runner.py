@@ -16,17 +16,17 @@ from structlog.testing import capture_logs
 from gossip import background
 from gossip.conf import NodeSettings, load
 from gossip.core.errors import ConfigurationError, WriteRefused
-from gossip.host import client
 from gossip.host import runner as running_nodes
-from gossip.host.election import Role
-from gossip.host.guest import EmbeddedApplication
-from gossip.host.parts import prepare_tables
+from gossip.host.builder import prepare_tables
+from gossip.host.embedded import EmbeddedApplication
 from gossip.host.runner import NodeFailed, Runner
-from gossip.runtime import serving
+from gossip.host.workers import connect
+from gossip.host.workers.election import Role
+from gossip.runtime import registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import EpochOver, NodePort
-from gossip.runtime.serving import running
-from gossip.stores.admission import member_line
+from gossip.runtime.registry import running
+from gossip.stores.admission_files import member_line
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
 from tests.stores.databases import locked
@@ -44,8 +44,8 @@ def settings(
     # Other tests in this process have a database in memory, which lasts as long as its connection.
     theirs = connections["default"]
     del connections["default"]
-    monkeypatch.setattr(serving, "_runs_itself", False)
-    monkeypatch.setattr(serving, "_draining", False)
+    monkeypatch.setattr(registry, "_runs_itself", False)
+    monkeypatch.setattr(registry, "_draining", False)
     with django_db_blocker.unblock():
         yield settings
         connections["default"].close()
@@ -279,23 +279,23 @@ async def test_a_worker_stops_without_the_drain_time(settings: NodeSettings) -> 
     await asyncio.wait_for(runner.started.wait(), 30)
     runner.stop(drain=True)
     await asyncio.wait_for(task, 10)
-    assert not serving.draining()
+    assert not registry.draining()
 
 
 async def test_a_process_that_takes_over_while_it_drains_stays_unready(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client, "startup_timeout", lambda _: 0.0)
+    monkeypatch.setattr(connect, "startup_timeout", lambda _: 0.0)
     settings.data_dir.mkdir()
     sibling = EngineLock(settings.data_dir)
     sibling.acquire(settings.port)
     async with started(settings, Role.SIBLING):
-        await serving.drain(0)
+        await registry.drain(0)
         sibling.release()
         async with asyncio.timeout(30):
             while not isinstance(running(), Engine):
                 await asyncio.sleep(0.01)
-        assert serving.draining()
+        assert registry.draining()
 
 
 async def test_the_end_of_daphne_breaks_off_the_start_of_a_guest(
@@ -352,7 +352,7 @@ async def test_a_site_does_not_wait_for_ever_for_its_node(
 
     monkeypatch.setattr(Engine, "prepare", load_for_ever)
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
-    monkeypatch.setattr("gossip.host.guest.START_WITHIN", 1.0)
+    monkeypatch.setattr("gossip.host.embedded.START_WITHIN", 1.0)
     guest = EmbeddedApplication(site)
     living = asyncio.create_task(guest.run_until(ending))
     await asyncio.wait_for(loading.wait(), 30)

@@ -17,7 +17,7 @@ from django.conf import settings
 from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError, GossipError
-from gossip.host import sockets, uvicorn_guard, uvicorn_protocols, uvicorn_server
+from gossip.host import uvicorn_protocols, uvicorn_server
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.certificate import certified
 from tests.support.ports import free_port
@@ -174,7 +174,7 @@ async def test_sockets_past_the_cap_are_closed_and_logged_once(served: Served) -
 async def test_a_full_server_closes_its_longest_idle_connection(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sockets, "IDLE_ENOUGH", 0)
+    monkeypatch.setattr(uvicorn_protocols, "IDLE_ENOUGH", 0)
     await served.start()
     first, second = await served.connect(), await served.connect()
     for client in first, second, first:
@@ -199,7 +199,7 @@ async def test_a_closed_link_frees_its_socket_although_the_peer_does_not_read(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(uvicorn_server, "SOCKETS", 1)
-    monkeypatch.setattr(uvicorn_guard, "CLOSE_TIMEOUT", SHORT)
+    monkeypatch.setattr(uvicorn_server, "CLOSE_TIMEOUT", SHORT)
     await served.start()
     link = await served.connect()
     await link.upgrade()

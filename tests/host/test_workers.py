@@ -15,9 +15,9 @@ import pytest
 from django.conf import settings
 
 from gossip.conf.cluster_key import new_key, write_key
+from gossip.host.workers.redis_server import SOCKET
 from gossip.runtime.ports import Unavailable
 from gossip.scaled import attached
-from gossip.stores.redis_server import SOCKET
 from tests.support.ports import free_port, free_ports
 from tests.support.process import Launch, NodeProcess
 from tests.support.scaled import Worker

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.management.transfer.targets import atomic_write
+from gossip.management.transfer.files import atomic_write
 from tests.support.process import ROOT, NodeProcess
 from tests.support.warm import run
 

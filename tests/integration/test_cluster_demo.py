@@ -17,7 +17,7 @@ from typing import Any
 import httpx
 import pytest
 
-from gossipnode.cluster import PORTS
+from devtools.demo_cluster import PORTS
 from tests.support.client import Client
 from tests.support.ports import free_row
 from tests.support.process import ROOT, clean_environment
@@ -30,7 +30,7 @@ class Demo:
     def __init__(self, temporary: Path, port: int) -> None:
         self._directory = temporary
         self.program = subprocess.Popen(
-            [sys.executable, "-m", "gossipnode.cluster"],
+            [sys.executable, "-m", "devtools.demo_cluster"],
             cwd=ROOT,
             env=clean_environment()
             | {"PORT": str(port), "TMPDIR": str(temporary), "GOSSIP_LEASE_TERM": "1000"},

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from gossip.conf import load
-from gossip.core.members.rules import Admission
+from gossip.core.members.admission_rules import Admission
 from tests.support import system
 from tests.support.postgres import Postgres
 from tests.support.process import ROOT

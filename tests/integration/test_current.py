@@ -11,7 +11,7 @@ import pytest
 from jsonschema_rs import validate
 
 from gossip.api.schema import document
-from gossipnode.client.events import COMMENT, EventReader, ServerSentEvent
+from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from tests.support.client import Client
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess

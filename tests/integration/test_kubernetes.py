@@ -10,7 +10,7 @@ import pytest
 
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.loading import load
-from gossip.core.members.rules import Admission
+from gossip.core.members.admission_rules import Admission
 from gossip.host.runner import STOP_WITHIN
 from tests.support import system
 from tests.support.kubernetes import (

@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from gossip.host.client import RESTART_WITHIN
+from gossip.host.workers.connect import RESTART_WITHIN
 from gossip.rpc.read_cache import BYTES
 from tests.integration.conftest import SETTINGS
 from tests.support.ports import free_port

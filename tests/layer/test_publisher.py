@@ -14,8 +14,7 @@ from structlog.testing import capture_logs
 from gossip import services
 from gossip.conf import load
 from gossip.layer import Position, entries_group, messages_group, publisher
-from gossip.layer.groups import ENTRIES, MEMBERS, group_name
-from gossip.layer.messages import message_of
+from gossip.layer.groups import ENTRIES, MEMBERS, group_name, message_of
 from gossip.runtime import watch
 from gossip.services import Change, ChangeKind
 from gossip.testing import memory_node

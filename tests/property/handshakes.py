@@ -6,7 +6,7 @@ from random import Random
 import msgspec
 
 from gossip.core.effects import Send
-from gossip.core.members.rules import Admission
+from gossip.core.members.admission_rules import Admission
 from tests.property.mutating import Mutator
 from tests.support.core import strict_json
 from tests.support.meeting import ACCEPTOR, DIALER, Meeting, rules

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
+from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.core.replica.summary import PARTS
 from tests.support.frames import (
     WALL,
     Frame,

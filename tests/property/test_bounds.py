@@ -5,8 +5,8 @@ from hypothesis import strategies as st
 
 from gossip.core.events import LinkId
 from gossip.core.limits import Limits
+from gossip.core.replica.broadcast import BroadcastQueue
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.outbox import BroadcastQueue
 from gossip.core.wire.encoding import encode_entry
 from tests.property.strategies import entries
 

@@ -11,10 +11,9 @@ from gossip.core.errors import EntryFault, FrameFault
 from gossip.core.limits import Limits
 from gossip.core.members.member import Verdict, read_row
 from gossip.core.members.record import NATIVE, NodeKey, PeerRecord
+from gossip.core.replica.canonical_json import normalise
+from gossip.core.replica.digests import MODULUS, PARTS, Root
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.core.replica.roots import MODULUS, Root
-from gossip.core.replica.summary import PARTS
-from gossip.core.replica.values import normalise
 from gossip.core.wire.decoding import decode, decode_entry
 from gossip.core.wire.encoding import Encoder, encode_entry, framed
 from gossip.core.wire.fields import WIDTH, to_json

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.roots import MODULUS, Root
 from gossip.core.replica.state import StateMap
 from tests.property.strategies import entries
 

@@ -19,8 +19,8 @@ from hypothesis.stateful import (
 
 from gossip.core.effects import Effect
 from gossip.core.events import CommitFailed, Committed, LinkBlocked, LinkId, LinkWritable, RequestId
+from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import MAX_VERSION, MOST_AHEAD, Entry
-from gossip.core.replica.roots import MODULUS, Root
 from tests.property.strategies import received, small_values
 from tests.support.core import Subject, closed, commits, replies, stored
 from tests.support.frames import WALL, Frame, heartbeat, join, message, plain_join, sync

@@ -24,8 +24,8 @@ from gossip.core.events import (
 )
 from gossip.core.limits import Limits
 from gossip.core.replica import state
+from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.summary import PARTS
 from tests.support.core import Subject
 from tests.support.frames import WALL, Frame, exchange, packed, parts, record, root, row, rows, wire
 

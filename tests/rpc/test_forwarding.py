@@ -8,11 +8,11 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.core.errors import WriteRefused, WriteUnanswered
-from gossip.rpc import calls, forwarding
 from gossip.rpc import client as upstream
-from gossip.rpc.calls import RemotePort
+from gossip.rpc import forwarding, protocol
 from gossip.rpc.client import RpcClient
 from gossip.rpc.forwarding import ForwardingHub
+from gossip.rpc.protocol import RemotePort
 from gossip.rpc.server import Address, RpcServer
 from gossip.runtime.ports import OpenLink, Unavailable
 from tests.support.fake_port import FakePort
@@ -310,7 +310,7 @@ async def test_the_door_refuses_connections_without_the_secret(world: World) -> 
 
 
 async def test_an_invalid_call_closes_only_its_own_connection(world: World) -> None:
-    connection = await world.client.connect(calls.CALLS)
+    connection = await world.client.connect(protocol.CALLS)
     await connection.send(b"\xc1")
     await asyncio.wait_for(connection.wait_closed(), 5)
     assert await world.client.call(*WRITE)

@@ -12,21 +12,20 @@ from pytest_django.plugin import DjangoDbBlocker
 
 from gossip.core.errors import WriteUnanswered, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
 from gossip.rpc import client as upstream
 from gossip.rpc import remote
-from gossip.rpc.calls import RemotePort
-from gossip.rpc.local import local_address, serve_locally
+from gossip.rpc.database_reads import StoredEntries
+from gossip.rpc.protocol import RemotePort
 from gossip.rpc.remote import RemoteNode
-from gossip.rpc.server import Address, RpcServer
-from gossip.rpc.stored import StoredEntries
-from gossip.rpc.view import parse, take
+from gossip.rpc.server import Address, RpcServer, local_address, serve_locally
+from gossip.rpc.snapshot import parse, take
 from gossip.runtime.ports import STEP, Unavailable
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
-from gossip.stores.standing import write_sync_status
+from gossip.stores.sync_status import write_sync_status
 from tests.stores.databases import database_at
 from tests.support.fake_port import FakePort
 from tests.support.hub import Listening

@@ -48,8 +48,8 @@ from gossip.core.events import (
 )
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
+from gossip.runtime.connections import HIGH_WATER
 from gossip.runtime.driver import SLICE_EVENTS, Driver
-from gossip.runtime.outbound import HIGH_WATER
 from gossip.runtime.ports import DialRefused, Hub, TakenOver
 from gossip.runtime.watch import ChangeFilter, ChangeKind, Watch
 from tests.support.runtime import (

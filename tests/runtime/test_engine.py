@@ -26,7 +26,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.history import Record
 from gossip.runtime.ports import EpochOver, Hub
-from gossip.runtime.serving import running
+from gossip.runtime.registry import running
 from tests.support.runtime import (
     EmptyPast,
     MemoryJournal,

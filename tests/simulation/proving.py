@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 
-from gossip.sim.ledger import InvariantBroken
+from gossip.sim.invariants import InvariantBroken
 from gossip.sim.scenario import Scenario
 from tests.support import proof
 

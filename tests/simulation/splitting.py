@@ -8,7 +8,7 @@ import time
 
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
-from gossip.sim.ledger import InvariantBroken
+from gossip.sim.invariants import InvariantBroken
 from tests.simulation.clusters import parts
 from tests.support import proof
 

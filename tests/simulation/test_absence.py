@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
-from gossip.core.members.rules import Admission
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.simulation.asking import denied, reasons, value, words

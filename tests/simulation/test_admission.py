@@ -4,8 +4,8 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.core.events import RulesChanged
-from gossip.core.members.rules import Admission, Rules
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from tests.support.meeting import KEY, OTHER_KEY, rules

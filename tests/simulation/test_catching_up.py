@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
-from gossip.core.replica.catching_up import CATCH_UP_TIMEOUT
+from gossip.core.replica.bootstrap import LONGEST_SEARCH
+from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.founding import LONGEST_SEARCH
-from gossip.core.replica.standing import ESTABLISHED, SyncStatus
+from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH, Host

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from gossip.core.events import Event, ForgetRequested, RulesChanged
+from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.members.record import NodeKey
-from gossip.core.members.rules import Admission, Rules
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import tables
 

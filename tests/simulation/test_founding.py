@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
 from gossip.core.events import KeyWrite
-from gossip.core.members.rules import Admission, Rules
+from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.replica.conditions import Absent
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions

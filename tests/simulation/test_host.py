@@ -8,12 +8,12 @@ from gossip.core.config import Config
 from gossip.core.events import LinkId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, SyncStatus
+from gossip.core.replica.sync_status import NEW, SyncStatus
 from gossip.core.stats import MemberView, Overview
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import WatchNotified
 from gossip.sim.host import EPOCH, Host
-from gossip.sim.ledger import InvariantBroken
+from gossip.sim.invariants import InvariantBroken
 from gossip.sim.world import World
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
-from gossip.core.members.degree import FEW, SLACK
+from gossip.core.members.overlay import FEW, SLACK
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import CALM, crowd, parts, suspected_by_all, tables
 

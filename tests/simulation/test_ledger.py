@@ -4,7 +4,7 @@ from gossip.core.effects import Reply
 from gossip.core.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.sim.disk import Disk
-from gossip.sim.ledger import InvariantBroken, Ledger, Request
+from gossip.sim.invariants import InvariantBroken, Ledger, Request
 
 OLD, NEW = Entry("key", 1, b"1"), Entry("key", 2, b"2")
 

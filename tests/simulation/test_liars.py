@@ -11,8 +11,8 @@ import pytest
 from gossip.core.config import Config
 from gossip.core.effects import CloseLink, Effect, NoticeKind
 from gossip.core.events import Event, Instant, LinkClosed, LinkId, LinkOpened
+from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.members.member import Verdict
-from gossip.core.members.rules import Admission, Rules
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry, rows

@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.effects import NoticeKind
-from gossip.core.members import probes
+from gossip.core.members import failure_detector
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
@@ -28,5 +28,5 @@ def test_nodes_that_wait_longer_after_a_late_answer_suspect_fewer_members(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     usual = suspicions()
-    monkeypatch.setattr(probes, "LOSSY_FOR", 0.0)
+    monkeypatch.setattr(failure_detector, "LOSSY_FOR", 0.0)
     assert usual < suspicions() / 2

@@ -10,7 +10,7 @@ from gossip.core.config import Config
 from gossip.core.members.record import NATIVE
 from gossip.core.node import Node
 from gossip.core.posts import DeliveredMessage, DeliveryGap
-from gossip.core.posts.posts import signed_text
+from gossip.core.posts.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 from gossip.sim.cluster import Cluster

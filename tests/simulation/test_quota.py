@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
-from gossip.core.replica.agreement import LONG
 from gossip.core.replica.conditions import Absent
+from gossip.core.replica.convergence import LONG
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH

@@ -5,7 +5,7 @@ import pytest
 
 from gossip.sim import scenario as module
 from gossip.sim.conditions import Conditions
-from gossip.sim.ledger import InvariantBroken
+from gossip.sim.invariants import InvariantBroken
 from gossip.sim.scenario import (
     FailDisk,
     Heal,

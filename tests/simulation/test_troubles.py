@@ -8,7 +8,7 @@ from gossip.core.events import WriteRequested
 from gossip.core.node import Node
 from gossip.sim import scenario
 from gossip.sim.cluster import Cluster
-from gossip.sim.ledger import InvariantBroken
+from gossip.sim.invariants import InvariantBroken
 from tests.simulation.troubles import SIZES, STORIES, troubles
 from tests.support.marks import mostly_full
 

@@ -28,7 +28,7 @@ def main(step: str) -> None:
     from django.conf import settings
 
     from gossip.stores import journal
-    from gossip.stores.directory import prepare_directory
+    from gossip.stores.files import prepare_directory
     from gossip.stores.loading import begin_epoch
     from gossip.stores.migrating import prepare_database
 

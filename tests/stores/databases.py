@@ -14,8 +14,7 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from gossip.conf.database_url import postgres
-from gossip.conf.databases import settings_of
+from gossip.conf.databases import postgres, settings_of
 from gossip.models import DamagedRow, EntryRow, HistoryRow, NodeRow, PeerRow, StandingRow
 from gossip.stores import transactions
 from gossip.stores.rows import upsert_entries

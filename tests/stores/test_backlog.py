@@ -1,6 +1,6 @@
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, SyncStatus
+from gossip.core.replica.sync_status import NEW, SyncStatus
 from gossip.stores.backlog import Backlog, QueuedSyncStatus
 
 

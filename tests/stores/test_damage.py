@@ -16,17 +16,17 @@ from structlog.testing import capture_logs
 from gossip.core.errors import ConfigurationError
 from gossip.core.events import RequestId
 from gossip.core.limits import Limits
+from gossip.core.replica.canonical_json import normalise
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
-from gossip.core.replica.values import normalise
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import DamagedRow
-from gossip.rpc.stored import StoredEntries
+from gossip.rpc.database_reads import StoredEntries
 from gossip.runtime.ports import Unavailable
 from gossip.stores import archive
-from gossip.stores.checking import entry_from_row
+from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries
 from gossip.stores.rows import entry_to_row, upsert_entries
-from gossip.stores.standing import write_sync_status
+from gossip.stores.sync_status import write_sync_status
 from tests.stores.test_journal import execute, running
 
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")

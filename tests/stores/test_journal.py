@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.ports import EpochOver
 from gossip.stores import journal as module
 from gossip.stores import transactions

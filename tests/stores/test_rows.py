@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.stores.checking import entry_from_row
+from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.rows import (
     delete_peers,

@@ -15,15 +15,14 @@ from gossip.core.posts import DeliveredMessage, Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
+from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
+from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Listeners, Topics
 from gossip.runtime.ports import STEP, Unavailable, Unsure
-from gossip.runtime.senders import SendRefused
-from gossip.runtime.vitals import Vitals
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
-from gossip.runtime.writers import Written
 from gossip.testing.resettable import counting
 from tests.support.runtime import overview, vitals
 

@@ -8,8 +8,8 @@ from itertools import count
 from typing import Any
 
 from gossip.core.members.record import NATIVE, NodeKey, PeerRecord
+from gossip.core.replica.digests import PARTS
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.summary import PARTS
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.fields import RANGE, pack, to_json
 

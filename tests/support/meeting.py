@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Iterator
 
 from gossip.core.effects import CloseLink, Effect, Send
+from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.core.members.record import NodeKey
-from gossip.core.members.rules import Admission, ClusterKey, Rules
 from tests.support.core import Subject
 
 LINK = 1

@@ -3,7 +3,7 @@
 from typing import Any
 
 from gossip.core.effects import Effect, NoticeKind
-from gossip.core.members.probes import PERIOD_TIMER
+from gossip.core.members.failure_detector import PERIOD_TIMER
 from tests.support.core import Subject, sent
 from tests.support.frames import exchange
 

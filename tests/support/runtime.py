@@ -17,12 +17,11 @@ from gossip.core.events import (
 )
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView, Overview, Stats
 from gossip.runtime import ports
-from gossip.runtime.histogram import Histogram
 from gossip.runtime.history import Record
-from gossip.runtime.vitals import Vitals
+from gossip.runtime.instruments import Histogram, Vitals
 
 Script = Callable[[Event], list[Effect]]
 

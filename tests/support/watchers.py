@@ -4,7 +4,7 @@ import socket
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
-from gossip.host.descriptors import raise_limit
+from gossip.host.process import raise_limit
 
 TIMEOUT = 30.0
 

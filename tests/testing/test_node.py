@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from gossip import services
-from gossip.runtime import serving
+from gossip.runtime import registry
 from gossip.services import ChangeKind, ForgetRefused, NoEngine
 from gossip.testing import MemoryNode, memory_node
 from gossip.testing.engine import MemoryEngine
@@ -134,13 +134,13 @@ def test_set_member_refuses_unknown_statuses_and_fields(gossip: MemoryNode) -> N
 async def real_node() -> AsyncIterator[MemoryEngine]:
     """An engine that the process runs already, in place of a real node."""
     engine = MemoryEngine()
-    serving.register(engine)
+    registry.register(engine)
     yield engine
-    serving.unregister(engine)
+    registry.unregister(engine)
     await engine.finish()
 
 
 async def test_a_memory_node_refuses_to_replace_a_running_node(real_node: MemoryEngine) -> None:
     with pytest.raises(RuntimeError, match="runs a node already"), memory_node():
         pass
-    assert serving.running() is real_node
+    assert registry.running() is real_node

@@ -1,9 +1,9 @@
 r"""The OpenAPI document of the HTTP interface.
 
-drf-spectacular writes `openapi.json` from the views, their serializers and `annotations.py`. Run
-this after a change of any of them; a test fails until you do:
+drf-spectacular writes `openapi.json` from the views, their serializers and `devtools/openapi/`.
+Run this after a change of any of them; a test fails until you do:
 
-    python manage.py spectacular --settings gossip.api.schema.settings --fail-on-warn \
+    python manage.py spectacular --settings devtools.openapi.settings --fail-on-warn \
         --format openapi-json --file gossip/api/schema/openapi.json
 
 A node only reads that file. drf-spectacular has one set of settings and extensions for the whole

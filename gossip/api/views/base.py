@@ -16,8 +16,7 @@ from gossip import services
 from gossip.api import options
 from gossip.api.exceptions import EXPECTED, exception_handler
 from gossip.api.permissions import AccessLevel
-from gossip.api.renderers import FirstRenderer, JSONRenderer
-from gossip.api.responses import STALE, empty, json_text
+from gossip.api.responses import STALE, FirstRenderer, JSONRenderer, empty, json_text
 from gossip.services.cluster import mark
 
 Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]

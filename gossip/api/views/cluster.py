@@ -1,19 +1,73 @@
-"""The members of the cluster, and the health and history of this node."""
+"""The members of the cluster, and the health and history of this node.
+
+The members as targets for the HTTP service discovery of Prometheus.
+
+https://prometheus.io/docs/prometheus/latest/http_sd/ defines the format.
+"""
 
 import asyncio
-from collections.abc import Sequence
+import re
+from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar, Final
+from urllib.parse import unquote, urlsplit
 
 from django.conf import settings
+from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 
 from gossip import services
-from gossip.api import discovery, parsers, serializers
-from gossip.api.permissions import AccessLevel, rights_of
+from gossip.api import parsers, serializers
+from gossip.api.permissions import AccessLevel, require_right, rights_of
+from gossip.api.responses import success
 from gossip.api.views.base import NodeView
+from gossip.core.members.record import NATIVE
 from gossip.core.stats import MemberView
+
+_META: Final = "__meta_gossip_"
+_WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
+"""Nodes of version 0.1 count as legacy nodes, but have metrics."""
+_PORTS: Final = {"http": 80, "https": 443}
+
+_not_in_label = re.compile("[^A-Za-z0-9_]").sub
+
+
+def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
+    """Return a group for each member that has metrics; TypeScript nodes have none."""
+    return [
+        _group(member, member.record.api_endpoint)
+        for member in members
+        if member.record.api_endpoint and not _WITH_METRICS.isdisjoint(member.record.capabilities)
+    ]
+
+
+def _group(member: MemberView, endpoint: str) -> dict[str, object]:
+    record, url = member.record, urlsplit(endpoint)
+    host = f"[{url.hostname}]" if ":" in (url.hostname or "") else url.hostname
+    about = {
+        "node_id": record.node_id,
+        "name": record.called,
+        "region": record.region,
+        "software": record.software,
+        "status": member.status,
+    }
+    for name, value in sorted(record.tags.items()):
+        # One invalid label name would make Prometheus reject the whole answer.
+        label = _not_in_label("_", name)
+        about[f"tag_{label}"] = value
+        # Prometheus takes an empty label for a missing one.
+        about[f"tagpresent_{label}"] = "true"
+    return {
+        "targets": [f"{host}:{url.port or _PORTS[url.scheme]}"],
+        "labels": {
+            "__scheme__": url.scheme,
+            # Prometheus encodes the path itself.
+            "__metrics_path__": f"{unquote(url.path).rstrip('/')}/metrics",
+            **{_META + name: value for name, value in about.items()},
+        },
+    }
+
 
 AT_ONCE: Final = 250
 """Objects of a list that are serialised before other tasks get their turn."""
@@ -38,7 +92,7 @@ class PeersView(NodeView):
             if "status" not in query:
                 # A silent member stays a target, or no alert could say that it is down.
                 members = [member for member in members if member.status != "inactive"]
-            return Response(discovery.target_groups(members))
+            return Response(target_groups(members))
         return Response({"success": True, "peers": await _many(self.serializer, members)})
 
 
@@ -154,3 +208,38 @@ async def _this_node() -> MemberView:
 
 def _deprecated(successor: str) -> dict[str, str]:
     return {"Deprecation": _DEPRECATED, "Link": f'<{successor}>; rel="successor-version"'}
+
+
+class TagsView(NodeView):
+    """`/gossip/tags`."""
+
+    needs: ClassVar = {"GET": AccessLevel.READ}
+    of_data = True
+
+    async def get(self, _request: Request) -> HttpResponseBase:
+        """The tags of this node."""
+        return success(tags=await services.atags())
+
+
+class TagView(NodeView):
+    """`/gossip/tags/:name`."""
+
+    needs: ClassVar = {"PUT": AccessLevel.TAGS, "DELETE": AccessLevel.TAGS}
+    parameters: ClassVar = {"PUT": ("ttl",)}
+
+    async def put(self, request: Request, name: str) -> HttpResponseBase:
+        """Set a tag of this node: the body is its value."""
+        ttl = parsers.write_options(request).lifetime
+        parsers.refuse(request, "A tag takes no condition")
+        name = parsers.key_in_path(request, name)
+        require_right(request, "tags", name)
+        await services.atag(name, parsers.text(request), ttl=ttl)
+        return success(message=f"Tag '{name}' set")
+
+    async def delete(self, request: Request, name: str) -> HttpResponseBase:
+        """Remove a tag of this node."""
+        parsers.refuse(request, "A tag takes no condition")
+        name = parsers.key_in_path(request, name)
+        require_right(request, "tags", name)
+        await services.auntag(name)
+        return success(message=f"Tag '{name}' removed")

@@ -4,6 +4,7 @@ No serializer renders these answers: the values are JSON text already, and a lis
 the memory that is left.
 """
 
+from collections.abc import AsyncIterator, Iterable, Sequence
 from functools import partial
 from typing import Any, ClassVar, cast
 
@@ -14,13 +15,25 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from gossip import services
-from gossip.api import conditions, forms, parsers, scopes, warnings
-from gossip.api.permissions import AccessLevel, require_right, rights_of
-from gossip.api.responses import acknowledged, empty, failure, iso, prefetch, stream, success
-from gossip.api.serializers import PageQuerySerializer
+from gossip.api import batches, parsers, permissions, warnings
+from gossip.api.permissions import AccessLevel, require_right, require_unscoped, rights_of
+from gossip.api.responses import (
+    acknowledged,
+    chunked,
+    empty,
+    failure,
+    iso,
+    prefetch,
+    stream,
+    success,
+)
+from gossip.api.serializers import ExportQuerySerializer, PageQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
+from gossip.core.wire.encoding import encode_entry
+from gossip.formats.export import FIRST_LINE, last_line
+from gossip.services.batches import abatch_counted, amerge_counted
 from gossip.services.data import adelete_counted, aset_counted
 
 # RFC 9745: since 2026-12-25.
@@ -39,14 +52,14 @@ class DataView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All keys with a value, in their order."""
-        found = scopes.slices(rights_of(request), **self.query.read(request))
+        found = permissions.slices(rights_of(request), **self.query.read(request))
         return stream(b'{"success":true,"data":{', await prefetch(found), _value_member, b"}}")
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write a key."""
-        wanted = forms.write(request) if forms.is_form(request) else parsers.write(request)
+        wanted = parsers.form_write(request) if parsers.is_form(request) else parsers.write(request)
         require_right(request, "write", wanted.key)
-        only_if = conditions.condition(request, wanted.if_version)
+        only_if = parsers.condition(request, wanted.if_version)
         copies = parsers.none_if_unset(wanted.copies)
         return await _set(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
 
@@ -83,7 +96,7 @@ class KeyView(NodeView):
     async def put(self, request: Request, key: str) -> HttpResponseBase:
         """Write a key: the body is the value."""
         terms = parsers.write_options(request)
-        only_if = conditions.condition(request, terms.if_version)
+        only_if = parsers.condition(request, terms.if_version)
         name = parsers.key_in_path(request, key)
         require_right(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
@@ -93,7 +106,7 @@ class KeyView(NodeView):
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
         terms = parsers.write_options(request)
-        only_if = conditions.condition(request, terms.if_version)
+        only_if = parsers.condition(request, terms.if_version)
         name = services.checked_key(parsers.key_in_path(request, key))
         require_right(request, "write", name)
         written = await adelete_counted(
@@ -137,7 +150,7 @@ class StateView(NodeView):
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries with their versions; a deleted key has no value."""
         found = await prefetch(
-            scopes.slices(rights_of(request), **self.query.read(request), tombstones=True)
+            permissions.slices(rights_of(request), **self.query.read(request), tombstones=True)
         )
         # The first step may wait for the node to catch up. An earlier count would not fit the list.
         now = await services.aoverview()
@@ -173,7 +186,7 @@ async def _set(
 
 def _has_it(request: Request, tag: str) -> bool:
     known = request.headers.get("If-None-Match")
-    return known is not None and (known.strip() == "*" or tag in conditions.tags(known))
+    return known is not None and (known.strip() == "*" or tag in parsers.tags(known))
 
 
 def _value_member(entry: Entry) -> bytes:
@@ -186,3 +199,84 @@ def _state_member(wall: int, entry: Entry) -> bytes:
     expiry = b"" if entry.expires_at is None else b',"expiresAt":%d' % entry.expires_at
     versions = (entry.version, entry.timestamp or entry.version)
     return b'%b:{%b"version":%d,"timestamp":%d%b}' % (_text(entry.key), value, *versions, expiry)
+
+
+class BatchView(NodeView):
+    """`/gossip/batch`."""
+
+    needs: ClassVar = {"POST": AccessLevel.WRITE}
+
+    async def post(self, request: Request) -> HttpResponseBase:
+        """Write or merge many keys in one commit: all or none at this node."""
+        batch = await batches.read(request)
+        copies = parsers.none_if_unset(batch.copies)
+        if batch.writes is None:
+            require_unscoped(request)
+            merged = await _merge(batch.entries or (), copies)
+            changed = warnings.warnings_field(batches.merged_values(batch.entries or ()))
+            return acknowledged(merged, newer=merged.result, **changed)
+        # One more than the limit is enough for the refusal.
+        writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
+        for write in writes:
+            require_right(request, "write", write.key)
+        try:
+            written = await abatch_counted(writes, copies)
+        except services.WriteUnconfirmed as error:
+            given = ((w.key, w.value, None) for w in writes if isinstance(w.value, msgspec.Raw))
+            raise warnings.Unconfirmed(error, warnings.warnings_field(given)) from None
+        changed = warnings.warnings_field(
+            (write.key, write.value, entry.value)
+            for write, entry in zip(writes, written.result, strict=True)
+            if entry is not None and isinstance(write.value, msgspec.Raw)
+        )
+        return acknowledged(written, results=list(map(_result, writes, written.result)), **changed)
+
+
+class ExportView(NodeView):
+    """`/gossip/export`."""
+
+    needs: ClassVar = {"GET": AccessLevel.READ}
+    query = ExportQuerySerializer()
+    of_data = True
+    lists_keys = True
+
+    async def get(self, request: Request) -> HttpResponseBase:
+        """All entries and tombstones, as the file that `gossipnode export` writes."""
+        found = await prefetch(
+            permissions.slices(rights_of(request), **self.query.read(request), tombstones=True)
+        )
+        if damaged := (await services.aoverview()).damaged:
+            raise services.Unavailable(f"the export would lack keys that are damaged: {damaged}")
+        return chunked(_lines(found), "application/x-ndjson")
+
+
+async def _merge(lines: Sequence[msgspec.Raw], copies: object) -> services.Written[int]:
+    try:
+        return await amerge_counted(lines, copies)
+    except services.WriteUnconfirmed as error:
+        raise warnings.Unconfirmed(
+            error, warnings.warnings_field(batches.merged_values(lines))
+        ) from None
+    except services.WriteRefused as refusal:
+        if refusal.reason != "clock" or refusal.key is None:
+            raise
+        # The version is a thousand years ahead: no clock is to blame, and no retry helps.
+        why = f"{refusal}: a version is a time in milliseconds since 1970"
+        raise services.WriteRefused("version", why, refusal.key) from None
+
+
+def _result(write: services.Write, entry: Entry | None) -> dict[str, object]:
+    result: dict[str, object] = {"key": write.key, "version": 0 if entry is None else entry.version}
+    if entry is not None and entry.expires_at is not None:
+        result["expiresAt"] = entry.expires_at
+    return result
+
+
+async def _lines(slices: AsyncIterator[list[Entry]]) -> AsyncIterator[Iterable[bytes]]:
+    """Yield the lines of an export. After an error, the last line is missing."""
+    yield [FIRST_LINE]
+    count = 0
+    async for entries in slices:
+        count += len(entries)
+        yield (encode_entry(entry) + b"\n" for entry in entries)
+    yield [last_line(count)]

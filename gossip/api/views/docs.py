@@ -12,8 +12,7 @@ from rest_framework.request import Request
 
 import gossip
 from gossip.api.permissions import AccessLevel
-from gossip.api.policy import own_sources
-from gossip.api.responses import failure, json_text
+from gossip.api.responses import failure, json_text, own_sources
 from gossip.api.schema import document
 from gossip.api.views.base import NodeView
 

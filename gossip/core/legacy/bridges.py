@@ -11,8 +11,8 @@ from hashlib import sha256
 import msgspec
 
 from gossip.core.context import Context
+from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import LEGACY_DIGITS, MOST_LEGACY, PeerRecord
-from gossip.core.members.table import MemberTable
 
 
 def digest(node_id: str) -> str:

@@ -10,8 +10,8 @@ memory grows with our state, which has a quota, and not with what legacy nodes s
 
 from collections.abc import Iterator
 
+from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
-from gossip.core.naming import abbreviate
 from gossip.core.replica.state import StateMap
 
 _CLEARED = 10_000

@@ -1,9 +1,11 @@
 """The members by id and by status, and what the operator and the store learn of each change."""
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 
 import msgspec
 
+from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
 from gossip.core.members.member import Member, Status, Verdict
@@ -139,3 +141,15 @@ class MemberList:
             at = member.heard_wall if silent else self._context.now.wall
             seen = msgspec.structs.replace(record, last_seen=at, row=text)
             self._context.emit(StorePeer(seen))
+
+
+def reasons(table: MemberList) -> Iterator[str]:
+    """One reason while members are lost. It names the latest first."""
+    lost = sorted(table.with_status(Status.LOST), key=lambda member: -member.silent_since)
+    if lost:
+        yield f"lost: {abbreviate(lost, _named)}"
+
+
+def _named(member: Member) -> str:
+    since = datetime.fromtimestamp(member.silent_since / 1000, UTC)
+    return f"{member.record.called} since {since:%Y-%m-%dT%H:%M:%SZ}"

@@ -25,8 +25,8 @@ from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
 from gossip.core.links import SETTLED, Link
 from gossip.core.members.member import Status, Verdict, read_row
+from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
-from gossip.core.members.table import MemberTable
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest

@@ -18,6 +18,7 @@ from itertools import count
 import msgspec
 from msgspec import Raw
 
+from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Commit, Reply
 from gossip.core.errors import WriteRefused
@@ -26,11 +27,10 @@ from gossip.core.links import Link
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.record import CONFIRMS
-from gossip.core.members.slow import send_announced
-from gossip.core.naming import abbreviate
+from gossip.core.members.slow_links import send_announced
+from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import Replica
-from gossip.core.replica.share import Broadcaster
 from gossip.core.replica.state import size_of
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_TTL, Entries, Keep, Kept

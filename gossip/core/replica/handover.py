@@ -19,11 +19,11 @@ from gossip.core.events import LinkId
 from gossip.core.links import Link
 from gossip.core.members.member import Status
 from gossip.core.members.member_list import MemberList
-from gossip.core.replica.absence import ResurrectionGuard
+from gossip.core.replica.anti_entropy import AntiEntropy
 from gossip.core.replica.copies import confirms
-from gossip.core.replica.repair import AntiEntropy
-from gossip.core.replica.roots import Root, Stage
-from gossip.core.replica.standing import SyncStatus
+from gossip.core.replica.digests import Root, Stage
+from gossip.core.replica.resurrection import ResurrectionGuard
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
 
 WITHIN = 1.0

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 from msgspec import Raw
 
+from gossip.core.replica.digests import Root
 from gossip.core.replica.entries import MAX_VERSION
-from gossip.core.replica.roots import Root
 
 MALFORMED = (msgspec.DecodeError, ValueError, RecursionError)
 """What decoding hostile JSON raises: syntax, types, UTF-8, huge integers, nesting."""

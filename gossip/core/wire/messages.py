@@ -12,8 +12,7 @@ from msgspec import Meta, Raw
 
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
-from gossip.core.replica.roots import Count, Root
-from gossip.core.replica.summary import CELLS, PARTS
+from gossip.core.replica.digests import CELLS, PARTS, Count, Root
 from gossip.core.wire.ciphers import KEY_SIZE
 from gossip.core.wire.fields import RANGE, WIDTH
 

@@ -11,7 +11,7 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.errors import GossipError
 from gossip.management.archiving import export_state, import_state
 from gossip.management.backup import back_up
-from gossip.management.holders import holders
+from gossip.management.cluster_keys import holders
 from gossip.management.tokens import new_token, token_name
 from gossip.management.transfer.options import (
     EXPORT,
@@ -123,8 +123,8 @@ class Command(BaseCommand):
         return same and not self.stdout.isatty()
 
     def _print_identity(self) -> None:
-        from gossip.stores.admission import member_line
-        from gossip.stores.directory import prepare_directory
+        from gossip.stores.admission_files import member_line
+        from gossip.stores.files import prepare_directory
         from gossip.stores.identity import resolve
 
         node = settings.GOSSIP

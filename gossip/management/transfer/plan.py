@@ -3,17 +3,44 @@
 import sys
 import time
 from collections import Counter
-from collections.abc import Mapping
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final, TypeVar
 
 from gossip.core.errors import GossipError
+from gossip.core.replica.canonical_json import Reason
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.losses import Reason
-from gossip.core.replica.owners import owner_of
+from gossip.core.replica.owned_keys import owner_of
 from gossip.formats.keys import NamedKeys, counted
 from gossip.formats.spool import Spool
 from gossip.management.transfer.options import Options
 from gossip.utils.escaping import in_line
+
+TELL_EVERY: Final = 1.0
+"""Seconds between two messages of progress."""
+
+T = TypeVar("T")
+
+
+class Progress:
+    """Reports progress on standard error now and then, but not for a quick operation."""
+
+    def __init__(self, done: str, total: int | None = None) -> None:
+        self._done = done
+        self._of = "" if total is None else f" of {total:,}"
+        self._due = time.monotonic() + TELL_EVERY
+
+    def at(self, count: int) -> None:
+        """Report that so many entries are done, if a message is due."""
+        if time.monotonic() >= self._due:
+            self._due = time.monotonic() + TELL_EVERY
+            sys.stderr.write(f"{self._done} {count:,}{self._of} entries\n")
+
+    def through(self, items: Iterable[T]) -> Iterator[T]:
+        """Yield the items, and report their number."""
+        for count, item in enumerate(items, start=1):
+            yield item
+            self.at(count)
+
 
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"

@@ -6,7 +6,7 @@ import pytest
 
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import Fetched, FrameReceived, LinkId, TimerFired
-from gossip.core.legacy.states import LARGE, TURN
+from gossip.core.legacy.state_sync import LARGE, TURN
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json

@@ -2,7 +2,7 @@
 
 from gossip.core.events import Started
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW
+from gossip.core.replica.sync_status import NEW
 from tests.support.core import BOOTSTRAP, Subject, pushed
 from tests.support.frames import WALL, join, plain_join, root, sync
 from tests.support.plain import alive, answer, keys, state

@@ -9,10 +9,9 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Send
 from gossip.core.events import LinkId, LinkOpened, RulesChanged
-from gossip.core.members.proofs import ACCEPTOR as AS_ACCEPTOR
-from gossip.core.members.proofs import DIALER as AS_DIALER
-from gossip.core.members.proofs import Handshake
-from gossip.core.members.rules import Admission, Rules
+from gossip.core.members.admission_rules import ACCEPTOR as AS_ACCEPTOR
+from gossip.core.members.admission_rules import DIALER as AS_DIALER
+from gossip.core.members.admission_rules import Admission, Handshake, Rules
 from gossip.core.wire.ciphers import TAG_SIZE, KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed

@@ -8,8 +8,8 @@ import pytest
 from gossip.core.effects import Effect, Notice, NoticeKind
 from gossip.core.errors import ConfigurationError, WriteRefused
 from gossip.core.events import RulesChanged, StopRequested, TagRequested
+from gossip.core.members.admission_rules import ClusterKey, Rules
 from gossip.core.members.record import unseal
-from gossip.core.members.rules import ClusterKey, Rules
 from gossip.core.members.tags import MOST_BYTES
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json

@@ -7,8 +7,8 @@ import pytest
 
 from gossip.core.events import RulesChanged
 from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
-from gossip.core.members.rules import Admission
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support import meeting

@@ -8,7 +8,7 @@ from gossip.core.events import KeyWrite
 from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from tests.core.replica.test_owners import KEY, write
+from tests.core.replica.test_owned_keys import KEY, write
 from tests.support.core import Subject, commits, mesh, pushed, replies, stored
 from tests.support.frames import WALL, entry
 from tests.support.meeting import Meeting, rules

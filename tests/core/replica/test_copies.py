@@ -19,7 +19,7 @@ from gossip.core.events import (
 from gossip.core.limits import Limits
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.standing import NEW, SyncStatus
+from gossip.core.replica.sync_status import NEW, SyncStatus
 from tests.support.core import Subject, bootstrapped, commits, pushed, replies, sent
 from tests.support.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
 

@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.limits import Limits
-from gossip.core.replica import repair
+from gossip.core.replica import anti_entropy
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from tests.support.core import Subject, kinds, sent, stored
 from tests.support.frames import WALL, Frame, exchange, root
@@ -15,7 +15,7 @@ KEYS = [entry.key for entry in STATE]
 
 @pytest.fixture(autouse=True)
 def _small_sets_are_copied(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(repair, "COPIED_FROM", 50)
+    monkeypatch.setattr(anti_entropy, "COPIED_FROM", 50)
 
 
 def far_behind(*ours: Entry, theirs: list[Entry] = STATE) -> Pair:

@@ -9,10 +9,10 @@ import rfc8785
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
-from gossip.core.replica import values
+from gossip.core.replica import canonical_json
+from gossip.core.replica.digests import element_of, ranges_of
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.core.replica.state import StateMap
-from gossip.core.replica.summary import element_of, ranges_of
 
 LIMITS = Limits(value=120, depth=3)
 CHARACTERS = (
@@ -59,10 +59,10 @@ def texts() -> Iterator[bytes]:
 def results() -> list[tuple[bytes, ...] | str]:
     def result(text: bytes) -> tuple[bytes, ...] | str:
         try:
-            normal = values.normalise(text, LIMITS)
+            normal = canonical_json.normalise(text, LIMITS)
         except EntryFault as fault:
             return fault.reason
-        return text, normal, values.canonical(normal), values.canonical(text)
+        return text, normal, canonical_json.canonical(normal), canonical_json.canonical(text)
 
     return [result(text) for text in texts()]
 
@@ -71,8 +71,8 @@ def test_values_are_written_and_refused_as_without_shortcuts(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     fast = results()
-    monkeypatch.setattr(values, "_is_plain_string", lambda _text: False)
-    monkeypatch.setattr(values, "_with_safe_integers", lambda _text, _encode: None)
+    monkeypatch.setattr(canonical_json, "_is_plain_string", lambda _text: False)
+    monkeypatch.setattr(canonical_json, "_with_safe_integers", lambda _text, _encode: None)
     for ours, plain in zip(fast, results(), strict=True):
         assert ours == plain
     assert {"depth", "value-json", "value-size"} < set(fast)

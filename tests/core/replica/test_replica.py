@@ -4,9 +4,9 @@ import pytest
 
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable, Started
 from gossip.core.limits import Limits
+from gossip.core.replica.broadcast import FOLLOWERS, PAGE
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from gossip.core.replica.share import FOLLOWERS, PAGE
 from tests.support.core import Subject, closed, hops, mesh, pushed, replies, sent, stored
 from tests.support.frames import (
     WALL,

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from gossip.core.limits import Limits
+from gossip.core.replica.canonical_json import normalise
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import size_of
-from gossip.core.replica.values import normalise
 from tests.support.process import ROOT
 
 # A new process has no free memory that would hide the growth.

@@ -2,8 +2,8 @@
 
 import pytest
 
+from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.roots import MODULUS, Root
 from gossip.core.replica.state import StateMap
 from tests.support.frames import entry
 

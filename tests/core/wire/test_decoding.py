@@ -7,7 +7,7 @@ from msgspec import Raw
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
-from gossip.core.replica.roots import Root
+from gossip.core.replica.digests import Root
 from gossip.core.wire.decoding import decode, decode_entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.fields import pack

@@ -9,8 +9,8 @@ import pytest
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.members.record import PeerRecord
+from gossip.core.replica.digests import Root
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.core.replica.roots import Root
 from gossip.core.wire.decoding import decode, decode_entry
 from gossip.core.wire.encoding import Encoder, encode_entry, framed, rows
 from gossip.core.wire.messages import (

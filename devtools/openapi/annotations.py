@@ -1,0 +1,402 @@
+"""Tells drf-spectacular what it cannot see in the views: statuses, headers and bodies.
+
+The views have no `extend_schema`, because every node would then import drf-spectacular.
+"""
+
+import inspect
+from collections.abc import Sequence
+from typing import Any, Final, NamedTuple
+
+from django.urls import path
+from drf_spectacular.openapi import AutoSchema
+from drf_spectacular.utils import (
+    OpenApiParameter,
+    OpenApiResponse,
+    PolymorphicProxySerializer,
+)
+from rest_framework.serializers import CharField, DictField
+
+from devtools.openapi import bodies, events
+from devtools.openapi.bodies import ErrorSerializer, TrueField, success
+from gossip.api import serializers
+from gossip.api.permissions import AccessLevel
+from gossip.api.responses import STALE
+from gossip.api.serializers import CountField
+from gossip.api.urls import VIEWS
+from gossip.services import LIMITS
+
+ERRORS: Final = {
+    400: "Invalid request, key or value; for a misspelt option, the message has the right name",
+    401: "A token is needed",
+    403: "This client may not write; the message names the variable to set",
+    404: "There is no such key",
+    409: "The key does not have the version in `ifVersion`, at this node",
+    412: "The precondition in a header failed, at this node",
+    413: (
+        f"A value is larger than {LIMITS.value} bytes, the body is larger than any write, or a"
+        f" batch has more than {LIMITS.batch_keys} items or {LIMITS.batch_bytes} bytes"
+    ),
+    415: "The body is not `application/json`, or it is compressed",
+    429: "Messages come faster than the other members take them; nothing was sent",
+    503: (
+        "Not now: the node catches up, the key is damaged, the disk fails, too many writes wait,"
+        " too few peers could confirm the `copies`, or the node stops or does not answer"
+    ),
+    507: "The state would grow beyond GOSSIP_MAX_STATE_BYTES; nothing was written",
+}
+READ: Final = (400, 401, 503)
+WRITE: Final = (400, 401, 403, 409, 412, 415, 503, 507)
+
+
+class OperationSpec(NamedTuple):
+    """One method of one path. The summary and the query come from its view."""
+
+    tag: str
+    responses: dict[Any, Any]
+    errors: Sequence[int] = READ
+    parameters: Sequence[Any] = ()
+    request: Any = None
+    events: Any = None
+    """The component that describes the events of its stream."""
+    summary: str = ""
+    """Replaces that of the view."""
+
+
+def _header(name: str, description: str, **more: Any) -> OpenApiParameter:
+    return OpenApiParameter(name, location="header", description=description, **more)
+
+
+def _ok(name: str, description: str, **fields: Any) -> dict[Any, Any]:
+    return {200: OpenApiResponse(success(name, **fields), description)}
+
+
+def _stream(component: str) -> dict[Any, Any]:
+    text = f"Server-sent events. The schema `{component}` has the data of each, by its name"
+    return {(200, "text/event-stream"): OpenApiResponse(str, text)}
+
+
+_KEY: Final = OpenApiParameter(
+    "key",
+    {"type": "string", "minLength": 1, "maxLength": LIMITS.key},
+    "path",
+    description=f"1 to {LIMITS.key} bytes, percent-encoded; one final slash does not count",
+)
+_CONDITIONS: Final = (
+    _header(
+        "If-Match",
+        "Only if the key has a value with one of these `ETag`s, or any value for `*`",
+        pattern=r'^(\*|"[0-9]+-[0-9a-f]{8}"(, "[0-9]+-[0-9a-f]{8}")*)$',
+    ),
+    _header("If-None-Match", "Only if the key has no value", enum=["*"]),
+)
+_AGE: Final = _header("Age", "Seconds since the node last reported, if long", response=[200, 304])
+_STALE: Final = _header(
+    STALE,
+    "Only while the node knows that its view may be partial: why",
+    enum=events.STALE_WORDS,
+    response=[200, 201, 202, 304, 404, 409, 412, 503, 504],
+)
+_OF_ERRORS: Final = (
+    _header("WWW-Authenticate", "`Bearer`; `Basic` for reading", response=[401]),
+    _header("Retry-After", "Seconds", response=[429, 503]),
+)
+_DEPRECATION: Final = _header("Deprecation", "Since when (RFC 9745)", response=[200, 404])
+_SUCCESSOR: Final = _header("Link", "The request that replaces this one", response=[200])
+_WRITTEN: Final = OpenApiResponse(
+    bodies.WrittenSerializer, "It is on disk and on its way to the other nodes"
+)
+_UNCONFIRMED: Final = {
+    504: OpenApiResponse(
+        bodies.UnconfirmedSerializer,
+        "The write is made and spreads, but too few nodes confirmed it in time; do not repeat it",
+    )
+}
+_VALUE: Final = OpenApiResponse(
+    bodies.VALUE,
+    "The value; with GOSSIP_COMPAT_MISSING_200, also that there is none",
+)
+_BATCH: Final = PolymorphicProxySerializer(
+    "Batch", [bodies.WritesSerializer, bodies.EntriesSerializer], None
+)
+_BATCHED: Final = OpenApiResponse(
+    PolymorphicProxySerializer(
+        "BatchResponse",
+        [
+            success(
+                "Writes",
+                results=bodies.ResultSerializer(many=True),
+                copies=bodies.copies(),
+                warnings=bodies.warnings(),
+            ),
+            success(
+                "Entries",
+                newer=CountField(help_text="Entries that were newer than ours"),
+                copies=bodies.copies(),
+                warnings=bodies.warnings(),
+            ),
+        ],
+        None,
+    ),
+    "All of it is on disk and on its way to the other nodes",
+)
+_TAG: Final = "[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}"
+_NAME: Final = OpenApiParameter("name", str, "path", pattern=f"^{_TAG}$", description="Of the tag")
+_TAGS: Final = OpenApiParameter(
+    "tag",
+    {"type": "array", "items": {"type": "string", "pattern": rf"^{_TAG}(=[\s\S]*)?$"}},
+    description="Only members with all these tags, each as `name` or `name=value`",
+)
+_SENDING: Final = PolymorphicProxySerializer(
+    "Sending", [bodies.MessageSerializer, bodies.MessagesSerializer], None
+)
+_SEND: Final = (400, 401, 403, 415, 429, 503)
+_UNREACHABLE: Final = {
+    404: OpenApiResponse(ErrorSerializer, "The member in `to` cannot get messages")
+}
+_EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if the export is whole'
+
+OPERATIONS: Final = {
+    "GET /gossip/data": OperationSpec("data", _ok("Data", "The values by key", data=DictField())),
+    "POST /gossip/data": OperationSpec(
+        # The form is left out: clients that are generated from this should send JSON.
+        "data",
+        {201: _WRITTEN} | _UNCONFIRMED,
+        WRITE,
+        _CONDITIONS,
+        {"application/json": bodies.WriteSerializer},
+    ),
+    "GET /gossip/data/{key}": OperationSpec(
+        "data",
+        {200: _VALUE, 304: OpenApiResponse(description="The value has that `ETag`")},
+        (*READ, 404),
+        (
+            _KEY,
+            _header("If-None-Match", "The `ETag` of the value that the client has"),
+            _header("ETag", "Version and hash of the value", response=[200, 304]),
+            _header("Expires-At", "Milliseconds since 1970, if it expires", response=[200, 304]),
+        ),
+    ),
+    "PUT /gossip/data/{key}": OperationSpec(
+        "data",
+        {201: _WRITTEN} | _UNCONFIRMED,
+        WRITE,
+        (_KEY, bodies.WriteOptionsSerializer, bodies.CopyingSerializer, *_CONDITIONS),
+        {"application/json": {"description": "Any JSON value"}},
+    ),
+    "DELETE /gossip/data/{key}": OperationSpec(
+        "data",
+        {200: _WRITTEN} | _UNCONFIRMED,
+        (400, 401, 403, 404, 409, 412, 503),
+        (_KEY, bodies.DeleteOptionsSerializer, bodies.CopyingSerializer, *_CONDITIONS),
+    ),
+    "POST /gossip/batch": OperationSpec(
+        "data",
+        {200: _BATCHED} | _UNCONFIRMED,
+        (400, 401, 403, 409, 415, 503, 507),
+        request={"application/json": _BATCH},
+    ),
+    "GET /gossip/state": OperationSpec("data", _ok("State", "The entries", state=bodies.STATE)),
+    "GET /gossip/export": OperationSpec(
+        "data",
+        {(200, "application/x-ndjson"): OpenApiResponse(str, _EXPORT)},
+    ),
+    "GET /gossip/events": OperationSpec(
+        "data",
+        _stream("ChangeEvents"),
+        parameters=[_header("Last-Event-ID", "Resume behind this event")],
+        events=events.CHANGES,
+    ),
+    "GET /gossip/messages": OperationSpec(
+        "messages", _stream("MessageEvents"), (*READ, 403), events=events.MESSAGES
+    ),
+    "POST /gossip/messages": OperationSpec(
+        "messages",
+        {
+            202: OpenApiResponse(
+                success("Sent", sent=CountField(), warnings=bodies.warnings()), "It is on its way"
+            )
+        }
+        | _UNREACHABLE,
+        _SEND,
+        [serializers.StreamQuerySerializer],
+        {"application/json": _SENDING},
+        summary="Send messages",
+    ),
+    "POST /gossip/messages/": OperationSpec(
+        "messages",
+        _stream("ReplyEvents") | _UNREACHABLE,
+        _SEND,
+        [
+            serializers.StreamQuerySerializer,
+            _header("Gossip-Warnings", "`warnings` as JSON, if the value changed", response=[200]),
+        ],
+        {"application/json": bodies.QuerySerializer},
+        events.REPLIES,
+        "Send a query, and stream its replies",
+    ),
+    "GET /gossip/tags": OperationSpec(
+        "cluster", _ok("Tags", "The values by name", tags=DictField(child=CharField()))
+    ),
+    "PUT /gossip/tags/{name}": OperationSpec(
+        "cluster",
+        _ok("Tagged", "The other members get it within about a second", message=CharField())
+        | {413: OpenApiResponse(ErrorSerializer, "All tags together would exceed 1,024 bytes")},
+        (400, 401, 403, 415, 503),
+        (_NAME, bodies.TagOptionsSerializer),
+        {"application/json": {"type": "string"}},
+    ),
+    "DELETE /gossip/tags/{name}": OperationSpec(
+        "cluster",
+        _ok("Untagged", "This node does not have the tag any more", message=CharField())
+        | {409: OpenApiResponse(ErrorSerializer, "The tag is one of GOSSIP_TAGS")},
+        (400, 401, 403, 503),
+        [_NAME],
+    ),
+    "GET /gossip/peers": OperationSpec(
+        "cluster",
+        _ok("Peers", "The members", peers=serializers.PeerSerializer(many=True)),
+        parameters=[_TAGS, OpenApiParameter("format", enum=["json"])],
+    ),
+    "GET /gossip/peers/": OperationSpec(
+        "cluster",
+        {200: OpenApiResponse(bodies.TargetGroupSerializer(many=True), "The targets")},
+        parameters=[_TAGS, OpenApiParameter("format", enum=["prometheus"], required=True)],
+        summary="The members as targets for the HTTP service discovery of Prometheus",
+    ),
+    "DELETE /gossip/peers/{id}": OperationSpec(
+        "cluster",
+        _ok("Forgotten", "It is forgotten", message=CharField())
+        | {
+            404: OpenApiResponse(ErrorSerializer, "No such member is listed"),
+            409: OpenApiResponse(ErrorSerializer, "The member is connected: stop it first"),
+        },
+        (400, 401, 403, 503),
+        [OpenApiParameter("id", str, "path", description="The `nodeId`, percent-encoded")],
+    ),
+    "GET /gossip/stats": OperationSpec(
+        "cluster", _ok("Stats", "The counters", stats=bodies.AnnotatedStatsSerializer())
+    ),
+    "GET /gossip/health": OperationSpec(
+        "cluster", _ok("Health", "Status and reasons", health=serializers.HealthSerializer())
+    ),
+    "GET /gossip/history": OperationSpec(
+        "cluster", _ok("History", "The records", history=serializers.RecordSerializer(many=True))
+    ),
+    "GET /healthz": OperationSpec("operation", _ok("Alive", "It does", alive=TrueField()), ()),
+    "GET /readyz": OperationSpec(
+        "operation",
+        _ok("Ready", "It can", ready=TrueField())
+        | {503: OpenApiResponse(bodies.NotReadySerializer, "It cannot")},
+        (),
+    ),
+    "GET /metrics": OperationSpec(
+        "operation", {(200, "text/plain"): OpenApiResponse(str, "Text format 0.0.4")}
+    ),
+    "GET /api/schema": OperationSpec(
+        "operation", {200: OpenApiResponse(dict, "OpenAPI 3.1")}, (400, 401)
+    ),
+    "GET /p2p/peers": OperationSpec(
+        "old",
+        _ok("OldPeers", "The members", peers=serializers.OldPeerSerializer(many=True)),
+        parameters=(_DEPRECATION, _SUCCESSOR),
+    ),
+    "GET /p2p/stats": OperationSpec(
+        "old",
+        _ok("OldStats", "The counters", stats=serializers.OldStatsSerializer()),
+        parameters=(_DEPRECATION, _SUCCESSOR),
+    ),
+    "GET /gossip/aside": OperationSpec(
+        "old",
+        _ok("Aside", "An empty list", aside=bodies.DeferredSerializer(many=True)),
+        parameters=[_DEPRECATION],
+    ),
+    "DELETE /gossip/aside/{key}": OperationSpec(
+        "old", {}, (400, 401, 403, 404), (_KEY, _DEPRECATION)
+    ),
+}
+
+
+class NodeSchema(AutoSchema):
+    """Describes a view by its attributes and by its entry in `OPERATIONS`."""
+
+    @property
+    def operation(self) -> OperationSpec:
+        return OPERATIONS[f"{self.method} {self.path}"]
+
+    def get_operation_id(self) -> str:
+        # The default ignores `{key}`, so two paths would get the same id.
+        return self.method.lower() + self.path.translate(str.maketrans("/", "_", "{}"))
+
+    def get_summary(self) -> str:
+        handler = getattr(self.view, self.method.lower())
+        return self.operation.summary or (inspect.getdoc(handler) or "").removesuffix(".")
+
+    def get_description(self) -> str:  # type: ignore[override]  # as in the base class
+        return ""
+
+    def get_tags(self) -> list[str]:
+        return [self.operation.tag]
+
+    def is_deprecated(self) -> bool:
+        return self.operation.tag == "old"
+
+    def get_auth(self) -> list[dict[str, Any]]:
+        # The settings of a node decide whether it needs the token.
+        view: Any = self.view
+        return [] if view.needs[self.method] is AccessLevel.PROBE else [{}, {"token": []}]
+
+    def get_override_parameters(self) -> list[Any]:
+        view: Any = self.view
+        parameters = [*self.operation.parameters, *_OF_ERRORS]
+        if self.method == "GET" and hasattr(view, "query"):
+            parameters.insert(0, type(view.query))
+        if self.method == "GET" and view.tells_age:
+            parameters.append(_AGE)
+        if view.marked:
+            parameters.append(_STALE)
+        return parameters
+
+    def get_request_serializer(self) -> Any:
+        return self.operation.request
+
+    def get_response_serializers(self) -> Any:
+        if self.operation.events is not None:
+            # Nothing refers to this component, so it has to be registered.
+            self.resolve_serializer(self.operation.events, "response")
+        # Any request may get 413: its body is read before its path is looked up.
+        statuses = sorted({*self.operation.errors, 413})
+        errors = {status: OpenApiResponse(ErrorSerializer, ERRORS[status]) for status in statuses}
+        return errors | self.operation.responses
+
+
+def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
+    """Add what no annotation can say. A postprocessing hook."""
+    writes = ("Write", "Writes", "Entries", "BatchSet", "BatchDelete")
+    for name in (*writes, "Message", "Query", "Messages"):
+        result["components"]["schemas"][name]["additionalProperties"] = False
+    for operations in result["paths"].values():
+        for operation in operations.values():
+            if "requestBody" in operation:
+                operation["requestBody"]["required"] = True
+    return result
+
+
+def _described(route: str) -> Any:
+    """Return the view of a route with the schema that `NodeView` hides from a host project."""
+    view: Any = VIEWS[route.removesuffix("/")]
+    attributes: dict[str, object] = {"schema": NodeSchema()}
+    if route in _SECOND_KINDS:
+        attributes["http_method_names"] = [_SECOND_KINDS[route]]
+    return type(view.__name__, (view,), attributes).as_view()  # type: ignore[attr-defined]
+
+
+_SECOND_KINDS: Final = {"gossip/messages/": "post", "gossip/peers/": "get"}
+"""Requests with a second kind of response. A path can have only one operation for each method, and
+generators join all its responses into a union, of which no field can be used without a cast."""
+
+# The page is for people, and the link is for peers.
+urlpatterns = [
+    path(route, _described(route))
+    for route in (*VIEWS, *_SECOND_KINDS)
+    if route not in {"api/docs", "ws"}
+]

@@ -1,0 +1,271 @@
+"""Describes the bodies that no serializer reads or renders: the data, and the errors."""
+
+# ruff: noqa: N815  (the fields have the names of the JSON)
+
+from typing import Any, Final
+
+from drf_spectacular.utils import (
+    OpenApiExample,
+    PolymorphicProxySerializer,
+    extend_schema_field,
+    extend_schema_serializer,
+    inline_serializer,
+)
+from rest_framework import serializers
+
+from gossip.api.serializers import CountField, StatsSerializer, TimeField
+from gossip.core.replica.entries import MAX_VERSION
+from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
+
+WARNING_REASONS: Final = ("rounded", "repeated_name")
+
+
+@extend_schema_field({"type": "boolean", "const": True})
+class TrueField(serializers.BooleanField):
+    pass
+
+
+@extend_schema_field({"type": "boolean", "const": False})
+class FalseField(serializers.BooleanField):
+    pass
+
+
+@extend_schema_field({"type": "number", "exclusiveMinimum": 0, "maximum": LONGEST_TTL})
+class SecondsField(serializers.FloatField):
+    pass
+
+
+@extend_schema_field({"type": "number", "exclusiveMinimum": 0, "maximum": LONGEST_WAIT})
+class WaitField(serializers.FloatField):
+    pass
+
+
+@extend_schema_field(
+    {
+        "oneOf": [
+            {"type": "integer", "minimum": 1, "maximum": LIMITS.members},
+            {"type": "string", "const": "all"},
+        ]
+    }
+)
+class CopiesField(serializers.CharField):
+    pass
+
+
+# DRF orders fields by their creation, so this one has to exist before the others.
+_SUCCESS: Final = TrueField()
+
+
+def success(name: str, **fields: Any) -> Any:
+    """Return a serializer for `{"success":true,…}` with these fields."""
+    return inline_serializer(f"{name}Response", {"success": _SUCCESS, **fields})
+
+
+def copies() -> serializers.IntegerField:
+    """Return the field of an answer that counts the copies of a write."""
+    text = "Nodes that have stored it, if the request names `copies` or GOSSIP_COPIES is not 1"
+    return serializers.IntegerField(min_value=1, required=False, help_text=text)
+
+
+class WarningSerializer(serializers.Serializer[Any]):
+    """The node took a value, but not exactly as it was sent."""
+
+    key = serializers.CharField(required=False)
+    reason = serializers.ChoiceField(
+        WARNING_REASONS,
+        help_text="An integer beyond 2^53 was rounded, or an object had a name twice",
+    )
+    message = serializers.CharField()
+
+
+def warnings() -> Any:
+    """Return the field of a response that says how values were changed."""
+    return WarningSerializer(many=True, required=False)
+
+
+def _version(**kwargs: Any) -> serializers.IntegerField:
+    return serializers.IntegerField(min_value=1, max_value=MAX_VERSION, **kwargs)
+
+
+def _key() -> serializers.CharField:
+    return serializers.CharField(min_length=1, max_length=LIMITS.key)
+
+
+@extend_schema_serializer(deprecate_fields=["setAside"], component_name="Stats")
+class AnnotatedStatsSerializer(StatsSerializer):
+    pass
+
+
+class ErrorSerializer(serializers.Serializer[Any]):
+    success = FalseField()
+    message = serializers.CharField()
+    key = serializers.CharField(required=False, help_text="The key for which a batch was refused")
+    reason = serializers.CharField(
+        required=False,
+        help_text="Why a write or read was refused, such as `condition`, `quota` or `damaged`",
+    )
+
+
+class NotReadySerializer(ErrorSerializer):
+    reasons = serializers.ListField(child=serializers.CharField())
+
+
+class UnconfirmedSerializer(serializers.Serializer[Any]):
+    success = FalseField()
+    message = serializers.CharField()
+    copies = serializers.IntegerField(min_value=1, help_text="Nodes that are known to have it")
+    warnings = warnings()
+
+
+class CopyingSerializer(serializers.Serializer[Any]):
+    copies = CopiesField(
+        required=False,
+        help_text=(
+            "Nodes that must store the write before the answer, this one included, or `all`. The"
+            " default is GOSSIP_COPIES"
+        ),
+    )
+
+
+class DeleteOptionsSerializer(serializers.Serializer[Any]):
+    ifVersion = CountField(
+        max_value=MAX_VERSION,
+        required=False,
+        help_text="Only if the key has this version; 0: only if it has no value",
+    )
+
+
+class WriteOptionsSerializer(DeleteOptionsSerializer):
+    ttl = SecondsField(
+        required=False, help_text="Seconds until the key expires, by the clock of this node"
+    )
+
+
+@extend_schema_serializer(
+    examples=[OpenApiExample("A status", {"key": "node-status", "value": {"status": "active"}})]
+)
+class WriteSerializer(WriteOptionsSerializer, CopyingSerializer):
+    """Other fields are refused."""
+
+    key = _key()
+    value = serializers.JSONField()
+
+
+class WrittenSerializer(serializers.Serializer[Any]):
+    success = TrueField()
+    message = serializers.CharField()
+    version = _version()
+    expiresAt = _version(required=False, help_text="Milliseconds since 1970, if there is a `ttl`")
+    copies = copies()
+    warnings = warnings()
+
+
+class BatchSetSerializer(WriteOptionsSerializer):
+    key = _key()
+    value = serializers.JSONField()
+    delete = FalseField(required=False)
+
+
+class BatchDeleteSerializer(DeleteOptionsSerializer):
+    key = _key()
+    delete = TrueField()
+
+
+@extend_schema_field(
+    PolymorphicProxySerializer("BatchWrite", [BatchSetSerializer, BatchDeleteSerializer], None)
+)
+class BatchWriteField(serializers.DictField):
+    pass
+
+
+@extend_schema_serializer(
+    examples=[
+        OpenApiExample(
+            "A write and a delete",
+            {"writes": [{"key": "a", "value": 1, "ttl": 60}, {"key": "b", "delete": True}]},
+        )
+    ]
+)
+class WritesSerializer(CopyingSerializer):
+    writes = serializers.ListField(
+        child=BatchWriteField(), max_length=LIMITS.batch_keys, help_text="Each key at most once"
+    )
+
+
+class EntriesSerializer(CopyingSerializer):
+    entries = serializers.ListField(
+        child=serializers.DictField(),
+        max_length=LIMITS.batch_keys,
+        help_text="Lines of an export, without its first and its last",
+    )
+
+
+class ResultSerializer(serializers.Serializer[Any]):
+    key = _key()
+    version = CountField(max_value=MAX_VERSION, help_text="0: there was no value to delete")
+    expiresAt = _version(required=False)
+
+
+class TagOptionsSerializer(serializers.Serializer[Any]):
+    ttl = SecondsField(required=False, help_text="Seconds until this node removes the tag")
+
+
+class TargetGroupSerializer(serializers.Serializer[Any]):
+    """A member for Prometheus."""
+
+    targets = serializers.ListField(child=serializers.CharField())
+    labels = serializers.DictField(child=serializers.CharField())
+
+
+@extend_schema_serializer(
+    examples=[OpenApiExample("To all", {"topic": "cache/flush", "value": {"page": "/prices"}})]
+)
+class MessageSerializer(serializers.Serializer[Any]):
+    topic = _key()
+    value = serializers.JSONField()
+    to = serializers.CharField(
+        min_length=1, required=False, allow_null=True, help_text="A `nodeId`; without it, to all"
+    )
+
+
+class QuerySerializer(MessageSerializer):
+    wait = WaitField(help_text="Seconds for which replies are streamed")
+
+
+class MessagesSerializer(serializers.Serializer[Any]):
+    messages = serializers.ListField(child=MessageSerializer(), max_length=LIMITS.batch_keys)
+
+
+class EntrySerializer(serializers.Serializer[Any]):
+    value = serializers.JSONField(required=False)
+    version = _version()
+    timestamp = _version()
+    expiresAt = _version(required=False)
+
+
+class DeferredSerializer(serializers.Serializer[Any]):
+    key = _key()
+    version = _version()
+    origin = serializers.CharField(allow_null=True)
+
+
+# Not classes: there, a field `data` would hide the property of that name.
+VALUE: Final = inline_serializer(
+    "ValueResponse",
+    {
+        "success": serializers.BooleanField(help_text="False only with GOSSIP_COMPAT_MISSING_200"),
+        "data": serializers.JSONField(required=False, help_text="The value, if `success` is true"),
+        "message": serializers.CharField(required=False, help_text="If `success` is false"),
+        "key": serializers.CharField(required=False),
+    },
+)
+STATE: Final = inline_serializer(
+    "State",
+    {
+        "nodeId": serializers.CharField(),
+        "version": CountField(),
+        "lastUpdated": TimeField(allow_null=True),
+        "dataCount": CountField(help_text="Keys held when the answer began"),
+        "data": serializers.DictField(child=EntrySerializer()),
+    },
+)

@@ -1,0 +1,51 @@
+"""Django's settings for the command that writes `openapi.json`. No node uses them."""
+
+INSTALLED_APPS = ["drf_spectacular"]
+ROOT_URLCONF = "devtools.openapi.annotations"
+USE_I18N = False
+
+SPECTACULAR_SETTINGS = {
+    "OAS_VERSION": "3.1.0",
+    "TITLE": "gossipnode",
+    "DESCRIPTION": (
+        "Services that find each other, watch each other's health and share a replicated key-value"
+        " state. Any node takes reads and writes. Every path works with or without a final slash,"
+        " and every `GET` also as `HEAD`. Where a request has two kinds of response, the path with"
+        " the slash describes the second, so that generated clients have one type for each."
+    ),
+    "LICENSE": {"name": "MIT", "identifier": "MIT"},
+    "TAGS": [
+        {"name": "data", "description": "The replicated state"},
+        {"name": "messages", "description": "Messages and queries, which are never stored"},
+        {"name": "cluster", "description": "Members, their tags, and health"},
+        {"name": "operation", "description": "For orchestrators, monitoring and tools"},
+        {"name": "old", "description": "Deprecated, and kept for older clients"},
+    ],
+    "APPEND_COMPONENTS": {
+        "securitySchemes": {
+            "token": {
+                "type": "http",
+                "scheme": "bearer",
+                "description": (
+                    "One of GOSSIP_API_TOKENS. Without any, only this machine may write, and only"
+                    " while the node listens on loopback. Reading needs one, or one of"
+                    " GOSSIP_READ_TOKENS, if GOSSIP_READ_ACCESS"
+                    " says so."
+                ),
+            }
+        }
+    },
+    "POSTPROCESSING_HOOKS": [
+        "drf_spectacular.hooks.postprocess_schema_enums",
+        "devtools.openapi.annotations.complete_requests",
+    ],
+    "ENUM_NAME_OVERRIDES": {
+        "MemberStatus": "gossip.api.serializers.MEMBER_STATUSES",
+        "HealthStatus": "gossip.api.serializers.HEALTH_STATUSES",
+        "WarningReason": "devtools.openapi.bodies.WARNING_REASONS",
+        "EndReason": "devtools.openapi.events.END_REASONS",
+    },
+    "ENUM_GENERATE_CHOICE_DESCRIPTION": False,
+    "SORT_OPERATIONS": False,
+    "SORT_OPERATION_PARAMETERS": False,
+}

@@ -1,0 +1,323 @@
+"""Finds keys by a prefix in any case, without reading the whole table.
+
+`ILIKE` would read every row, and knows only ASCII in SQLite and in PostgreSQL's collation "C". So
+the search walks the index of keys: it reads one key, and jumps to the next text that could still
+be a spelling of the prefix. Case is as `str.casefold` has it.
+
+Admin lists for tables that are too large to be counted or sorted.
+
+Django puts a row's primary key into URLs, forms, messages and its log, where not every text
+survives: a browser turns a line break into CRLF and resolves `..`, and PostgreSQL refuses U+0000.
+So the rows that Django gets have an `alias` as primary key, and `literal` returns the stored one.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Mapping
+from functools import cache, cached_property
+from typing import Any, Final
+
+from django.contrib import admin
+from django.contrib.admin.options import IncorrectLookupParameters
+from django.contrib.admin.views.main import ChangeList
+from django.core.paginator import Paginator
+from django.db import DatabaseError
+from django.db.models import F, Func, Model, Q, QuerySet
+from django.http import HttpRequest, HttpResponse
+from django.template.response import TemplateResponse
+
+from gossip.columns import AnyText
+from gossip.models import EntryRow, NodeRow
+from gossip.utils.escaping import literal, visible
+
+JUMPS: Final = 1_000
+"""Queries in which a search looks for spellings. A prefix of n letters has 2^n of them."""
+FEW: Final = 20_000
+"""Most keys whose rows a filter fetches through the index. For more, one pass over the table is
+quicker: the index jumps all over the file."""
+_LAST: Final = "\U0010ffff"
+_CASED: Final = 0x20000
+"""No character from here on has a case."""
+_UNINDEXED: Final = Func(F("key"), template="(%(expressions)s || '')", output_field=AnyText())
+
+
+class TooManyCaseVariants(Exception):
+    """The search gave up after `JUMPS` queries."""
+
+
+def case_variants(prefix: str) -> list[str]:
+    """Return the beginnings of stored keys that equal the prefix but for case, in order."""
+    if not prefix:
+        return [""]
+    folded, keys = prefix.casefold(), EntryRow.objects.order_by("key").values_list("key", flat=True)
+    found: list[str] = []
+    start: str | None = min(_letters(folded))
+    for _ in range(JUMPS):
+        if start is None or (key := keys.filter(key__gte=start).first()) is None:
+            return found
+        spelling, start = _compare(key, folded)
+        if spelling is not None:
+            found.append(spelling)
+    raise TooManyCaseVariants
+
+
+def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
+    """Return the spelling with which the key begins, and the next text at which one may begin."""
+    start = None
+    for place in range(len(key) + 1):
+        if not folded:
+            return key[:place], start
+        letters, letter = _letters(folded), key[place : place + 1]
+        if later := [each for each in letters if each > letter]:
+            start = key[:place] + min(later)
+        if letter not in letters:
+            break
+        folded = folded[len(letter.casefold()) :]
+    return None, start
+
+
+def _letters(folded: str) -> set[str]:
+    """Return the characters with which a spelling of this text can begin."""
+    others = _by_first_letter().get(folded[0], ())
+    # One character may stand for several: `ß` begins a spelling of `sst`, and is one of `s`.
+    return {folded[0], *(each for each, its in others if its.startswith(folded[: len(its)]))}
+
+
+@cache
+def _by_first_letter() -> dict[str, list[tuple[str, str]]]:
+    """Return each character that folding changes, with the result, by that result's beginning."""
+    found = defaultdict(list)
+    for character in map(chr, range(_CASED)):
+        if (folded := character.casefold()) != character:
+            found[folded[0]].append((character, folded))
+    return dict(found)
+
+
+def first_keys(
+    rows: QuerySet[EntryRow] | None, prefixes: list[str], after: str, most: int, *, descending: bool
+) -> list[str]:
+    """Return the first keys that have one of these ordered prefixes, and come behind `after`.
+
+    `rows`: only the keys of these rows; None for all.
+    """
+    found: list[str] = []
+    for prefix in reversed(prefixes) if descending else prefixes:
+        column, chosen = "key", _within(EntryRow.objects.all(), "key", prefix, after)
+        if rows is not None:
+            column = "unindexed" if chosen[FEW:].exists() else "key"
+            chosen = _within(rows.alias(unindexed=_UNINDEXED), column, prefix, after)
+        ordered = chosen.order_by(f"-{column}" if descending else column)
+        found += ordered.values_list("key", flat=True)[: most - len(found)]
+        if len(found) == most:
+            break
+    return found
+
+
+def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> QuerySet[EntryRow]:
+    # One lower bound only: of two, SQLite may begin at the lesser.
+    bounds = {"gt": after} if after >= prefix else {"gte": prefix}
+    if (end := following(prefix)) is not None:
+        bounds["lt"] = end
+    return rows.filter(**{f"{column}__{lookup}": text for lookup, text in bounds.items()})
+
+
+def following(prefix: str) -> str | None:
+    """Return the first text after all that begin with this prefix; None if there is none.
+
+    Texts are in order of code points. SQLite orders by the bytes of UTF-8, which is the same.
+    """
+    head = prefix.rstrip(_LAST)
+    if not head:
+        return None
+    # Between these two are only surrogates, which UTF-8 cannot encode.
+    successor = "\ue000" if head[-1] == "\ud7ff" else chr(ord(head[-1]) + 1)
+    return head[:-1] + successor
+
+
+MAX_ROWS: Final = 1_000
+"""Rows that the pages of one list reach. Others need a prefix or a first key, because the database
+reads all rows that an offset skips."""
+
+
+def alias(key: str) -> str:
+    """Return the text that stands for a primary key; for most keys, the key itself."""
+    return key.replace(".", "\\u002e") if key in {".", ".."} else visible(key)
+
+
+def _aliased(row: Model) -> Model:
+    if isinstance(row.pk, str):
+        row.pk = alias(row.pk)
+    return row
+
+
+class BoundedPaginator(Paginator):  # type: ignore[type-arg]  # not generic at run time
+    """Counts no further than `MAX_ROWS`."""
+
+    @cached_property
+    def count(self) -> int:
+        """How many rows the pages reach."""
+        rows = self.object_list
+        if isinstance(rows, QuerySet):
+            return rows.order_by()[:MAX_ROWS].count()
+        return min(MAX_ROWS, len(rows))
+
+
+class IndexedChangeList(ChangeList):
+    """Sorts only by the fields in `sortable_by`, whatever the URL asks for."""
+
+    def get_ordering_field(self, field_name: Any) -> Any:
+        """Return the field, or None if the list cannot be sorted by it."""
+        if field_name not in (self.sortable_by or ()):
+            return None
+        return super().get_ordering_field(field_name)
+
+    def behind(self) -> str:
+        """Return the query string of a link to the rows behind those that the pages reach.
+
+        It is empty unless this is the last page of a full list in ascending order.
+        """
+        ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
+        full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
+        if not (full and ascending):
+            return ""
+        last = getattr(self.result_list[len(self.result_list) - 1], self.pk_attname)
+        return self.get_query_string({f"{self.pk_attname}__gt": last})
+
+
+class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at run time
+    """A list whose cost does not grow with the table."""
+
+    class Media:
+        css = {"all": ("gossip/admin.css",)}  # noqa: RUF012  # Django's way to say it
+
+    paginator = BoundedPaginator
+    show_full_result_count = False
+    show_facets = admin.ShowFacets.NEVER
+
+    lookups: tuple[str, ...] = ()
+    """Lookups that a URL may name. Django takes any: a regular expression would hold the
+    interpreter's lock, and so block the node."""
+
+    def changelist_view(
+        self, request: HttpRequest, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """Return the list, or an explanation if no node has created the tables yet."""
+        try:
+            return super().changelist_view(request, extra_context)
+        except DatabaseError as error:
+            context = self.admin_site.each_context(request) | (extra_context or {})
+            context["message"] = str(error)
+            return TemplateResponse(request, "gossip/admin/no_node.html", context, status=503)
+
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        """Return the list; its rows have aliases."""
+        page = super().get_changelist_instance(request)
+        for row in page.result_list:
+            _aliased(row)
+        return page
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
+        """Return the row that has this alias, or None."""
+        row = super().get_object(request, literal(object_id), from_field)
+        return row and _aliased(row)
+
+    def lookup_allowed(self, lookup: str, value: str, request: HttpRequest) -> bool:  # noqa: ARG002
+        """Whether a URL may name this lookup."""
+        return lookup in self.lookups
+
+    def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[ChangeList]:  # noqa: ARG002
+        """Use `IndexedChangeList`."""
+        return IndexedChangeList
+
+
+_HOUR: Final = 3_600_000
+_SPANS: Final = {
+    "hour": ("In the last hour", _HOUR),
+    "day": ("In the last 24 hours", 24 * _HOUR),
+    "week": ("In the last 7 days", 7 * 24 * _HOUR),
+}
+
+Options = Mapping[str, tuple[str, Q]]
+"""For each value in the URL: its label, and the rows that it selects."""
+
+
+def now() -> int:
+    """Return the wall time in milliseconds."""
+    return time.time_ns() // 1_000_000
+
+
+class _OneOf(admin.SimpleListFilter):
+    def options(self) -> Options:
+        raise NotImplementedError
+
+    def lookups(self, _request: HttpRequest, _model_admin: Any) -> list[tuple[str, str]]:
+        return [(value, label) for value, (label, _) in self.options().items()]
+
+    def queryset(self, _request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
+        if (value := self.value()) is None:
+            return queryset
+        if (option := self.options().get(value)) is None:
+            raise IncorrectLookupParameters(value)
+        return queryset.filter(option[1])
+
+
+class StateFilter(_OneOf):
+    """Entries by whether they have a value, and for how long."""
+
+    title = parameter_name = "state"
+
+    def options(self) -> Options:
+        """Return the states; an entry that expires later has a value as well."""
+        has_value, later = Q(value__isnull=False), Q(expires_at__gt=now())
+        return {
+            "live": ("Has a value", has_value & (Q(expires_at__isnull=True) | later)),
+            "expiring": ("Will expire", has_value & later),
+            "deleted": ("Deleted or expired", ~has_value | Q(expires_at__lte=now())),
+        }
+
+
+class WrittenFilter(_OneOf):
+    """Entries by their age, on the writer's clock."""
+
+    title, parameter_name = "time of writing", "written"
+    column = "timestamp"
+
+    def options(self) -> Options:
+        """Return the spans of time up to now, and all that is older."""
+        recent = {
+            value: (label, Q((f"{self.column}__gte", now() - span)))
+            for value, (label, span) in _SPANS.items()
+        }
+        return recent | {"earlier": ("Earlier", ~recent["week"][1])}
+
+
+class LastSeenFilter(WrittenFilter):
+    """Peers by their last sign of life that was stored."""
+
+    title, parameter_name = "last seen", "seen"
+    column = "last_seen"
+
+
+class WriterFilter(_OneOf):
+    """Entries by the node that wrote them."""
+
+    title = parameter_name = "writer"
+
+    def options(self) -> Options:
+        """Return two groups: a list of all writers would read the table for each page."""
+        here = Q(origin__in=NodeRow.objects.values("node_id"))
+        return {"here": ("This node", here), "others": ("Other nodes", ~here)}
+
+
+class AfterKeyFilter(admin.SimpleListFilter):
+    """Shows that a list begins behind a key, and leads back. The list itself applies it."""
+
+    title, parameter_name = "position", "key__gt"
+
+    def lookups(self, _request: HttpRequest, _model_admin: Any) -> list[tuple[str, str]]:
+        """Return the present position, if there is one."""
+        return [(key, f"Behind {key}")] if (key := self.value()) else []
+
+    def queryset(self, _request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
+        """Return the rows unchanged."""
+        return queryset

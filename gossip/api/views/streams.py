@@ -1,0 +1,118 @@
+"""What happens to the data and the members, as server-sent events."""
+
+import json
+from collections.abc import AsyncIterator
+from typing import Any, ClassVar, Final, cast
+
+import msgspec
+from django.http import HttpResponse, StreamingHttpResponse
+from django.http.response import HttpResponseBase
+from rest_framework.request import Request
+
+from gossip import services
+from gossip.api import events, messages, warnings
+from gossip.api.permissions import AccessLevel, require_right, rights_of
+from gossip.api.responses import Prefetched, empty, failure, success
+from gossip.api.serializers import (
+    EventsQuerySerializer,
+    MessagesQuerySerializer,
+    StreamQuerySerializer,
+)
+from gossip.api.views.base import NodeView
+from gossip.services.messages import is_reply
+
+EVENT_STREAM: Final = "text/event-stream"
+HEADERS: Final = {
+    "Content-Type": EVENT_STREAM,
+    # A proxy that compresses would hold events back until its own buffer is full.
+    "Cache-Control": "no-store, no-transform",
+    # nginx would hold events back until its buffer is full.
+    "X-Accel-Buffering": "no",
+}
+
+
+class EventsView(NodeView):
+    """`/gossip/events`."""
+
+    needs: ClassVar = {"GET": AccessLevel.READ}
+    query = EventsQuerySerializer()
+    tells_age = False
+
+    async def get(self, request: Request) -> HttpResponseBase:
+        """What happens, as server-sent events, without end."""
+        query = self.query.read(request)
+        if query["key"] is not None:
+            require_right(request, "read", query["key"])
+        after = request.headers.get("Last-Event-ID") or None
+        stream = events.stream(
+            query["types"],
+            query["prefix"],
+            after,
+            query["heartbeat"],
+            key=query["key"],
+            current=query["current"],
+            beats=query["beats"],
+            rights=rights_of(request),
+        )
+        return await event_stream(request, stream)
+
+    async def head(self, _request: Request) -> HttpResponseBase:
+        return empty(200, HEADERS)
+
+
+async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpResponseBase:
+    """Answer with server-sent events, or raise what the first step of the stream raises."""
+    if not hasattr(request, "scope"):
+        return failure(501, "Events need an ASGI server")
+    # The stream begins before the answer, so that a refusal can still set the status.
+    try:
+        first = await anext(stream)
+    except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:
+        if request.method != "GET" or EVENT_STREAM not in request.headers.get("Accept", ""):
+            raise
+        body = events.retry_stream(refusal)
+        return HttpResponse(body, headers=HEADERS | {"Content-Length": str(len(body))})
+    return StreamingHttpResponse(Prefetched(first, stream), headers=HEADERS)
+
+
+class MessagesView(NodeView):
+    """`/gossip/messages`."""
+
+    needs: ClassVar = {"GET": AccessLevel.LISTEN, "POST": AccessLevel.SEND}
+    query = MessagesQuerySerializer()
+    parameters: ClassVar = {"POST": tuple(StreamQuerySerializer().fields)}
+    tells_age = False
+
+    async def get(self, request: Request) -> HttpResponseBase:
+        """Listen to messages, as server-sent events, without end."""
+        stream = messages.stream(**self.query.read(request), rights=rights_of(request))
+        return await event_stream(request, stream)
+
+    async def head(self, _request: Request) -> HttpResponseBase:
+        return empty(200, HEADERS)
+
+    async def post(self, request: Request) -> HttpResponseBase:
+        """Send messages, or send a query and stream its replies."""
+        sending = await messages.read(request)
+        rights = rights_of(request)
+        for message in sending.messages:
+            if not (sending.wait is None and is_reply(message) and rights.has("listen")):
+                require_right(request, "send", message.topic)
+        if sending.wait is None:
+            await services.asend_many(sending.messages)
+            return success(status=202, sent=len(sending.messages), **_warnings(sending))
+        query = self.query.read(request)
+        replies = messages.replies(
+            sending.messages[0], sending.wait, query["heartbeat"], rights, beats=query["beats"]
+        )
+        response = await event_stream(request, replies)
+        if response.streaming and (changed := _warnings(sending)):
+            # Not an event, which a program may take for a reply, or close the stream before.
+            response["Gossip-Warnings"] = json.dumps(changed["warnings"])
+        return response
+
+
+def _warnings(sent: messages.SendBody) -> dict[str, Any]:
+    return warnings.warnings_field(
+        (None, cast("msgspec.Raw", each.value), None) for each in sent.messages
+    )

@@ -1,0 +1,328 @@
+"""Legacy nodes: the deployed TypeScript nodes, and those of version 0.1.
+
+Theory of operation. A legacy node is a member only for the native nodes that are linked to it. Each
+of them lists it by what it sees itself, and tells the others its address. Legacy nodes get what
+they expect: a `join`, heartbeats, and lists of nodes (`peer_discovery`). `states` and `updates`
+handle their data, and `heartbeats` forwards their signs of life.
+
+A legacy node describes itself in its `join`, which it sends only on links that it dialed. On a link
+that we dialed, we ask for the same over HTTP.
+
+Legacy nodes that claim the id of a native member.
+
+A legacy node proves nothing, so it gets such an id only once the member is silent or has left. That
+is how an upgrade is taken back. The member may have failed a moment ago, so a claim waits while we
+ping or dial it: a legacy node that is refused may never dial again.
+"""
+
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
+from gossip.core.context import CloseCode, Context
+from gossip.core.events import Fetched, LinkId
+from gossip.core.legacy.bridges import Bridges
+from gossip.core.legacy.names import UNNAMED, is_unnamed, name_at, named
+from gossip.core.legacy.relay import HeartbeatRelay, UpdateRelay
+from gossip.core.legacy.state_sync import SILENCE, LegacyStates
+from gossip.core.links import Link
+from gossip.core.members.dial_scheduler import DialScheduler
+from gossip.core.members.join import JoinHandler
+from gossip.core.members.member import Member, Status, Verdict
+from gossip.core.members.member_table import MemberTable
+from gossip.core.members.reconnect import Reconnector
+from gossip.core.members.record import PeerRecord
+from gossip.core.replica.broadcast import Broadcaster
+from gossip.core.wire import addresses
+from gossip.core.wire.messages import Entries, Envelope, Heartbeat, Join, Leave, PeerList
+
+WAITS = 15.0
+"""Seconds that a claim waits at most. Two dials to a host without power take ten."""
+
+
+class Claim(msgspec.Struct, frozen=True):
+    """The `join` of a legacy node that waits."""
+
+    link: Link
+    record: PeerRecord
+    empty: bool
+    """The node has no data."""
+    since: float
+    """Monotonic seconds."""
+
+
+class Claims:
+    """Keeps legacy nodes from the ids of living native members."""
+
+    def __init__(self, context: Context, table: MemberTable, dials: DialScheduler) -> None:
+        self._context = context
+        self._table = table
+        self._dials = dials
+        self._waiting: dict[LinkId, Claim] = {}
+
+    def holds_back(self, link: Link, record: PeerRecord, *, empty: bool) -> bool:
+        """Whether this node must wait, because a native member with its id seems to be alive."""
+        member = self._living(record.node_id)
+        if member is None or (link.dialed is not None and link.dialed == member.url):
+            # Whoever answers at the member's own address has replaced it.
+            return False
+        if link.id not in self._waiting:
+            self._waiting[link.id] = Claim(link, record, empty, self._context.now.monotonic)
+            if self._context.links.linked(record.node_id):
+                self._table.doubted(record.node_id)
+            elif self._dials.may_dial(member):
+                self._dials.dial_member(member)
+        return True
+
+    def _living(self, node_id: str) -> Member | None:
+        member = self._table.get(node_id)
+        return (
+            member if member and member.record.native and member.status is Status.ACTIVE else None
+        )
+
+    def granted(self) -> Iterator[Claim]:
+        """Yield the claims whose member has fallen silent. Refuse those whose member answered."""
+        now = self._context.now.monotonic
+        for claim in list(self._waiting.values()):
+            links = self._context.links.to(claim.record.node_id)
+            answered = any(link.native and link.received > claim.since for link in links)
+            if claim.link.closing or claim.link.peer is not None:
+                del self._waiting[claim.link.id]
+            elif self._living(claim.record.node_id) is None:
+                yield self._waiting.pop(claim.link.id)
+            elif answered or now - claim.since >= WAITS:
+                self._refuse(claim.link)
+
+    def revoke(self) -> None:
+        """Close the links of legacy nodes whose id a native member has taken back."""
+        for link in self._context.links:
+            member = self._living(link.peer or "") if link.joined and not link.native else None
+            if member is not None and member.verdict is Verdict.ALIVE:
+                self._refuse(link)
+
+    def _refuse(self, link: Link) -> None:
+        self._context.refuse("id-taken")
+        self._context.close(link, CloseCode.NOT_ADMITTED, "a living member has this id")
+
+
+class LegacyNodes:
+    """What a native node does for legacy nodes."""
+
+    def __init__(
+        self,
+        context: Context,
+        table: MemberTable,
+        contacts: Reconnector,
+        dials: DialScheduler,
+        share: Broadcaster,
+        joining: JoinHandler,
+    ) -> None:
+        self._context = context
+        self._config = context.config
+        self._table = table
+        self._contacts = contacts
+        self._dials = dials
+        self._joining = joining
+        self._claims = Claims(context, table, dials)
+        self._bridges = Bridges(context, table)
+        self.states = LegacyStates(context, table, share, self._bridges)
+        self._heartbeats = HeartbeatRelay(context, self._bridges)
+        self._updates = UpdateRelay(context, share, self._bridges, self.states)
+        share.taken = self._updates.forward
+        share.grants = self._updates.grants
+
+    # Messages
+
+    def message(self, link: Link, message: Envelope, frame: bytes) -> None:
+        """Handle a frame of a legacy node, or one about legacy nodes."""
+        own = message.sender == (UNNAMED if is_unnamed(link.peer) else link.peer)
+        if own:
+            self.states.note_version(link.peer or "", message.updates)
+        match message.body:
+            case Entries() as entries:
+                self._context.work(self.states.take(link, entries))
+            case Join(record) if message.sender == record.node_id and not record.native:
+                self._join(link, message, named(record))
+            case Join():
+                # A native node would send its row, and only on its own link.
+                self._context.refuse("record")
+            case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
+                # Only its own counts: somebody else's word about a node proves nothing.
+                self._table.left(member)
+            case Heartbeat() as beat:
+                if message.ttl and link.joined:
+                    self._heartbeats.forward(link, message.sender, message.ttl, beat, frame)
+                if own:
+                    self._beat(link, beat)
+                elif is_unnamed(link.peer) and message.ttl == 1:
+                    # Relayed heartbeats have no hop left, so this is the peer itself.
+                    self._identified(link, message.sender)
+            case PeerList() as names:
+                self._hear_of(link, names)
+
+    def _beat(self, link: Link, beat: Heartbeat) -> None:
+        if not beat.signed:
+            self._table.beat(link, beat.timestamp)
+        elif (member := self._table.get(link.peer or "")) is not None:
+            # A slow signer would look like a wrong clock. Nor do we wait for its clock: beside
+            # signers alone, our own must decide when deletes are forgotten.
+            member.heartbeats += 1
+
+    def _identified(self, link: Link, node_id: str) -> None:
+        """Let a peer that has got an identity join again with that, and forget our name for it."""
+        for other in self._context.links.to(link.peer or ""):
+            self._context.close(other, CloseCode.GOODBYE, "you have another id now")
+        if (member := self._table.get(link.peer or "")) is not None:
+            self._table.drop(member)
+            if member.url is not None:
+                self._dials.hint(member.url, node_id, loopback=member.loopback)
+
+    def _forget_unnamed(self, successor: PeerRecord) -> None:
+        """Forget the node without an identity that had the address of a node that joined."""
+        if successor.gossip_endpoint is not None:
+            member = self._table.get(name_at(successor.gossip_endpoint))
+            if member is not None and not self._context.links.linked(member.record.node_id):
+                self._table.drop(member)
+
+    def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
+        """Handle a `join`: of the node at the other end, or of another one that it relays."""
+        if link.peer is None:
+            # Version 0.1 answers a dialer with its own `join`, and TypeScript nodes never do.
+            own = message.ttl == 0 and link.dialed in (None, record.gossip_endpoint)
+        else:
+            own = record.node_id == link.peer
+        if link.native or not own:
+            self._hear_of(link, PeerList((record,)))
+        elif record.node_id == self._config.node_id:
+            self._table.own.on_id_conflict(record.gossip_endpoint)
+            self._context.close(link, CloseCode.OWN_ID, "own id")
+        else:
+            self._admit(link, record, empty=message.updates == 0)
+
+    def _admit(self, link: Link, record: PeerRecord, *, empty: bool = False) -> None:
+        """List a legacy node that is at the other end. `empty`: it has no data."""
+        # Only native nodes prove themselves, and each to be one node.
+        if link.proven or self._context.links.proven(record.node_id):
+            self._context.refuse("admission")
+            self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
+            return
+        if self._claims.holds_back(link, record, empty=empty):
+            return
+        announced = endpoint = record.gossip_endpoint
+        if endpoint is not None and addresses.names_loopback(endpoint) and not link.loopback:
+            # It is alive, but its endpoint would lead us back to this machine.
+            self._context.refuse("loopback-endpoint")
+            endpoint = None
+        links = (link, *self._context.links.to(record.node_id))
+        endpoint = endpoint or next((each.dialed for each in links if each.dialed), None)
+        record = named(msgspec.structs.replace(record, gossip_endpoint=endpoint))
+        if not self._table.admit(record, loopback=link.loopback):
+            self._context.refuse("members-full")
+            return
+        if link.joined:
+            return
+        self._context.links.identify(link, record.node_id)
+        link.joined = True
+        self._contacts.joined(link, record.node_id)
+        if link.dialed is None:
+            self._joining.introduce(link)
+        # Often it only opened another link. It may also have restarted, and lost all data.
+        new = empty or len(self._context.links.to(record.node_id)) == 1
+        self.introduce(link, record, new)
+        self.states.joined(record.node_id, new=new, empty=empty)
+        if announced is not None and endpoint is None:
+            why = f"it announces {announced} from another machine; set its GOSSIP_PUBLIC_URL"
+            self.states.unreadable(record.node_id, why)
+
+    def tick(self) -> None:
+        """Decide on legacy nodes that use the id of a native member, and who forwards what."""
+        self._claims.revoke()
+        for claim in self._claims.granted():
+            self._admit(claim.link, claim.record, empty=claim.empty)
+        self._bridges.tick()
+        self._updates.tick()
+        self._heartbeats.tick()
+
+    def introduce(self, link: Link, record: PeerRecord, new: bool) -> None:
+        """Name a node that joined and the others to each other.
+
+        Legacy nodes hear of all others, native nodes only of legacy ones. We name only nodes that
+        answer us: the receiver could not tell that we merely heard of the others.
+        """
+        self._forget_unnamed(record)
+        others = [member.record for member in self._table.active() if member.responsive]
+        others = [other for other in others if not (link.native and other.native)]
+        self._tell_of([link], [other for other in others if other.node_id != record.node_id])
+        if new:
+            links = [each for each in self._context.links.best() if each.peer != link.peer]
+            self._tell_of([each for each in links if not (each.native and link.native)], [record])
+
+    def _tell_of(self, links: list[Link], records: Iterable[PeerRecord]) -> None:
+        """Tell these peers where to dial nodes."""
+        context = self._context
+        named = [record for record in records if record.gossip_endpoint is not None]
+        fatal = sum(not addresses.node_js_takes(record.gossip_endpoint or "") for record in named)
+        if fatal and links:
+            # The encoder leaves them out.
+            context.refuse("unsafe-endpoint", fatal)
+        for frame in context.encoder.discovery(named):
+            context.send(links, frame)
+
+    def _hear_of(self, link: Link, names: PeerList) -> None:
+        """Take the nodes that a peer names: addresses to dial, never evidence."""
+        if names.refused:
+            self._context.refuse("peer-record", names.refused)
+        for record in map(named, names.records):
+            url, known = record.gossip_endpoint, self._table.get(record.node_id)
+            if (
+                url is None
+                or record.node_id == self._config.node_id
+                or self._context.links.linked(record.node_id)
+                or (known and known.status is Status.ACTIVE and known.record.gossip_endpoint == url)
+            ):
+                continue
+            if addresses.names_loopback(url) and not link.loopback:
+                self._context.refuse("loopback-endpoint")
+            else:
+                self._dials.hint(url, record.node_id, loopback=link.loopback)
+                if link.native:
+                    self._heartbeats.named[record.node_id] = record
+        self._dials.dial_due()
+
+    def fetched(self, event: Fetched) -> None:
+        """Handle an HTTP answer: a state, or the record of the node at the end of a link."""
+        told = self.states.fetched(event)
+        if told is None:
+            return
+        link, record = told
+        # A native node introduces itself as soon as it can, and we know our own record.
+        speaks = link.native or record.native or record.node_id == self._config.node_id
+        if not speaks and not link.joined:
+            self._admit(link, record)
+
+    # Signs of life
+
+    def beat(self) -> None:
+        """Send heartbeats to legacy nodes."""
+        if links := self._context.links.legacy():
+            self._context.send(links, self._context.encoder.heartbeat())
+
+    def leave(self) -> None:
+        """Tell legacy nodes that this node leaves."""
+        self._context.send(self._context.links.legacy(), self._context.encoder.leave())
+
+    def may_be_silent(self, link: Link) -> bool:
+        """Whether silence on this link means nothing.
+
+        A legacy node uses only one of several, and none if we have no endpoint.
+        """
+        now = self._context.now.monotonic
+        if not link.joined:
+            # It may be a legacy node, which says over HTTP who it is.
+            return now - link.opened < 3 * SILENCE
+        if link.native:
+            return False
+        within = self._config.suspicion_timeout
+        others = self._context.links.to(link.peer or "")
+        last = max(other.received for other in others)
+        return self._config.gossip_endpoint is None or now - last < within

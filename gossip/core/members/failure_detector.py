@@ -1,0 +1,368 @@
+"""Failure detection: probes members, and finds those that fail within seconds.
+
+Theory of operation. Each period one member gets a `ping` on its link (`turns` says which). Any
+frame that it sends since then is an answer. If none comes in time, all other members with a link to
+us are asked to ping it as well, and it is dialed anew: perhaps only the connection was lost, not
+the member. If neither brings an answer within another time-out, it is suspected.
+
+    asker ── ping {target} ──▶ helper ── ping {asker} ──▶ member
+    asker ◀── ack {target} ─── helper ◀── ack {asker} ─── member
+
+A helper forwards ping and answer. If the suspicion follows, its ping counts as a probe of its own,
+so all helpers agree at once, unless they doubt themselves or the network.
+
+A slow node must not accuse others. So each node keeps its *local health*. It gets worse if all
+helpers of a failed probe are silent too, and with each late timer. It gets better with each probe
+that was answered. The period and the time-out grow as it gets worse. After a late timer, open
+probes start again. The time-out is also three times as long for a while after an answer that was
+late, since TCP sends lost packets again after a fifth of a second, and then after twice as long
+each time. A new connection takes a second more if its first packet is lost.
+
+A slow line must not accuse anybody either. An answer may take a few round trips of its link, and a
+probe waits while a long frame may be in its way (`slow`).
+
+A suspicion is published at once. Lifeguard waits for other members to confirm it, because its next
+step is removal. Here a member has a minute to refute it, whoever else confirms it. Only an operator
+who sets `suspicion_timeout` makes it wait (`MemberTable.suspect`).
+
+    Das, Gupta, Motivala: SWIM (2002), sections 3.1 and 4.3.
+    Dadgar, Phillips, Currey: Lifeguard (2017), section IV-A (local health).
+
+The member that a node probes in each period, and the time, so that none is left out.
+
+Theory of operation. Random choices, as in SWIM, leave a third of the members unasked in each
+period. Here the members form a ring in the order of their ids, and the wall clock numbers the
+periods. In each period all nodes look the same number of places along the ring: 1, 2 and so on up
+to half of it, then -1, -2 and so on. So each member is the target of exactly one node in each
+period, and the two ends of a link probe it at even intervals.
+
+A target that was heard within the last period needs no ping yet. The turn then waits until that
+silence has lasted a period. If the target speaks again meanwhile, the turn goes to the next silent
+member. So some node pings every member at most a period after its last frame.
+
+Nothing depends on this but speed. Nodes whose clocks or links differ choose as if at random.
+"""
+
+from bisect import bisect
+from collections.abc import Iterator
+from math import inf
+
+import msgspec
+
+from gossip.core.context import Context
+from gossip.core.links import Link
+from gossip.core.members.dial_scheduler import DialScheduler
+from gossip.core.members.member import Status, Verdict
+from gossip.core.members.member_table import MemberTable
+from gossip.core.members.slow_links import SlowLinks
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import Ack, Ping
+
+_SPREAD = 0.05
+"""Periods that a turn which waits may add at random, so that two nodes do not ping each other."""
+
+
+class ProbeSchedule:
+    """The turn of this node in each period."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._links = context.links
+        self._interval = context.config.probe_interval
+        self.due = inf
+        """Monotonic seconds when to call `is_due`."""
+        self._period = 0
+        """The number of the period of the next turn."""
+        self._silent_since: float | None = None
+        """Monotonic seconds; None until that period has begun."""
+
+    def plan(self, periods: int) -> None:
+        """Plan the next turn, so many periods after the last one."""
+        now, wall = self._context.now
+        present = wall / 1000 / self._interval
+        if not -0.5 < present - self._period < 1 + 2 * _SPREAD:
+            # The node has just started or was paused, or its clock was set.
+            self._period = round(present)
+        self._period, self._silent_since = self._period + periods, None
+        self.due = now + max(0.0, self._period - present) * self._interval
+
+    def is_due(self) -> bool:
+        """Whether it is time to probe. Puts `due` off if the target was heard within a period."""
+        now = self._context.now.monotonic
+        if now >= self.due and self._silent_since is None:
+            heard = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
+            self._silent_since = max(heard, now - self._interval)
+            if heard > now - self._interval:
+                self.due = heard + self._interval * self._context.rng.uniform(1, 1 + _SPREAD)
+        return now >= self.due
+
+    def silent(self) -> Iterator[str]:
+        """The members that were silent for a period, beginning with the target of this turn."""
+        since, heard_at = self._silent_since, self._links.last_received_at
+        return (each for each in self._ring() if since is None or heard_at(each) <= since)
+
+    def _ring(self) -> list[str]:
+        """The ids of the native peers, beginning with the target of this turn."""
+        peers = sorted(link.peer for link in self._links.native() if link.peer)
+        if not peers:
+            return []
+        step, half = self._period % len(peers), (len(peers) + 1) // 2
+        places = step if step < half else half - 1 - step
+        first = (bisect(peers, self._context.config.node_id) + places) % len(peers)
+        return peers[first:] + peers[:first]
+
+
+PERIOD_TIMER = "probe"
+
+LOSSY_FOR = 60.0
+"""Seconds after a late answer for which we assume that the network loses many packets."""
+LOSSY = 3
+"""How many times as long an answer may take then. It allows for repeated retransmissions, so that
+packet loss makes few living members suspected."""
+DEAF = 3
+"""Added to the self-doubt if all helpers are silent as well."""
+WORST = 8
+"""The greatest self-doubt (Lifeguard)."""
+ROUND_TRIPS = 4
+"""Round trips that an answer may take: the routers of a full line queue another two or three."""
+LONG = 3
+"""Periods that an answer may take at most because its line is long."""
+BUSY = 5
+"""Periods that an answer may take on a busy line: TCP may have to send a packet three times."""
+
+
+class _Probe(msgspec.Struct):
+    """An open probe of a member."""
+
+    asked_at: float
+    """Monotonic seconds."""
+    deadline: float
+    links: list[Link]
+    """The links to the member when it was asked."""
+    helpers: tuple[str, ...] | None = None
+    """The members that were asked to help, because it did not answer in time."""
+    helped_at: float = 0.0
+    excused: bool = False
+    """A late answer is no sign of lost packets: a long frame is in its way, its link has closed, or
+    the member was found silent before."""
+
+
+class FailureDetector:
+    """Probes members, and suspects those that do not answer."""
+
+    def __init__(
+        self, context: Context, table: MemberTable, dials: DialScheduler, slow: SlowLinks
+    ) -> None:
+        self._context = context
+        self._interval = context.config.probe_interval
+        self._links = context.links
+        self._table = table
+        self._dials = dials
+        self._slow = slow
+        self._probes: dict[str, _Probe] = {}
+        """By node id."""
+        self._turns = ProbeSchedule(context)
+        self._stalled_at = -inf
+        """Monotonic seconds when the timer last fired late."""
+        self._due = 0.0
+        """When the timer fires: for the next turn, or for a deadline before it."""
+        self.self_doubt = 0
+        """Our local health: 0 is good, 8 is worst."""
+
+    def start(self) -> None:
+        """Start with the next period."""
+        self._turns.plan(1)
+        self._sleep()
+
+    @property
+    def timeout(self) -> float:
+        """Seconds that an answer may take now: at least half a period."""
+        lossy = self._context.now.monotonic < self._context.lossy_until
+        return self._interval / 2 * (self.self_doubt + 1) * (LOSSY if lossy else 1)
+
+    def _timeout_of(self, node_id: str) -> float:
+        """Seconds that an answer of this member may take now."""
+        return max(self.timeout, self._allowance(node_id))
+
+    def _allowance(self, node_id: str) -> float:
+        """Seconds that an answer may take because of the length of the line to this member."""
+        trip = max((link.line.round_trip for link in self._links.to(node_id)), default=0.0)
+        return min(ROUND_TRIPS * trip, LONG * self._interval)
+
+    # Time
+
+    def _sleep(self) -> None:
+        """Set the timer for the next deadline or period."""
+        deadlines = [probe.deadline for probe in self._probes.values()]
+        self._due = min([*deadlines, self._turns.due])
+        self._context.set_timer(PERIOD_TIMER, self._due - self._context.now.monotonic, self._wake)
+
+    def _wake(self) -> None:
+        """Begin the next probe if a period has passed, and judge those whose time is over."""
+        now = self._context.now.monotonic
+        late = now - self._due > self.timeout / 2
+        if late:
+            # This node was paused, and answers may still be unread.
+            self._stalled_at = now
+            self._judge_ourselves(+1)
+            for node_id in self._probes:
+                self._begin(node_id)
+        if self._turns.is_due():
+            silent = next((each for each in self._turns.silent() if each not in self._probes), None)
+            if silent is not None:
+                self._begin(silent)
+            elif not late:
+                # All members send something without being asked.
+                self._judge_ourselves(-1)
+            self._turns.plan(self.self_doubt + 1)
+        for node_id, probe in list(self._probes.items()):
+            if now >= probe.deadline:
+                self._settle(node_id, probe)
+        self._sleep()
+
+    # Probes
+
+    def doubt(self, node_id: str) -> None:
+        """Probe a member with a link to us now, since others find it silent."""
+        if node_id not in self._probes:
+            self._begin(node_id)
+            # The node that found it silent has asked helpers.
+            self._probes[node_id].helpers = ()
+            self._probes[node_id].deadline += self.timeout
+        relayed = max((link.line.relayed_at for link in self._links.to(node_id)), default=-inf)
+        calm = self.timeout <= self._interval / 2
+        if calm and relayed > self._stalled_at and not self._is_heard(node_id, relayed):
+            # We were one of them, and our ping has had no answer either.
+            probe, ends = self._probes[node_id], relayed + self._timeout_of(node_id)
+            probe.helpers = probe.helpers or ()
+            probe.deadline = max(self._context.now.monotonic, ends)
+        self._sleep()
+
+    def _begin(self, node_id: str) -> None:
+        now = self._context.now.monotonic
+        member = self._table.get(node_id)
+        silent = member is not None and (not member.responsive or bool(member.doubt))
+        deadline = now + self._timeout_of(node_id)
+        self._probes[node_id] = _Probe(now, deadline, self._links.to(node_id), excused=silent)
+        self._send(node_id, Ping())
+
+    def _send(self, node_id: str, exchange: Ping | Ack) -> None:
+        """Send this to a member, unless its link is blocked: probes would pile up."""
+        links = [link for link in self._links.native() if link.peer == node_id]
+        writable = [link for link in links if link.blocked_since is None]
+        self._context.send(writable, framed(exchange))
+
+    def _is_heard(self, node_id: str, since: float) -> bool:
+        """Whether a link to it has carried a frame since then: any frame is an answer."""
+        return self._links.last_received_at(node_id) > since
+
+    # Messages
+
+    def pinged(self, link: Link, ping: Ping) -> None:
+        """Answer a ping, and ping the member that the peer asks about."""
+        self._send(link.peer or "", Ack(asker=ping.asker))
+        if not ping.target:
+            return
+        self._send(ping.target, Ping(asker=link.peer or ""))
+        for each in self._links.to(ping.target):
+            if each.line.relayed_at < max(each.received, self._stalled_at):
+                each.line.relayed_at = self._context.now.monotonic
+        # Our ping may wait behind much else. A frame that came while the asker waited is as good.
+        waited = max(self._interval / 2, self._allowance(ping.target))
+        if self._is_heard(ping.target, self._context.now.monotonic - waited):
+            self._send(link.peer or "", Ack(target=ping.target))
+
+    def acked(self, link: Link, ack: Ack) -> None:
+        """Forward an answer to the member that asked for it, or end our probe."""
+        self._slow.acked(link, ack)
+        if ack.asker:
+            self._send(ack.asker, Ack(target=link.peer or ""))
+        node_id = ack.target or link.peer or ""
+        probe = self._probes.get(node_id)
+        if probe is not None and (not ack.target or link.peer in (probe.helpers or ())):
+            self._answered(node_id, probe)
+            if ack == Ack() and not probe.excused:
+                self._measure(link, self._context.now.monotonic - probe.asked_at)
+            self._sleep()
+
+    def _measure(self, link: Link, took: float) -> None:
+        """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
+        line = link.line
+        line.round_trip += (took - line.round_trip) / 8 if line.round_trip else took
+
+    # Answers
+
+    def _settle(self, node_id: str, probe: _Probe) -> None:
+        """Judge a probe whose time is over: it was answered, needs helpers, or has failed."""
+        member = self._table.get(node_id)
+        if member is None or not self._links.linked(node_id):
+            # Its link broke meanwhile; `Contacts` handles that.
+            del self._probes[node_id]
+        elif self._is_heard(node_id, probe.asked_at):
+            if not probe.helpers and any(link.closing for link in probe.links):
+                # The ack went with a link that the member replaced.
+                probe.excused = True
+            self._answered(node_id, probe)
+        elif self._is_excused(node_id, probe):
+            probe.excused, probe.deadline = True, self._context.now.monotonic + self.timeout
+        elif probe.helpers is None:
+            self._ask_helpers(node_id, probe)
+            for link in self._links.to(node_id):
+                link.doubted = probe.helped_at
+            if member.url is not None:
+                # Perhaps only the link is dead.
+                self._dials.dial(member.url, loopback=member.loopback, anew=True)
+        else:
+            del self._probes[node_id]
+            if probe.helpers and not any(
+                self._is_heard(helper, probe.helped_at) for helper in probe.helpers
+            ):
+                # This node may be the one that hears nothing.
+                self._judge_ourselves(DEAF)
+            if member.status is Status.ACTIVE and not member.doubt:
+                self._context.stats.probes_failed += 1
+                self._table.suspect(member, "it does not answer")
+
+    def _is_excused(self, node_id: str, probe: _Probe) -> bool:
+        """Whether a long frame may be in the way of the answer, on this link or beside it."""
+        links, waited = self._links.to(node_id), self._context.now.monotonic - probe.asked_at
+        busy = any(self._slow.is_busy(link, probe.asked_at) for link in links)
+        if any(map(self._slow.explains_silence, links)) or (
+            busy and waited < BUSY * self._interval
+        ):
+            return True
+        # Helpers whose answers are stuck find a failure themselves, and tell us.
+        helping = [link for helper in probe.helpers or () for link in self._links.to(helper)]
+        member = self._table.get(node_id)
+        alive = member is not None and member.verdict is Verdict.ALIVE
+        return alive and bool(helping) and all(map(self._slow.lags, helping))
+
+    def _ask_helpers(self, node_id: str, probe: _Probe) -> None:
+        # SWIM asks a few. In a cluster of hundreds, only a few of ours are linked to this member.
+        probe.helpers = tuple(
+            member.record.node_id
+            for link in self._links.native()
+            if (member := self._table.get(link.peer or "")) is not None
+            and member.responsive
+            and link.peer != node_id
+        )
+        probe.helped_at = self._context.now.monotonic
+        probe.deadline = probe.helped_at + self._timeout_of(node_id)
+        for helper in probe.helpers:
+            self._send(helper, Ping(target=node_id))
+
+    def _answered(self, node_id: str, probe: _Probe) -> None:
+        del self._probes[node_id]
+        self._judge_ourselves(-1)
+        now = self._context.now.monotonic
+        if (member := self._table.get(node_id)) is not None:
+            # The answer may have come through a helper.
+            member.mark_alive(now)
+        late = now - probe.asked_at > max(self._interval / 2, self._allowance(node_id))
+        if late and not probe.excused:
+            self._context.lossy_until = now + LOSSY_FOR
+
+    # Local health
+
+    def _judge_ourselves(self, change: int) -> None:
+        self.self_doubt = max(0, min(WORST, self.self_doubt + change))

@@ -1,0 +1,121 @@
+"""The handshake on a new link, and which link of several to one peer stays.
+
+Theory of operation. The end that dialed sends `join`, and the other one answers with its own. A
+native node sends its member row and the roots of both sets in it, so that differences are repaired
+at once. A legacy node only says who it is (`gossip.core.legacy.membership`).
+"""
+
+from collections.abc import Callable
+
+from gossip.core.context import CloseCode, Context
+from gossip.core.errors import EntryFault
+from gossip.core.links import Link
+from gossip.core.members.admission import AdmissionControl
+from gossip.core.members.member_table import MemberTable
+from gossip.core.members.reconnect import Reconnector
+from gossip.core.members.record import PeerRecord
+from gossip.core.replica.anti_entropy import AntiEntropy
+from gossip.core.wire.messages import Envelope, Join, Roots
+
+
+class JoinHandler:
+    """The handshake of native nodes."""
+
+    def __init__(
+        self,
+        context: Context,
+        table: MemberTable,
+        contacts: Reconnector,
+        gate: AdmissionControl,
+        data: AntiEntropy,
+        members: AntiEntropy,
+    ) -> None:
+        self._context = context
+        self._gate = gate
+        self._table = table
+        self._contacts = contacts
+        self._data = data
+        self._members = members
+        self.introduced: Callable[[Link, PeerRecord, bool], None] = lambda *_: None
+        """Called with each link on which a native node joined, its record, and whether we had not
+        heard of it."""
+
+    def introduce(self, link: Link) -> None:
+        """Send our `join` on a link, or only a greeting if the peer must prove itself first."""
+        if self._gate.awaits_proof(link):
+            context = self._context
+            context.send([link], context.encoder.greeting(context.me, self._gate.greeting(link)))
+            link.join_id = context.encoder.last_id
+        else:
+            self._introduce(link)
+
+    def passed(self, link: Link, waiting: tuple[Envelope, Join] | None) -> None:
+        """Continue the handshake after the proofs."""
+        if waiting is not None:
+            self.joined(link, *waiting)
+        elif link.dialed is not None and not link.introduced:
+            self.introduce(link)
+
+    def _introduce(self, link: Link) -> None:
+        context = self._context
+        if link.closing or self._table.own.row is None:
+            return
+        roots = Roots(self._data.broadcaster.state.root, self._members.broadcaster.state.root)
+        greeting = self._gate.greeting(link)
+        frame = context.encoder.join(
+            context.me, self._table.own.row, roots, greeting, anew=link.anew
+        )
+        context.send([link], frame)
+        if link.dialed is not None:
+            link.join_id = context.encoder.last_id
+        link.introduced = True
+        context.links.changed()
+
+    def joined(self, link: Link, message: Envelope, join: Join) -> None:
+        """Handle the `join` of a native node."""
+        context, node_id = self._context, join.record.node_id
+        if link.joined:
+            return
+        if node_id == context.config.node_id:
+            self._table.own.on_id_conflict(join.record.gossip_endpoint)
+            context.close(link, CloseCode.OWN_ID, "own id")
+            return
+        if link.dialed is None:
+            link.join_id = message.id
+        new = self._table.get(node_id) is None
+        context.links.identify(link, node_id)
+        link.native = True
+        try:
+            self._table.introduced(link, join.row or b"")
+        except EntryFault as fault:
+            context.refuse(fault.reason)
+            context.close(link, CloseCode.FAULTS, "not a valid record")
+            return
+        self._table.read_clock(link, join.timestamp)
+        link.joined, link.anew = True, link.anew or join.anew
+        context.links.changed()
+        self._contacts.joined(link, node_id)
+        if link.dialed is None:
+            self.introduce(link)
+        self.introduced(link, join.record, new)
+        self._settle(link, node_id, join.roots)
+
+    def _settle(self, link: Link, node_id: str, theirs: Roots) -> None:
+        if link.closing:
+            return
+        survivor = self._context.links.settle_duplicates(node_id, self._context.config.node_id)
+        if survivor is not None:
+            # Send a frame on it at once, so that the others can close. Comparing roots also finds
+            # what was lost with them.
+            self._data.send_root(survivor)
+        if (member := self._table.get(node_id)) is not None:
+            self._table.send_verdict(member)
+        for repair, root in (self._data, theirs.data), (self._members, theirs.members):
+            if root is not None:
+                repair.introduced(link, root)
+
+    def survived(self, link: Link) -> None:
+        """Close the duplicates of a link that has carried a frame."""
+        for other in self._context.links.to(link.peer or ""):
+            if other.duplicate_of == link.id:
+                self._context.close(other, CloseCode.DUPLICATE, "duplicate link")

@@ -1,0 +1,509 @@
+"""The member table: one row for each node, signed by that node.
+
+Theory of operation. A row is an `Entry`: its key is the node id, its value the signed record, its
+version 4 · incarnation + verdict. The greater version wins, as for every entry. So all nodes get
+the same table, in whatever order they hear:
+
+    verdict    who writes it                        what follows
+    ALIVE      the node itself, with each record    it is listed as active
+    SUSPECTED  a member that finds it silent        dead at `expires_at`, unless it refutes that
+    DEAD       each node for itself, at that time   listed as lost until `expires_at`
+    FORGOTTEN  a member whose operator says so, or  listed as inactive for a minute
+               that knows a legacy node of its id
+
+A node refutes a verdict of another node with a record of a later incarnation. So verdicts need no
+signature: a member may accuse any other, and the accused one answers. A member whose record says
+that it left is listed as inactive for a minute as well. What we see ourselves comes before the
+verdicts: a member that answers on one of our links is active in our list. We hand it the verdict,
+and forward only its refutation.
+
+The rows of members that left or were forgotten stay for three days after they are off the lists. If
+a node was asleep or cut off meanwhile, its older rows cannot bring these members back as lost.
+
+    Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
+"""
+
+from collections.abc import Callable, Iterable
+from heapq import nsmallest
+from math import inf
+
+import msgspec
+
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import Context
+from gossip.core.effects import ForgetPeer, StorePeer
+from gossip.core.errors import EntryFault
+from gossip.core.links import Link
+from gossip.core.members.admission_rules import Admission
+from gossip.core.members.clock_skew import Clocks
+from gossip.core.members.member import Member, Status, Verdict, Verdicts, read_row
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.own_record import RENEW_AFTER, OwnRow
+from gossip.core.members.record import NodeKey, PeerRecord, bound_id
+from gossip.core.members.row_delta import from_delta, to_delta
+from gossip.core.members.tags import OwnTags
+from gossip.core.replica.broadcast import Broadcaster
+from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.wire import addresses
+from gossip.core.wire.encoding import encode_entry
+
+_AT_ONCE = 50
+"""Rows judged before other work gets a turn: each may need a signature check."""
+_JUST_STARTED = 10.0
+"""Seconds after a start in which no restored member changes its status by itself."""
+RENEWED_WITHIN = 3 * RENEW_AFTER
+"""Seconds without a new record or a link after which a node that nobody can dial is suspected, or
+again one that refuted our suspicion."""
+
+
+class MemberTable(MemberList):
+    """The rows of all members. Only this class adds, suspects and removes members."""
+
+    def __init__(self, context: Context, key: NodeKey) -> None:
+        super().__init__(context)
+        self.broadcaster = Broadcaster(
+            context,
+            "members",
+            self._judge,
+            slice_entries=_AT_ONCE,
+            patience=context.config.news_delay,
+            members=self,
+        )
+        self.own = OwnRow(context, key, self.broadcaster, self._push)
+        self.tags = OwnTags(context, self.own.renew)
+        self._gone: dict[str, Entry] = {}
+        """Rows of native nodes that are off the lists. They stay until they expire."""
+        self._owned_until = BoundedDict[str, float](context.config.limits.members)
+        """Ids that come from a key, with the monotonic seconds until which we remember that. The
+        end of a row is not signed, so any member could shorten it."""
+        self._restored = -inf
+        """Monotonic seconds when this node listed the members of an earlier run."""
+        self._verdicts = Verdicts(context)
+        self.clocks = Clocks(context, self)
+        self.doubted: Callable[[str], None] = lambda _: None
+        """Called with the id of a member that others find silent and that we have a link to."""
+
+    # Rows from peers
+
+    def _judge(self, text: bytes, link: Link) -> tuple[Entry, bool, bytes | None]:
+        entry, record = self._read(text)
+        if entry.key == self._config.node_id:
+            # It is never merged: `own` answers it, if need be, with a later record.
+            self.own.on_remote_row(entry, record)
+            return entry, False, None
+        held = self.broadcaster.state.get(entry.key)
+        if not (entry.supersedes(held) and self._take(entry, record, link)):
+            return entry, False, None
+        # If we hear a member, we forward only its refutation.
+        member = self._members.get(entry.key)
+        heard = member is not None and member.responsive and entry.version % 4 != Verdict.ALIVE
+        return entry, not heard, to_delta(entry, held)
+
+    def _read(self, text: bytes) -> tuple[Entry, PeerRecord]:
+        """Read a row, whole or without its record. Raises `EntryFault`."""
+        if len(text) > self._config.limits.row:
+            # `read_row` remembers it with whatever a peer added.
+            raise EntryFault("record")
+        entry, record = read_row(from_delta(text, self.broadcaster.state))
+        if record.incarnation > self._context.now.wall + MOST_AHEAD:
+            # Its node could not refute the greatest one.
+            raise EntryFault("record")
+        return entry, record
+
+    def _take(self, row: Entry, record: PeerRecord, link: Link) -> bool:
+        """Put a later row into the table. Returns False if it is over, or if there is no room."""
+        known, ends, wall = self._members.get(row.key), row.expires_at, self._context.now.wall
+        if ends is not None and ends <= wall:
+            return False
+        rules = self._context.rules
+        if not rules.lets_in(row.key, record.node_key):
+            if ends is None or row.key == link.peer:
+                raise EntryFault("not-listed")
+            # It was a member once, so verdicts about it still spread. But they must not replace the
+            # row of a node that has its id and another key.
+            same = known is not None and known.record.node_key == record.node_key
+            if not (same or rules.expels(row.key)):
+                return False
+        if self.belongs_to_another(row.key, record.node_key):
+            raise EntryFault("record")
+        if rules.mode is Admission.REQUIRE and row.key == bound_id(bytes.fromhex(record.node_key)):
+            self._owned_until[row.key] = self._context.now.monotonic + self._config.lost_for
+        if known is None:
+            until = self._verdicts.next_step(row, record)
+            if until is not None and (until <= wall or rules.expels(row.key)):
+                self.broadcaster.state.merge(row)
+                self._gone[row.key] = row
+                self._discard_surplus()
+                return row.key in self._gone
+            if not self._has_room(row):
+                return False
+        elif self._is_usurper(record, known):
+            raise EntryFault("record")
+        teller = self._members.get(link.peer or "")
+        who = link.peer if teller is None else teller.record.called
+        self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
+        return True
+
+    def _discard(self, row: Entry) -> None:
+        del self._gone[row.key]
+        self.broadcaster.state.forget(row)
+
+    def _discard_surplus(self) -> None:
+        """Of too many rows that are off the lists, discard those that end first.
+
+        If several end together, all nodes choose the same. Otherwise they would exchange them for
+        ever.
+        """
+        surplus = len(self._gone) - self._config.limits.gone
+        rows = self._gone.values()
+        for row in nsmallest(surplus, rows, key=lambda row: (row.expires_at or 0, row.key)):
+            self._discard(row)
+
+    def _has_room(self, row: Entry) -> bool:
+        """Make room for another member, if it is alive: the one that is lost for longest goes."""
+        if len(self._members) < self._config.limits.members:
+            return True
+        if row.expires_at is not None:
+            return False
+        if not (lost := self.with_status(Status.LOST)):
+            raise EntryFault("members-full")
+        self.drop(min(lost, key=lambda member: member.silent_since))
+        return True
+
+    @staticmethod
+    def _is_usurper(record: PeerRecord, known: Member) -> bool:
+        """Whether a record with another key claims an id that is the hash of the known key.
+
+        Except as in `belongs_to_another`, it is accepted once the known node is silent: a node that
+        lost its disk has a new key.
+        """
+        return (
+            known.record.native
+            and known.record.node_key != record.node_key
+            and known.verdict is Verdict.ALIVE
+            and known.record.left is None
+            and known.record.node_id == bound_id(bytes.fromhex(known.record.node_key))
+        )
+
+    def belongs_to_another(self, node_id: str, node_key: str) -> bool:
+        """Whether proofs are required, and we know another key of which this id is the hash.
+
+        The form of an id tells nothing: that of a legacy signer looks the same, and passes to its
+        replacement. With a members file, the operator says which keys may have an id.
+        """
+        rules = self._context.rules
+        if rules.mode is not Admission.REQUIRE or rules.members is not None:
+            return False
+        if (member := self._members.get(node_id)) is not None:
+            known = member.record.node_key
+        elif (row := self._gone.get(node_id)) is not None:
+            known = read_row(encode_entry(row))[1].node_key
+        else:
+            remembered = self._owned_until.get(node_id, -inf) > self._context.now.monotonic
+            return remembered and node_id != bound_id(bytes.fromhex(node_key))
+        return known not in ("", node_key) and node_id == bound_id(bytes.fromhex(known))
+
+    def introduced(self, link: Link, text: bytes) -> None:
+        """Take the row that a node sends on its own link. Raises `EntryFault`."""
+        entry, record = self._read(text)
+        if record.node_id != link.peer:
+            raise EntryFault("record")
+        known = self._members.get(entry.key)
+        if known is not None and not known.record.native:
+            # So far a legacy node with this id answered.
+            known.responsive = False
+        _, new, _ = self._judge(text, link)
+        if new:
+            self._push(entry, but=link.peer)
+        held = self.broadcaster.state.get(entry.key)
+        if entry.key not in self._members and held is not None:
+            # It left or was forgotten, and does not know that. List it again, so that it is told
+            # and refutes it.
+            _, said = read_row(encode_entry(held))
+            self._merge(held, said, loopback=link.loopback, why="")
+        member = self._members.get(entry.key)
+        if member is None:
+            # Its row says that it left, and has expired; yet the node is here.
+            raise EntryFault("record")
+        member.loopback = member.loopback or link.loopback
+        self.on_frame(member)
+
+    def on_frame(self, member: Member) -> None:
+        """Note a frame from a member itself: it has not failed."""
+        member.heard_wall = self._context.now.wall
+        answered, member.responsive = member.responsive, True
+        member.mark_alive(self._context.now.monotonic)
+        if answered:
+            return
+        member.accused = member.in_vain = False
+        if member.record.native:
+            self.send_verdict(member)
+        elif member.verdict is not Verdict.ALIVE:
+            member.verdict, member.until = Verdict.ALIVE, None
+        self._changed(member, "")
+
+    def beat(self, link: Link, timestamp: int | None) -> None:
+        """Note a heartbeat or round of the member at the other end, and its clock."""
+        if (member := self._members.get(link.peer or "")) is not None:
+            member.heartbeats += 1
+            self.clocks.observe(member, timestamp)
+
+    def read_clock(self, link: Link, timestamp: int | None) -> None:
+        """Note the clock of the member at the other end, from its `join`."""
+        if (member := self._members.get(link.peer or "")) is not None:
+            self.clocks.observe(member, timestamp)
+
+    def unlinked(self, member: Member) -> None:
+        """Note that the last link to a member is gone: from now on its row decides its status."""
+        member.responsive, member.clock = False, None
+        self._changed(member, "")
+
+    def suspect(self, member: Member, why: str, *, proven: bool = False) -> None:
+        """Suspect a silent member. It is dead after `cleanup_timeout`, unless it refutes that.
+
+        If the operator set `suspicion_timeout`, `tick` does so once the silence has lasted that
+        long. `proven`: its process is gone, so there is nothing to wait for.
+
+        Of two suspicions the one that ends first counts: the clock of the other node may be ahead.
+        """
+        if not proven and self._may_be_silent(member):
+            member.doubt = why
+            return
+        member.responsive, member.doubt = False, ""
+        ends = self._verdicts.end_of_suspicion()
+        over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
+        # It may have failed since, together with all others that could reach it.
+        alive = member.in_vain and self._context.now.monotonic - member.since < RENEWED_WITHIN
+        if over or alive or (member.until is not None and member.until <= ends):
+            self._changed(member, why)
+            return
+        member.accused = member.record.native
+        self._condemn(member, Verdict.SUSPECTED, self._context.now.wall, ends, why)
+
+    def _may_be_silent(self, member: Member) -> bool:
+        if not self._config.suspicion_timeout_is_set or member.status is not Status.ACTIVE:
+            return False
+        now = self._context.now.monotonic
+        if member.quiet_from is None:
+            member.quiet_from = now
+        return now - member.quiet_from < self._config.suspicion_timeout
+
+    def _condemn(
+        self, member: Member, verdict: Verdict, since: int, until: int, why: str = ""
+    ) -> None:
+        """Write a verdict into the row of a member, or only into our table if it has no row."""
+        held = self.broadcaster.state.get(member.record.node_id)
+        if held is None or not member.record.native:
+            member.verdict, member.until, member.silent_since = verdict, until, since
+            self._changed(member, why)
+            return
+        row = self._verdicts.judged(held, verdict, since, until)
+        self._merge(row, member.record, why=why)
+        if verdict is Verdict.SUSPECTED:
+            self._push(row, text=to_delta(row, held))
+
+    def forget(self, node_id: str) -> None:
+        """Remove a member from all tables. It comes back as soon as it sends a later record."""
+        held, member = self.broadcaster.state.get(node_id), self._members.get(node_id)
+        if member is None:
+            self._forget_absent(node_id)
+            return
+        if member.responsive:
+            return
+        if held is None or not member.record.native:
+            # A legacy node has no row: each node has its own list of them.
+            self.drop(member)
+            return
+        row = self._verdicts.forgotten(held)
+        if row.supersedes(held):
+            self._merge(row, member.record, why="")
+            self._push(row)
+
+    def _forget_absent(self, node_id: str) -> None:
+        held = self._gone.get(node_id)
+        if held is not None and held.version % 4 != Verdict.FORGOTTEN:
+            # It keeps its end, so that no node lists it again for a minute.
+            wall = self._context.now.wall
+            row = self._verdicts.judged(held, Verdict.FORGOTTEN, wall, held.expires_at or wall)
+            self.broadcaster.state.merge(row)
+            self._gone[node_id] = row
+            self._push(row)
+
+    def absent(self) -> list[PeerRecord]:
+        """The records of nodes that left in order and are off the lists: they may return."""
+        rows = (row for _, row in sorted(self._gone.items()) if row.version % 4 == Verdict.ALIVE)
+        records = (read_row(encode_entry(row))[1] for row in rows)
+        return [record for record in records if not self._context.rules.expels(record.node_id)]
+
+    def _merge(self, row: Entry, record: PeerRecord, *, loopback: bool = False, why: str) -> None:
+        first = self.broadcaster.state.get(row.key) is None
+        self.broadcaster.state.merge(row)
+        now = self._context.now
+        member = self._members.get(row.key)
+        over = row.version % 4 >= Verdict.DEAD
+        if member and not member.record.native and (over or (first and member.responsive)):
+            # A legacy node has this id now, unless a later record says otherwise.
+            self._end_native(row.key)
+            return
+        self._gone.pop(row.key, None)
+        if member is None:
+            member = Member(record=record, since=now.monotonic, heard_wall=now.wall)
+            self._members[row.key] = member
+        if record.incarnation > member.record.incarnation:
+            member.in_vain = member.in_vain or member.accused
+            member.accused = False
+            member.since, member.failures = now.monotonic, 0
+            member.mark_alive(now.monotonic)
+        news = first or member.since == now.monotonic or row.version % 4 != member.verdict
+        if not member.record.native:
+            self._touch()
+        member.record = record
+        member.loopback = member.loopback or loopback
+        member.verdict = Verdict(row.version % 4)
+        member.until = self._verdicts.next_step(row, record)
+        if member.verdict is not Verdict.ALIVE:
+            # The writer's clock may be ahead.
+            member.silent_since = min(row.timestamp, now.wall)
+        if news:
+            self._store(member, row)
+        self._changed(member, why)
+        if member.responsive:
+            self.send_verdict(member)
+
+    def send_verdict(self, member: Member) -> None:
+        """Send a member the verdict about it, so that it can refute; others may have no link."""
+        row = self.broadcaster.state.get(member.record.node_id)
+        alive = member.verdict is Verdict.ALIVE and member.record.left is None
+        if row is not None and not alive:
+            links = [link for link in self._context.links.native() if link.peer == row.key]
+            self.broadcaster.push(row, links, 0)
+            self.doubted(row.key)
+
+    def _push(self, row: Entry, text: bytes | None = None, but: str | None = None) -> None:
+        links = [link for link in self._context.links.native() if link.peer != but]
+        # Always forwarded: the members that it is about may not be linked to all, as after a split.
+        self.broadcaster.push(row, links, self._most_hops(), text)
+
+    # Time
+
+    def tick(self) -> None:
+        """Take the steps that are due. Every node does so by itself, with the same result."""
+        self.own.refute()
+        now, wall = self._context.now
+        for member in self:
+            if member.doubt:
+                self.suspect(member, member.doubt)
+            if member.until is None:
+                hidden = member.record.gossip_endpoint is None and member.record.native
+                if hidden and not member.responsive and now - member.since >= RENEWED_WITHIN:
+                    # Nobody can dial it to find out whether it is alive.
+                    self.suspect(member, "it did not renew its record")
+            elif member.until > wall or now - self._restored < _JUST_STARTED:
+                # This node may have just started, and so may the member.
+                continue
+            elif member.verdict is Verdict.SUSPECTED:
+                dead = member.until + self._verdicts.lost_for
+                self._condemn(member, Verdict.DEAD, member.silent_since, dead)
+            elif not member.responsive and (
+                member.status is not Status.LOST or member.until <= self.clocks.certain()
+            ):
+                self.drop(member)
+        for row in [row for row in self._gone.values() if (row.expires_at or 0) <= wall]:
+            self._discard(row)
+        self._discard_surplus()
+
+    def drop(self, member: Member) -> None:
+        """Take a member off the lists. Its row stays until it expires."""
+        node_id = member.record.node_id
+        del self._members[node_id]
+        if (row := self.broadcaster.state.get(node_id)) is not None:
+            self._gone[node_id] = row
+        self._touch()
+        self._context.emit(ForgetPeer(node_id))
+
+    def restore(self, peers: Iterable[PeerRecord]) -> None:
+        """List the members again that were silent or gone when the last run ended."""
+        self._restored = self._context.now.monotonic
+        for peer in peers:
+            self.clocks.expect_others()
+            if peer.row is None or peer.node_id == self._config.node_id:
+                continue
+            try:
+                row, record = read_row(peer.row.encode())
+            except EntryFault:
+                # A later release wrote it: other members tell us.
+                continue
+            ends = row.expires_at or 0
+            if row.version % 4 == Verdict.SUSPECTED:
+                ends += self._verdicts.lost_for
+            if ends > self._context.now.wall and record.node_id not in self._members:
+                loopback = addresses.names_loopback(record.gossip_endpoint or "")
+                self._merge(row, record, loopback=loopback, why="")
+                self._members[record.node_id].heard_wall = peer.last_seen
+                # `_merge` stored it as seen now.
+                self._context.emit(StorePeer(peer))
+
+    def miss(self, record: PeerRecord, last_seen: int) -> None:
+        """List a member of an earlier run as lost, without a row or an end (see `missing`)."""
+        now = self._context.now
+        self._members[record.node_id] = member = Member(
+            record=record,
+            verdict=Verdict.DEAD,
+            silent_since=now.wall,
+            since=now.monotonic,
+            heard_wall=last_seen,
+            loopback=addresses.names_loopback(record.gossip_endpoint or ""),
+        )
+        self._changed(member, "")
+
+    def lose(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
+        """Publish the stored row of a member with the verdict that it is lost for so long."""
+        wall, member = self._context.now.wall, self._members.get(stored.key)
+        since = wall if member is None else member.silent_since
+        row = self._verdicts.judged(stored, Verdict.DEAD, since, wall + round(seconds * 1000))
+        loopback = addresses.names_loopback(record.gossip_endpoint or "")
+        self._merge(row, record, loopback=loopback, why="")
+        self._push(row)
+
+    # Legacy nodes have no row: each node lists those that it sees itself
+
+    def admit(self, record: PeerRecord, *, loopback: bool) -> bool:
+        """List a legacy node that joined on a link. Returns False if the table is full."""
+        now = self._context.now
+        member = self._members.get(record.node_id)
+        if member is None:
+            if len(self._members) >= self._config.limits.members:
+                return False
+            member = Member(record=record, since=now.monotonic)
+            self._members[record.node_id] = member
+        elif member.record.native:
+            self._end_native(record.node_id)
+            self._touch()
+        news = member.record != record or member.notified_status is None
+        member.record, member.verdict, member.until = record, Verdict.ALIVE, None
+        member.loopback, member.responsive = loopback, True
+        member.heard_wall = now.wall
+        member.mark_alive(now.monotonic)
+        if news:
+            self._store(member)
+        self._changed(member, "")
+        return True
+
+    def _end_native(self, node_id: str) -> None:
+        """End the row of a native node whose id now belongs to a legacy node."""
+        row = self.broadcaster.state.get(node_id)
+        if row is None:
+            return
+        if row.version % 4 != Verdict.FORGOTTEN:
+            row = self._verdicts.forgotten(row)
+            self.broadcaster.state.merge(row)
+            self._push(row)
+        self._gone[node_id] = row
+
+    def left(self, member: Member) -> None:
+        """Note that a legacy node leaves."""
+        member.until = self._context.now.wall + self._verdicts.cleanup
+        member.record = msgspec.structs.replace(member.record, left=member.until)
+        # The next start must not miss it.
+        self._context.emit(ForgetPeer(member.record.node_id))
+        self._changed(member, "")

@@ -1,0 +1,174 @@
+"""How many links a node keeps, and to whom: its degree in the graph of links.
+
+Theory of operation. A node wants links to `target_degree(N)` members. In clusters of up to some thirty
+that is all of them, so that a write needs one hop and one copy; in larger ones it is a dozen random
+ones. Now and then we dial a random member without a link, so that every member is watched and the
+graph of links stays random. To probe all those members would cost each node a request a second. It
+would help only if a member fails together with all nodes that are linked to it.
+
+A node with enough links still accepts a new one, and closes another later. So a new node needs no
+second try, and cannot be kept out.
+"""
+
+from math import inf
+
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import CloseCode, Context
+from gossip.core.links import SETTLED, Link
+from gossip.core.members.admission_rules import Admission
+from gossip.core.members.dial_scheduler import DialScheduler
+from gossip.core.members.member import Status
+from gossip.core.members.member_list import MemberList
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
+
+ALL = 30
+"""The most links that a node wants. With up to so many other members, all nodes are linked to
+all."""
+FEW = 12
+"""Links that a node wants in a larger cluster: it then stays connected even if half of it is
+gone."""
+SLACK = 6
+"""Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
+WATCH_EVERY = 30.0
+"""Average seconds between two dials to random members without a link."""
+FAR = 10.0
+"""Average seconds between two dials to a member that is alive, but that we cannot reach. If there
+are more than ten, they share one dial a second."""
+
+
+def target_degree(others: int) -> int:
+    """The number of links that a node wants if there are so many other members."""
+    return others if others <= ALL else FEW
+
+
+class Overlay:
+    """Opens links to random members, and closes random ones if there are too many."""
+
+    def __init__(self, context: Context, table: MemberList, dials: DialScheduler) -> None:
+        self._context = context
+        self._links = context.links
+        self._table = table
+        self._dials = dials
+
+    def tick(self) -> None:
+        """Open and close links. Called once a second."""
+        self._seek()
+        self._shed()
+        self._look_for_lost()
+        if self._context.rng.random() < max(1 / WATCH_EVERY, self._lacking() / FAR):
+            self._watch()
+
+    def _lacking(self) -> int:
+        """How many more links we want than we have or are about to open; it may be negative."""
+        return (
+            target_degree(len(self._table.native())) - len(self._links.native()) - len(self._dials)
+        )
+
+    def _seek(self) -> None:
+        """Dial random members if we have fewer links than we want, but none that just failed."""
+        lacking = self._lacking()
+        if lacking <= 0:
+            return
+        active = self._table.native()
+        members = [each for each in active if not each.failures and self._dials.may_dial(each)]
+        for member in self._context.rng.sample(members, min(lacking, len(members))):
+            self._dials.dial_member(member)
+
+    def _look_for_lost(self) -> None:
+        """Dial a lost member now and then: the whole cluster dials about one a second."""
+        lost = list(filter(self._dials.may_dial, self._table.with_status(Status.LOST)))
+        if lost and self._context.rng.random() * (len(self._table.active()) + 1) < 1:
+            self._dials.dial_member(self._context.rng.choice(lost))
+
+    def _watch(self) -> None:
+        """Dial a random member without a link, and close a random link if we have too many."""
+        rng, others = self._context.rng, self._table.native()
+        unlinked = list(filter(self._dials.may_dial, others))
+        if unlinked:
+            self._dials.dial_member(rng.choice(unlinked))
+            links = self._settled()
+            if len(self._links.native()) > target_degree(len(others)) and links:
+                self._context.close(rng.choice(links), CloseCode.ENOUGH, "exchanged")
+
+    def _settled(self) -> list[Link]:
+        """The links that we may close: not the newest, and only to members that can be dialed.
+
+        A node that cannot be dialed has to open all its links itself, so the others keep them.
+        """
+        before = self._context.now.monotonic - SETTLED
+        hidden = self._context.config.gossip_endpoint is None
+        settled = [
+            link
+            for link in self._links.native()
+            if link.opened < before
+            and (hidden or ((m := self._table.get(link.peer or "")) and m.url is not None))
+        ]
+        # Messages that are under way on a link are lost with it.
+        return [link for link in settled if link.sole_way_at < before] or settled
+
+    def _shed(self) -> None:
+        """Close some links if there are too many."""
+        most = target_degree(max(ALL, len(self._table.native()) - SLACK)) + SLACK
+        surplus = len(self._links.native()) - most
+        links = self._settled()
+        # Close half of the surplus: the other ends may close some as well.
+        for link in self._context.rng.sample(links, min(max(0, (surplus + 1) // 2), len(links))):
+            self._context.close(link, CloseCode.ENOUGH, "enough links")
+
+    def make_room(self) -> None:
+        """Close one link, since we have the most allowed: one without a `join`, or a spare one."""
+        strangers = (link for link in self._links if link.dialed is None and not link.joined)
+        stranger = next(strangers, None)
+        strict = self._context.rules.mode is Admission.REQUIRE
+        # A newer one may not have had time for its `join` yet.
+        old = stranger is not None and self._context.now.monotonic - stranger.opened >= 1.0
+        members = [link for link in self._links.native() if link.dialed is None]
+        spare = len(members) > FEW
+        if stranger is not None and (strict or old or not spare):
+            self._context.refuse("links")
+            self._context.close(stranger, CloseCode.TOO_MANY, "too many links")
+        elif spare:
+            # Thousands of nodes may start at once, and know only the bootstrap peers.
+            self._context.close(members[0], CloseCode.ENOUGH, "room for a newcomer")
+
+
+DRAWN = 50
+"""Links beyond which we ask nobody: a graph of so many members shows nothing."""
+DRAWN_EVERY = 10.0
+"""Seconds between two requests for links, however many people look."""
+DRAWN_FOR = 30.0
+"""Seconds after which the links that a member named are out of date."""
+
+
+class Topology:
+    """Asks members for their links, and names ours."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._links = context.links
+        self._due = 0.0
+        self._named = BoundedDict[str, tuple[float, tuple[str, ...]]](DRAWN)
+        """By node id: when it named its links, and the ids of the nodes at their other ends."""
+
+    def request_links(self) -> None:
+        """Ask all native peers for their links, as somebody looks at the graph."""
+        links, now = self._links.native(), self._context.now.monotonic
+        if now >= self._due and len(links) < DRAWN:
+            self._due = now + DRAWN_EVERY
+            self._context.send(links, framed(LinkRequest()))
+
+    def on_request(self, link: Link) -> None:
+        """Name our links to a peer."""
+        ours = tuple(other.peer for other in self._links.native()[:MOST_LINKS] if other.peer)
+        self._context.send([link], framed(LinkList(ours)))
+
+    def on_response(self, link: Link, links: tuple[str, ...]) -> None:
+        """Note the links of a peer."""
+        self._named[link.peer or ""] = self._context.now.monotonic, links
+
+    def of(self, node_id: str) -> tuple[str, ...]:
+        """The members that this one is linked to, if it was asked lately."""
+        at, links = self._named.get(node_id, (-inf, ()))
+        late = self._context.now.monotonic - at > DRAWN_FOR
+        return () if late or not self._links.linked(node_id) else links

@@ -1,0 +1,157 @@
+"""Our own row: how this node describes itself, and refutes what others say.
+
+For each change, a node publishes a record of a later incarnation. Only the first one of a run comes
+from the store: the later ones are not saved. If others still have one of those after a restart that
+set the clock back, we go above it.
+
+Two nodes with one id, as from a copied data directory, replace each other's row, each time after
+twice as long. To ask the old node first would delay every restart.
+"""
+
+from collections.abc import Callable
+from math import inf
+
+import msgspec
+
+from gossip.core.context import Context
+from gossip.core.effects import NoticeKind
+from gossip.core.members.record import NodeKey, PeerRecord
+from gossip.core.members.row_delta import to_delta
+from gossip.core.members.tags import notify_change
+from gossip.core.replica.broadcast import Broadcaster
+from gossip.core.replica.entries import Entry
+from gossip.core.wire.fields import to_json
+
+REFUTE_AGAIN = 1.0
+"""Seconds between two refutations, which bounds the cost of accusations. If another node uses our
+id, they double each time, up to a quarter of `cleanup_timeout`."""
+RENEW_AGAIN = 1.0
+"""Seconds between two records with new content, which bounds the cost of changing tags."""
+RENEW_AFTER = 600.0
+"""Seconds after which a node that nobody can dial renews its record, to show that it is alive."""
+ID_TAKEN_FOR = 300.0
+"""Seconds for which health reports that another node uses our id."""
+
+
+class OwnRow:
+    """Our own row. Only this class writes it."""
+
+    def __init__(
+        self,
+        context: Context,
+        key: NodeKey,
+        share: Broadcaster,
+        push: Callable[[Entry, bytes | None], None],
+    ) -> None:
+        self._context = context
+        self._config = context.config
+        self._key = key
+        self._share = share
+        self._push = push
+        self._published_at = 0.0
+        self._published = context.me
+        """Our record as others have it. `context.me` differs while a change waits."""
+        self._renew_due = 0.0
+        self._challenge = 0
+        """The latest version of our own row that another node wrote."""
+        self._refute_due = 0.0
+        self._refute_wait = REFUTE_AGAIN
+        self._twin = "", -inf
+        """The address of another node that uses our id, and the monotonic seconds when we
+        noticed."""
+
+    @property
+    def row(self) -> Entry | None:
+        """Our row as we last wrote it."""
+        return self._share.state.get(self._config.node_id)
+
+    def publish(self, incarnation: int, left: int | None = None) -> None:
+        """Sign and spread our own record; `incarnation` is later than any before."""
+        context = self._context
+        record = msgspec.structs.replace(
+            context.me, node_key=self._key.public, incarnation=incarnation, left=left
+        )
+        context.me = record
+        value = to_json(self._key.seal(record))
+        wall, me = context.now.wall, self._config.node_id
+        own = Entry(me, 4 * incarnation, value, left, wall, me)
+        if self.row is not None:
+            notify_change(context, self._published.tags, record)
+        self._published_at, self._published = context.now.monotonic, record
+        short = to_delta(own, self.row)
+        self._share.state.merge(own)
+        self._push(own, short)
+
+    def leave(self) -> None:
+        """Publish that this node leaves. Others list that for a while, and remember it longer."""
+        kept = self._config.cleanup_timeout + self._config.lost_for
+        left = self._context.now.wall + round(kept * 1000)
+        self.publish(self._context.me.incarnation + 1, left=left)
+
+    def renew(self) -> None:
+        """Publish `context.me` as soon as we may, unless others have the same content by then."""
+        self.refute()
+
+    def refute(self) -> None:
+        """Write a later record if another node wrote our row, or if it is time to renew ours."""
+        context, now, own = self._context, self._context.now.monotonic, self.row
+        if own is None or context.stopping:
+            return
+        stale = self._config.gossip_endpoint is None and now - self._published_at >= RENEW_AFTER
+        challenged = self._challenge >= own.version
+        changed = context.me != self._published
+        if not (challenged or changed or stale):
+            return
+        # Changes have a pause of their own, so that they delay no refutation.
+        due = self._refute_due if challenged else max(self._refute_due, self._renew_due)
+        if now < due:
+            # A millisecond more, or rounding could make it fire too early.
+            context.set_timer("renew", due - now + 0.001, self.refute)
+            return
+        if challenged:
+            context.stats.refutations += 1
+            self._refute_due = now + self._refute_wait
+        if changed:
+            self._renew_due = now + RENEW_AGAIN
+        self.publish(max(self._challenge >> 2, context.me.incarnation) + 1)
+
+    def on_remote_row(self, entry: Entry, record: PeerRecord) -> None:
+        """Check our own row as a peer has it."""
+        own = self.row
+        if own is None or not entry.supersedes(own):
+            return
+        if entry.version > self._challenge:
+            self._challenge = entry.version
+            self._look_for_twin(record)
+        if record.left is not None:
+            # The other node with our id has left, and will not replace our row again.
+            self._refute_wait = REFUTE_AGAIN
+            self._refute_due = min(self._refute_due, self._published_at + REFUTE_AGAIN)
+        self.refute()
+
+    def _look_for_twin(self, record: PeerRecord) -> None:
+        """Find out whether another living node writes our row.
+
+        We replace a row of an earlier run of this node once. If another one replaces ours then, its
+        node is alive.
+        """
+        me = self._context.me
+        ours = (me.node_key, me.gossip_endpoint) == (record.node_key, record.gossip_endpoint)
+        if ours or self._context.stats.refutations == 0:
+            self._refute_wait = REFUTE_AGAIN
+            return
+        self._refute_wait = min(2 * self._refute_wait, self._config.cleanup_timeout / 4)
+        self.on_id_conflict(record.gossip_endpoint)
+
+    def on_id_conflict(self, url: str | None) -> None:
+        """Note that another node uses our id."""
+        where = url or "an unknown address"
+        if self.conflicting_address is None:
+            self._context.notice(NoticeKind.ID_TAKEN, where, "another node uses this node's id")
+        self._twin = where, self._context.now.monotonic
+
+    @property
+    def conflicting_address(self) -> str | None:
+        """The address of another node that used our id in the last minutes, if any."""
+        where, at = self._twin
+        return where if self._context.now.monotonic - at < ID_TAKEN_FOR else None

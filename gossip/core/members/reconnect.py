@@ -1,0 +1,249 @@
+"""What our dials and broken links tell about the members, and whom we dial again.
+
+Theory of operation. When the last link to a member breaks, we redial at once. A dial that fails is
+evidence that the member failed. `Degree` sees to it that every member is dialed now and then, even
+if we want no link to it.
+"""
+
+from collections.abc import Iterator
+
+from gossip.core.context import CloseCode, Context
+from gossip.core.effects import NoticeKind
+from gossip.core.events import DialFailed
+from gossip.core.links import SETTLED, Link
+from gossip.core.members.dial_scheduler import LONGEST_WAIT, DialScheduler, backoff
+from gossip.core.members.member import Member, Status
+from gossip.core.members.member_table import MemberTable
+from gossip.core.members.overlay import FAR
+
+REDIAL_SPREAD = 0.05
+"""Seconds over which redials are spread. They double each time that a new link breaks soon."""
+RETURNS = 6.0
+"""Seconds for a node that nobody can dial to open another link: its first try may take five."""
+STARTS_WITHIN = 2.0
+"""Seconds after a start for which a node waits for its first dials."""
+_START_STEP = 0.025
+"""Seconds between two checks whether they have settled."""
+_GOING_AWAY = 1001
+_REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
+_OURSELVES = "this node itself answers there"
+WHY_CLOSED = {
+    None: "the connection broke before a join",
+    CloseCode.SILENT: "it accepts connections, but does not join",
+    CloseCode.OWN_ID: "it has this node's id",
+    CloseCode.TOO_MANY: "it has too many connections",
+    CloseCode.NOT_ADMITTED: "it does not let this node in; its log says why",
+    CloseCode.ELSEWHERE: "another node answers there, and is dialed at its own address",
+    1013: "it is not ready",
+    4013: "it is not ready",
+}
+"""What a close code means on a link that we dialed and that closed before a `join`."""
+
+
+class Reconnector:
+    """Redials members, and suspects those that cannot be reached."""
+
+    def __init__(self, context: Context, table: MemberTable, dials: DialScheduler) -> None:
+        self._context = context
+        self._config = context.config
+        self._links = context.links
+        self._table = table
+        self._dials = dials
+        self.starting = False
+        """Whether the first dials are under way, so that the list of members may be short."""
+
+    # The start
+
+    def start(self) -> None:
+        """Wait for the first dials. Call it after `DialScheduler.start`."""
+        self._settle(self._context.now.monotonic + STARTS_WITHIN)
+
+    def _settle(self, deadline: float) -> None:
+        settled = not self._dials.untried() and self.knows_members()
+        self.starting = not settled and self._context.now.monotonic < deadline
+        if self.starting:
+            self._context.set_timer("start", _START_STEP, lambda: self._settle(deadline))
+
+    def knows_members(self) -> bool:
+        """Whether we have as many rows as each peer, and a link to every active member."""
+        roots = (link.sync("members").root for link in self._links.native())
+        most = max((root.n for root in roots if root is not None), default=0)
+        return len(self._table.broadcaster.state) >= most and self._table.linked_to_all()
+
+    # Failed dials
+
+    def failed(self, event: DialFailed) -> None:
+        """Handle a dial that failed."""
+        self._context.stats.dials_failed += 1
+        self._dials.ended(event.url)
+        cause = event.detail or ("connection refused" if event.refused else "no answer")
+        self._dials.failed(event.url, cause)
+        self._not_there(event.url, cause, refused=event.refused, proven=event.refused)
+        self._dials.dial_due()
+
+    def _not_there(
+        self, url: str, why: str, *, but: str = "", refused: bool = True, proven: bool = False
+    ) -> None:
+        """Suspect the members that have this address, unless we have a link to them.
+
+        `but`: the node that is there. If several nodes share an address, each of the others refutes
+        this once. `proven`: see `MemberTable.suspect`. A connection that closes before a `join` proves
+        nothing: a proxy or a web process does that for a node that only stands still.
+        """
+        for member in self._table:
+            node_id = member.record.node_id
+            if (
+                member.record.gossip_endpoint != url
+                or node_id == but
+                or self._links.linked(node_id)
+            ):
+                continue
+            member.failures += 1
+            if not refused and member.failures == 1:
+                # Perhaps only our packet was lost: try once more.
+                self._dials.again(node_id, 0.0)
+                continue
+            if not self._is_between_keys(member):
+                self._table.suspect(member, why, proven=proven)
+            if member.doubt or member.status not in (Status.ACTIVE, Status.LOST):
+                config = self._config
+                wait = backoff(config.dial_backoff, member.failures, config.dial_backoff_max)
+                self._dials.again(node_id, self._context.rng.uniform(0, wait))
+
+    def _is_between_keys(self, member: Member) -> bool:
+        """Whether we share no cluster key with a member, but a third one shares one with both.
+
+        That happens while the keys of a cluster change. The third member sees whether this one is
+        alive. Otherwise a node that is expelled would accuse all that have the new key to all that
+        still have both.
+        """
+        rules, theirs = self._context.rules, set(member.record.cluster_keys)
+        if not theirs or rules.accepted(member.record.cluster_keys):
+            return False
+        return any(
+            rules.accepted(keys) and not theirs.isdisjoint(keys)
+            for other in self._table.active()
+            if (keys := other.record.cluster_keys)
+        )
+
+    # Links
+
+    def opened(self, link: Link) -> None:
+        """Note that a dial led to a connection."""
+        if link.dialed is not None:
+            link.anew = self._dials.ended(link.dialed)
+
+    def on_self_dial(self, link: Link, join_id: str) -> None:
+        """Close an accepted link on which our own `join` came back: this node dialed itself."""
+        for other in self._links:
+            if other.join_id == join_id and other.peer is None:
+                self._links.identify(other, self._config.node_id)
+        self._context.close(link, CloseCode.OWN_ID, "own id")
+
+    def follow_redirect(self, link: Link, url: str, node_id: str) -> None:
+        """Dial a node at its own URL, since it answered at another address that we dialed.
+
+        A node that we found like this does not lead us further: that might never end.
+        """
+        if not (self._links.linked(node_id) or self._dials.is_hearsay(link.dialed or "")):
+            self._dials.hint(url, node_id, loopback=link.loopback)
+        self._context.close(link, CloseCode.ELSEWHERE, "dialed elsewhere")
+
+    def joined(self, link: Link, node_id: str) -> None:
+        """Note that a peer joined on this link."""
+        if link.dialed is not None:
+            self._dials.joined(link.dialed, node_id)
+            why = "another node answers at its address"
+            self._not_there(link.dialed, why, but=node_id, proven=True)
+
+    def on_idle_timeout(self, link: Link) -> None:
+        """Note that we closed a link for its silence.
+
+        If the operator set the timeout, the member has until the next tick for a new link. Dials
+        that time out would add ten seconds, and no probe finds a legacy node sooner.
+        """
+        member = self._table.get(link.peer or "")
+        if self._config.suspicion_timeout_is_set and link.joined and member is not None:
+            member.doubt = member.doubt or "it is silent"
+
+    def closed(self, link: Link, code: int | None) -> None:
+        """Handle a link that is gone: redial the peer at once if it has no other.
+
+        `code`: the close code of the other end, even if it only answered ours.
+        """
+        # Some peers answer with another code than they got.
+        code = code if link.closed_with is None else link.closed_with
+        if link.dialed is not None and not link.joined:
+            self._closed_before_join(link, link.dialed, code)
+        if link.peer is None or self._links.linked(link.peer):
+            return
+        member = self._table.get(link.peer)
+        if member is None:
+            return
+        self._table.unlinked(member)
+        if code == CloseCode.ENOUGH:
+            member.failures = 0
+            member.mark_alive(self._context.now.monotonic)
+            return
+        soon = self._context.now.monotonic - link.opened < SETTLED
+        member.failures = member.failures + 1 if soon else 0
+        spread = backoff(REDIAL_SPREAD, member.failures, self._config.dial_backoff_max)
+        wait = self._context.rng.uniform(0, spread)
+        self._dials.lost(link.peer, wait)
+        if member.record.left is None or not member.record.native:
+            # A legacy node that left may return as a native one. If it then knows only legacy
+            # nodes, we hear of it no other way.
+            self._dials.again(link.peer, wait if member.url else RETURNS)
+
+    def _closed_before_join(self, link: Link, url: str, code: int | None) -> None:
+        if link.peer == self._config.node_id:
+            self._met_ourselves_at(url)
+            return
+        if code == CloseCode.OWN_ID:
+            self._table.own.on_id_conflict(url)
+        why = WHY_CLOSED.get(code, f"it closed with {code} before a join")
+        if code == link.closed_with == CloseCode.NOT_ADMITTED:
+            why = "it proved nothing that this node accepts"
+        if code in _REFUSALS:
+            self._dials.refused[url] = why
+        self._dials.failed(url, why, told=code in (CloseCode.OWN_ID, CloseCode.ELSEWHERE))
+        if link.closed_with is not None or code not in (CloseCode.TOO_MANY, CloseCode.NOT_ADMITTED):
+            # A node that stops says goodbye on all links, even before a `join`.
+            leaves = code in (CloseCode.GOODBYE, _GOING_AWAY)
+            self._not_there(url, why, refused=not leaves)
+        elif code == CloseCode.NOT_ADMITTED:
+            self._kept_out(url)
+
+    def _met_ourselves_at(self, url: str) -> None:
+        """Note that this node itself answers there."""
+        if url not in self._dials.own_urls:
+            self._context.notice(NoticeKind.OWN_URL, url, _OURSELVES)
+        self._dials.own_urls[url] = None
+        # Other nodes may be behind this name too. While we are alone, finding them is urgent.
+        if self._table.active():
+            self._dials.joined(url, self._config.node_id)
+        else:
+            self._dials.failed(url, _OURSELVES, told=True)
+
+    def _kept_out(self, url: str) -> None:
+        """Dial the members at this address less and less often, since they do not admit us."""
+        for member in self._table:
+            if member.record.gossip_endpoint == url and not member.responsive:
+                member.in_vain, member.failures = True, member.failures + 1
+                wait = backoff(FAR, member.failures, LONGEST_WAIT)
+                self._dials.again(member.record.node_id, self._context.rng.uniform(0.5, 1) * wait)
+
+    # Health
+
+    def reasons(self) -> Iterator[str]:
+        """Health reasons about our links to the other members."""
+        silent = self._dials.unanswered()
+        unheard = [each for each in self._table.active() if each.in_vain and not each.responsive]
+        far = sorted({each.url for each in unheard if each.url})
+        if silent and not self._links.best():
+            named = ", ".join(f"{url} ({cause})" for url, cause in silent[:3])
+            yield f"bootstrap: nobody to join at {named}"
+        elif far:
+            yield f"unreachable: {', '.join(far[:3])}: members that others see"
+        if self._table.own.conflicting_address is not None:
+            yield f"identity: another node uses this node's id, at {self._table.own.conflicting_address}"

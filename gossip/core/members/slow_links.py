@@ -1,0 +1,161 @@
+"""Slow and busy lines: both ends learn that the other is alive, although pings cannot pass.
+
+Theory of operation. A ping or its answer waits behind all that was sent before. So a node sends
+acks that nobody asked for, on the direction of the link that is free:
+
+    ack {follows}   before a long frame: the receiver waits as long as the slowest line needs
+    ack {waiting}   twice a period, while such a frame keeps the receiver waiting
+    ack {busy}      twice a period to all other peers of either end, meanwhile
+    ack             twice a period, while frames stream in; `waiting` if they hold up a ping
+
+Nodes of earlier releases announce nothing, so we wait for their answers as for announced frames.
+They take every ack as a sign of life.
+
+A line that holds up one link delays the others too, and drops some of their packets. So a node
+whose line is busy and its peers give each other a few seconds to answer.
+"""
+
+from math import inf
+
+from gossip.core.context import Context
+from gossip.core.link_timing import SLOWEST
+from gossip.core.links import Link
+from gossip.core.members.member import Verdict
+from gossip.core.members.member_list import MemberList
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import Ack, Ping
+
+_STREAM = SLOWEST / 4
+"""Bytes a second from which frames count as a stream: many times what idle nodes send."""
+_ACK_WITHIN = 10.0
+"""Seconds between acks for a stream while our own frames show that we are alive. Only an ack shows
+that we read: a third of `Limits.blocked_for`."""
+_LAGS_FOR = 5
+"""Periods for which a link that kept us waiting counts as full: pings show it only at times."""
+_BUSY_FOR = 2
+"""Periods for which the line counts as busy after a frame kept an end waiting."""
+
+
+def send_announced(context: Context, links: list[Link], frame: bytes, periods: float) -> None:
+    """Send a frame, after an announcement if the slowest line needs over so many probe periods."""
+    if len(frame) > SLOWEST * periods * context.config.probe_interval:
+        context.send([link for link in links if link.native], framed(Ack(follows=len(frame))))
+    context.send(links, frame)
+    for link in links:
+        link.line.sent_at = context.now.monotonic
+
+
+class SlowLinks:
+    """Tells silence from a long frame under way, and keeps our peers from taking us for silent."""
+
+    def __init__(self, context: Context, table: MemberList) -> None:
+        self._context = context
+        self._table = table
+        self._period = context.config.probe_interval
+        self._busy_at = -inf
+        """Monotonic seconds when a long frame from or to this node last kept an end waiting."""
+        self._watching = False
+
+    def is_busy(self, link: Link, since: float) -> bool:
+        """Whether long frames have filled the line at either end of this link since then."""
+        return max(self._busy_at, link.line.busy_at) >= since - _BUSY_FOR * self._period
+
+    def lags(self, link: Link) -> bool:
+        """Whether what the peer sends now has to wait behind what it sent before."""
+        return self._context.now.monotonic - link.line.waited_at < _LAGS_FOR * self._period
+
+    def explains_silence(self, link: Link) -> bool:
+        """Whether a long frame may explain why this link is silent.
+
+        It does not once other members find the peer silent too.
+        """
+        line, now = link.line, self._context.now.monotonic
+        if now >= max([link.received + line.announced / SLOWEST, *line.response_deadline.values()]):
+            return False
+        member = self._table.get(link.peer or "")
+        return member is not None and member.verdict is Verdict.ALIVE
+
+    def received(self, link: Link, size: int) -> None:
+        """Note a frame of so many bytes, before it is handled."""
+        line, now = link.line, self._context.now.monotonic
+        line.announced = 0
+        line.arrived += size
+        passed = now - line.counted_from
+        if passed >= self._period / 2:
+            if line.arrived >= _STREAM * passed and link.native and link.joined:
+                self._streams(link)
+            else:
+                line.ping_open = False
+            line.arrived, line.counted_from = 0, now
+
+    def _streams(self, link: Link) -> None:
+        """Answer a stream of frames, and find out by a ping whether it fills the line."""
+        context, line, now = self._context, link.line, self._context.now.monotonic
+        waited = now - line.pinged_at
+        if waited >= (context.config.suspicion_timeout if line.ping_open else 2 * self._period):
+            line.pinged_at, line.ping_open = now, True
+            context.send([link], framed(Ping()))
+        elif line.ping_open and waited >= self._period:
+            self._waits(link)
+            self._watch()
+        elif now - line.sent_at >= self._period / 2 or now - line.acked_at >= _ACK_WITHIN:
+            self._ack(link, Ack())
+
+    def _waits(self, link: Link) -> None:
+        self._busy_at = link.line.waited_at = self._context.now.monotonic
+        self._ack(link, Ack(waiting=True))
+
+    def acked(self, link: Link, ack: Ack) -> None:
+        """Take what an ack says about the line."""
+        now = self._context.now.monotonic
+        if ack.follows:
+            link.line.announces = True
+            link.line.announced = min(ack.follows, self._context.config.limits.frame_sent)
+            self._watch()
+        elif link.blocked_since is not None:
+            # The peer reads, as fast as the line lets it.
+            link.blocked_since = now
+        if ack == Ack():
+            link.line.ping_open = False
+        if ack.busy:
+            link.line.busy_at = now
+        if ack.waiting:
+            self._busy_at = now
+            self._watch()
+
+    def expect(self, link: Link, name: str, size: int) -> None:
+        """Note that we asked for an answer of so many bytes about the set of this name."""
+        if not link.line.announces:
+            by, held = self._context.now.monotonic + size / SLOWEST, link.line.response_deadline
+            # The answer to a request that we gave up may still be under way.
+            held[name] = max(by, held.get(name, by))
+            self._watch()
+
+    def on_response(self, link: Link, name: str) -> None:
+        """Note that an answer about the set of this name has come."""
+        link.line.response_deadline.pop(name, None)
+
+    def _watch(self) -> None:
+        if not self._watching:
+            self._watching = True
+            self._context.set_timer("slow", self._period / 4, self._look)
+
+    def _look(self) -> None:
+        self._watching = False
+        now, links = self._context.now.monotonic, self._context.links.native()
+        awaited = list(filter(self.explains_silence, links))
+        for link in awaited:
+            if now - link.received >= self._period / 2:
+                self._waits(link)
+        busy = now - self._busy_at < _BUSY_FOR * self._period
+        if busy:
+            for link in links:
+                self._ack(link, Ack(busy=True))
+        if awaited or busy:
+            self._watch()
+
+    def _ack(self, link: Link, ack: Ack) -> None:
+        now = self._context.now.monotonic
+        if now - link.line.acked_at >= self._period / 2:
+            link.line.acked_at = now
+            self._context.send([link], framed(ack))

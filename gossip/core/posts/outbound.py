@@ -1,0 +1,376 @@
+"""Makes the frames of our messages, and checks those of others.
+
+A node that has a link to every addressee sends a plain frame: the link says who it is. Otherwise it
+adds its id, the time and its signature, and others forward the frame.
+
+The numbers of our own frames for each destination, and when marks are due.
+
+A few marks follow the last frame of a stream. A cut that outlasts them makes one side suspect the
+other. So they begin again when a member returns that may have missed them, or when we refute a
+suspicion.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from math import inf
+
+import msgspec
+from msgspec import Raw
+from msgspec.structs import replace
+
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import CloseCode, Context
+from gossip.core.errors import EntryFault, FrameFault
+from gossip.core.links import Link
+from gossip.core.members.admission_rules import Admission
+from gossip.core.members.member import Member, Status
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.member_table import MemberTable
+from gossip.core.members.record import NodeKey, is_signed
+from gossip.core.posts.deadlines import Deadlines
+from gossip.core.posts.inbound import FRESH, InboundStreams, is_borrowed
+from gossip.core.posts.items import CAPABILITY, DeliveredMessage, Outgoing, Position
+from gossip.core.posts.router import MessageRouter
+from gossip.core.replica import canonical_json
+from gossip.core.wire import fields
+from gossip.core.wire.ciphers import TAG_SIZE
+from gossip.core.wire.encoding import framed, pages
+from gossip.core.wire.fields import MALFORMED, to_json
+from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Post, PostItem
+
+MARKS = 1.0, 4.0, 16.0
+"""Seconds from the last frame to each mark."""
+_AT_ONCE = 100
+"""Marks in one tick; each may need a signature."""
+
+
+class OutboundStream(msgspec.Struct):
+    """Our stream to all members, or to one. Instants are monotonic seconds."""
+
+    last: int = 0
+    """The number of the last frame."""
+    sent_at: float = 0.0
+    marks_from: float = 0.0
+    """When the present series of marks began."""
+
+
+class OutboundStreams:
+    """Our streams by destination: a node id, or an empty text for all members."""
+
+    def __init__(self, context: Context, table: MemberList) -> None:
+        self._context = context
+        self._table = table
+        self._streams: dict[str, OutboundStream] = {}
+        """The one that was used last comes last."""
+        self._forgotten = OutboundStream()
+        """New streams continue from here, since a receiver may remember one that we forgot."""
+        self._marked: dict[str, int] = {}
+        """The streams whose series of marks is not over, and how many marks each has had."""
+        self._silent: dict[str, float] = {}
+        """Since when we have listed each member as suspected or lost."""
+        self._refutations = 0
+
+    def get(self, to: str) -> OutboundStream | None:
+        """The stream to this destination, if we have used it."""
+        return self._streams.get(to)
+
+    def advance(self, to: str) -> OutboundStream:
+        """Count a frame. Returns the stream as it was before."""
+        now = self._context.now.monotonic
+        before = self._streams.pop(to, self._forgotten)
+        self._streams[to] = OutboundStream(before.last + 1, now, now)
+        self._marked[to] = 0
+        if len(self._streams) > self._context.config.limits.members:
+            oldest = next(iter(self._streams))
+            self._marked.pop(oldest, None)
+            stream = self._streams.pop(oldest)
+            self._forgotten = OutboundStream(max(stream.last, self._forgotten.last), stream.sent_at)
+        return before
+
+    def due(self) -> list[str]:
+        """Return the destinations that get a mark now. Called once a second."""
+        if not self._streams:
+            return []
+        self._look_for_returns()
+        now, streams = self._context.now.monotonic, self._streams
+        marked = self._marked.items()
+        due = [to for to, marks in marked if now - streams[to].marks_from >= MARKS[marks]]
+        for to in due[:_AT_ONCE]:
+            if (marks := self._marked.pop(to) + 1) < len(MARKS):
+                self._marked[to] = marks
+        # A mark for a silent member would flood the cluster in vain.
+        return [to for to in due[:_AT_ONCE] if to not in self._silent]
+
+    def _look_for_returns(self) -> None:
+        now, before = self._context.now.monotonic, self._silent
+        silent = *self._table.with_status(Status.SUSPECTED), *self._table.with_status(Status.LOST)
+        ids = (member.record.node_id for member in silent)
+        self._silent = {node_id: before.get(node_id, now) for node_id in ids}
+        for node_id, since in before.items():
+            if node_id not in self._silent:
+                for to in "", node_id:
+                    if to in self._streams and self._streams[to].marks_from > since - MARKS[-1]:
+                        self._mark_again(to)
+        if self._refutations != self._context.stats.refutations:
+            self._refutations = self._context.stats.refutations
+            for to in self._streams:
+                self._mark_again(to)
+
+    def _mark_again(self, to: str) -> None:
+        # Members that return one after another must not put the first mark off.
+        if self._marked.get(to) != 0:
+            self._streams[to].marks_from = self._context.now.monotonic
+            self._marked[to] = 0
+
+
+_LABEL = b"gossipnode post 1"
+_SEEN = 16_384
+"""Signed frames that we remember, so that we forward each once: some seconds of a flood."""
+_CLOCKS_DIFFER = 2.0
+"""Seconds by which the time of most clocks may differ between two nodes."""
+_SHOW_WAY_EVERY = 1.0
+"""Seconds between two marks that only show the way to us."""
+_NAMES = 2_048
+"""Bytes of a frame for two node ids, which escapes may make six times as long."""
+
+_item = msgspec.json.Decoder(PostItem).decode
+
+
+class UserMessages:
+    """The messages of one node."""
+
+    def __init__(self, context: Context, table: MemberTable, key: NodeKey) -> None:
+        self._context = context
+        self._limits = context.config.limits
+        self._me = context.config.node_id
+        self._table = table
+        self._key = key
+        self._id_is_borrowed = is_borrowed(self._me, key.public)
+        self._routes = MessageRouter(context, table)
+        self._destinations = OutboundStreams(context, table)
+        self._deadlines = Deadlines(context, table)
+        self._senders = InboundStreams(context, table)
+        self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
+        self._started_at = 0.0
+        self._shown_at = -inf
+
+    def start(self) -> None:
+        """Note that listeners can exist from now on."""
+        self._started_at = self._context.now.monotonic
+
+    def unreachable(self, to: str) -> str | None:
+        """Why a message cannot go to this member, or to all; None if it can."""
+        rules = self._context.rules
+        if self._id_is_borrowed and rules.mode is Admission.REQUIRE and rules.members is None:
+            # All members would drop it: see `InboundStreams.may_send_as`.
+            return "unproven"
+        if to in ("", self._me):
+            return None
+        if (member := self._table.get(to)) is None:
+            return "unknown"
+        if member.status in (Status.INACTIVE, Status.LOST):
+            return "gone"
+        return None if CAPABILITY in member.record.capabilities else "unsupported"
+
+    @property
+    def congested(self) -> bool:
+        """Whether any sender may have to wait."""
+        return self._routes.congested
+
+    def must_wait(self, to: str) -> bool:
+        """Whether a message for this member, or for all, should wait."""
+        return to != self._me and self._routes.must_wait(to)
+
+    def reasons(self) -> Iterator[str]:
+        """The health reasons about messages."""
+        return self._routes.reasons()
+
+    # Sending
+
+    def send(self, outgoing: Sequence[Outgoing]) -> None:
+        """Send messages of local clients."""
+        me = self._me
+        self._context.stats.posts_sent += len(outgoing)
+        by_destination: dict[str, list[bytes]] = {}
+        for each in outgoing:
+            if self.unreachable(each.to):
+                self._context.refuse("post-unreachable")
+            elif each.to != me:
+                sent = self._deadlines.stamp() if each.timeout else 0
+                item = PostItem(each.topic, Raw(each.value), each.reply, sent, each.timeout)
+                by_destination.setdefault(each.to, []).append(to_json(item))
+        positions = {to: self._send_items(to, items) for to, items in by_destination.items()}
+        of_all = iter(positions.get("", ()))
+        self._senders.deliver(
+            self._own(each, None if each.to else next(of_all, None))
+            for each in outgoing
+            if each.to in ("", me)
+        )
+
+    def _own(self, sent: Outgoing, position: Position | None) -> DeliveredMessage:
+        deadline = self._context.now.wall + sent.timeout if sent.timeout else None
+        return DeliveredMessage(
+            self._me, sent.topic, sent.value, sent.to, sent.reply, position, deadline
+        )
+
+    def _send_items(self, to: str, items: list[bytes]) -> list[Position]:
+        positions: list[Position] = []
+        for start in range(0, len(items), MOST_POSTED):
+            for page in pages(items[start : start + MOST_POSTED], self._limits.frame_sent - _NAMES):
+                post = self._post(to, self._destinations.advance(to), map(Raw, page))
+                positions += ((post.run, post.n, index) for index in range(len(post.items)))
+                self._route(post)
+        return positions
+
+    def _post(self, to: str, stream: OutboundStream, items: Iterable[Raw] = ()) -> Post:
+        """Return the frame that follows the last one of this stream; without items, its mark."""
+        idle = round((self._context.now.monotonic - stream.sent_at) * 1000) if stream.last else 0
+        items = tuple(items)
+        return Post(self._context.me.started, stream.last + bool(items), idle, items, to)
+
+    def _route(self, post: Post) -> None:
+        if (links := self._routes.direct(post.to)) is not None:
+            self._routes.send(links, post)
+        else:
+            self._sign_and_spread(post)
+
+    def _sign_and_spread(self, post: Post) -> None:
+        hops = self._context.config.hops_left(MOST_HOPS)
+        post = replace(post, origin=self._me, at=self._table.clocks.majority_time(), hops=hops)
+        self._routes.spread(replace(post, signature=self._key.sign(signed_text(post))))
+
+    # Marks
+
+    def tick(self) -> None:
+        """Report gaps and send marks. Called once a second."""
+        self._senders.tick()
+        self._deadlines.tick()
+        self._routes.tick()
+        for to in self._destinations.due():
+            if (stream := self._destinations.get(to)) and not self.unreachable(to):
+                self._route(self._post(to, stream))
+        for link in self._context.links.best():
+            if not link.marked:
+                # The link before it may have taken frames with it.
+                self._mark(link)
+
+    def stop(self) -> None:
+        """Send every peer the last marks."""
+        for link in self._context.links.best():
+            self._mark(link)
+
+    def _mark(self, link: Link) -> None:
+        link.marked = True
+        for to in "", link.peer or "":
+            stream = self._destinations.get(to)
+            if stream is not None and link in self._routes.links():
+                self._routes.send([link], self._post(to, stream))
+
+    def closed(self, link: Link, code: int | None) -> None:
+        """Note a link that is gone."""
+        member = self._table.get(link.peer or "")
+        if code == CloseCode.GOODBYE and member is not None and member.record.left is not None:
+            self._senders.on_leave(member)
+
+    # Receiving
+
+    def receive(self, link: Link, post: Post) -> None:
+        """Handle a frame of a peer. Raises `FrameFault`."""
+        self._routes.note(link, post)
+        if post.origin:
+            self._receive_signed(link, post)
+            return
+        if post.to not in ("", self._me) or sum(map(len, post.items)) > self._limits.frame_sent:
+            raise FrameFault("post")
+        member = self._table.get(link.peer or "")
+        key = link.proven.node_key if link.proven else ""
+        if member is None or not self._senders.may_send_as(member, key):
+            self._context.refuse("post-origin")
+        else:
+            self._take(member, post, self._read(member, post, age=0.0), age=0.0)
+
+    def _receive_signed(self, link: Link, post: Post) -> None:
+        name = post.signature, post.flood
+        if post.origin == self._me or name in self._seen or self._senders.has(post):
+            self._context.stats.duplicates += 1
+            self._routes.learn_spare(post, link)
+            return
+        # No fault of the peer: it may have another record of the origin than we have.
+        if (member := self._signer(post)) is None:
+            self._context.refuse("post-origin")
+            return
+        if len(framed(replace(post, flood=True))) + TAG_SIZE > self._limits.frame_sent:
+            raise FrameFault("post")
+        age = (self._table.clocks.majority_time() - post.at) / 1000
+        messages = self._read(member, post, age)
+        self._seen[name] = None
+        if not -FRESH <= age <= min(FRESH, self._uptime + _CLOCKS_DIFFER):
+            # It may be a replay of a frame that we forgot, or that our last process delivered.
+            self._context.refuse("post-stale")
+            if post.to in ("", self._me) and post.run == member.record.started:
+                self._senders.take(member, post, ())
+            return
+        self._routes.learn(post, link)
+        hops = self._context.config.hops_left(post.hops - 1, forwarded=True)
+        if hops >= 0 and post.to != self._me:
+            onward = replace(post, hops=hops)
+            self._context.stats.posts_forwarded += self._routes.spread(onward, link)
+        if post.to in ("", self._me):
+            self._take(member, post, messages, age)
+        if post.flood and post.to == self._me:
+            self._show_way()
+
+    def _show_way(self) -> None:
+        """Send a mark to all, so that further frames for us find a way back and need no flood."""
+        now = self._context.now.monotonic
+        if now - self._shown_at >= _SHOW_WAY_EVERY:
+            self._shown_at = now
+            self._sign_and_spread(self._post("", self._destinations.get("") or OutboundStream()))
+
+    def _signer(self, post: Post) -> Member | None:
+        """Return the origin of a frame if it has signed it."""
+        member = self._table.get(post.origin)
+        if member is None or not self._senders.may_send_as(member, member.record.node_key):
+            return None
+        signed = is_signed(signed_text(post), post.signature, member.record.node_key)
+        return member if signed else None
+
+    def _read(self, member: Member, post: Post, age: float) -> tuple[DeliveredMessage, ...]:
+        """Check the messages of a frame. Raises `FrameFault`: no node forwards an invalid one."""
+        sender, limits, messages = member.record.node_id, self._limits, []
+        try:
+            for index, text in enumerate(map(bytes, post.items)):
+                # Unknown fields are forwarded too, so they must be UTF-8 and of bounded depth.
+                item = _item(text.decode())
+                if canonical_json.depth_exceeds(text, limits.depth + 1):
+                    raise FrameFault("post")
+                if not all(fields.is_text(t, limits.key) for t in (item.topic, item.reply or "-")):
+                    raise FrameFault("post")
+                value = canonical_json.normalise(bytes(item.value), limits)
+                position = None if post.to else (post.run, post.n, index)
+                deadline = self._deadlines.of(item, member, age - _CLOCKS_DIFFER)
+                messages.append(
+                    DeliveredMessage(
+                        sender, item.topic, value, post.to, item.reply, position, deadline
+                    )
+                )
+        except (EntryFault, *MALFORMED):
+            raise FrameFault("post") from None
+        return tuple(messages)
+
+    def _take(
+        self, member: Member, post: Post, messages: tuple[DeliveredMessage, ...], age: float
+    ) -> None:
+        # Clocks that differ must not hide a loss, so an age counts only beyond their difference.
+        before_us = post.idle / 1000 + max(0.0, age - _CLOCKS_DIFFER) > self._uptime
+        previous = post.n - bool(messages)
+        self._senders.take(member, post, messages, before_us=previous if before_us else 0)
+
+    @property
+    def _uptime(self) -> float:
+        return self._context.now.monotonic - self._started_at
+
+
+def signed_text(post: Post) -> bytes:
+    """Return what the origin of a frame signs."""
+    said = post.origin, post.run, post.to, post.n, post.idle, post.at, post.items
+    return _LABEL + to_json(said)

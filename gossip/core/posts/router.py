@@ -1,0 +1,175 @@
+"""Which links a frame of messages takes, and what a full link does.
+
+Theory of operation. A frame for all goes to every peer: no repair follows, so a sample of them is
+not enough. A frame for one member takes its link, else the *way back*: the link on which the latest
+signed frame of that member came first. A node that knows neither floods the frame, and so do all
+nodes after it, since their ways back may lead to the one that is stuck.
+
+A link that does not drain is *congested*: our own senders wait if their messages would take it. One
+that stays so is *slow*: it is no way back any more, and messages that also take other links do not
+wait for it. Nor can we make other nodes wait. So beyond a bound the link gets no more messages, and
+its listeners get a gap.
+
+    Dalal, Metcalfe: Reverse path forwarding of broadcast packets (1978).
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from gossip.core.abbreviation import abbreviate
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import Context
+from gossip.core.events import LinkId
+from gossip.core.links import Link
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.slow_links import send_announced
+from gossip.core.posts.items import CAPABILITY
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import Post
+
+SLACK = 65_536
+"""Bytes of messages for a blocked link before senders wait: a link that is busy with entries does
+not stop a few messages."""
+SLOW_AFTER = 1.5
+"""Seconds of congestion that make a link slow. A tick later, senders are still not refused."""
+SLOW_FOR = 10.0
+"""Seconds for which it then counts as slow, or it would stop all senders at every refill."""
+_WAYS = 4
+"""Links that we remember as ways back to one member, since nodes exchange links all the time."""
+
+
+class _Way(NamedTuple):
+    """The way back to one member."""
+
+    stamp: tuple[int, int]
+    """The time and the number of its latest signed frame."""
+    hops: int
+    """The hops that the first copy of that frame had left."""
+    links: list[LinkId]
+    """The best comes first."""
+
+
+class MessageRouter:
+    """The links to the peers that take messages."""
+
+    def __init__(self, context: Context, table: MemberList) -> None:
+        self._context = context
+        self._table = table
+        self._back = BoundedDict[str, _Way](context.config.limits.members)
+
+    def links(self) -> list[Link]:
+        """The links to all peers that take messages."""
+        return [
+            link
+            for link in self._context.links.native()
+            if (member := self._table.get(link.peer or "")) is not None
+            and CAPABILITY in member.record.capabilities
+        ]
+
+    def _works(self, link: Link) -> bool:
+        """Whether no probe has gone unanswered on this link since its last frame."""
+        member = self._table.get(link.peer or "")
+        return link.received > link.doubted and member is not None and member.responsive
+
+    def direct(self, to: str) -> list[Link] | None:
+        """The links to all addressees; None if one of them has no link that works."""
+        links = [link for link in self.links() if to in ("", link.peer)]
+        reached = {link.peer for link in links if self._works(link)}
+        if to:
+            return links if reached else None
+        records = (member.record for member in self._table.native())
+        able = (record.node_id for record in records if CAPABILITY in record.capabilities)
+        return links if reached.issuperset(able) else None
+
+    def learn(self, post: Post, link: Link) -> None:
+        """Note the link on which a signed frame came first, unless a later frame has come."""
+        stamp, way = (post.at, post.n), self._back.get(post.origin)
+        if way is None or stamp > way.stamp:
+            self._back[post.origin] = _Way(stamp, post.hops, [link.id])
+
+    def learn_spare(self, post: Post, link: Link) -> None:
+        """Note the link of a further copy, if its peer is no further from the origin than we are.
+
+        Spare ways form a loop only if three such nodes lose their best ways together.
+        """
+        way = self._back.get(post.origin)
+        if way is None or way.stamp != (post.at, post.n):
+            return
+        if post.hops + 1 >= way.hops and len(way.links) < _WAYS:
+            way.links.append(link.id)
+
+    def spread(self, post: Post, came_on: Link | None = None) -> int:
+        """Send a signed frame on its way. Returns the number of links that it takes."""
+        links, sender = self.links(), came_on.peer if came_on else None
+        chosen = (self.direct(post.to) or []) if post.to else []
+        if post.to and not chosen and not post.flood:
+            chosen = self._way_back(post.to, links, sender)
+            if not chosen:
+                # The nodes that it has passed may know another way.
+                return self.send(links, replace(post, flood=True))
+        others = [link for link in links if link.peer not in (sender, post.origin)]
+        return self.send(chosen or others, post)
+
+    def _way_back(self, to: str, links: list[Link], sender: str | None = None) -> list[Link]:
+        """The best of these links that leads to this member, if there is one."""
+        back = self._back[to].links if to in self._back else []
+        ways = (link for each in back for link in links if link.id == each and link.peer != sender)
+        return [link for link in ways if self._works(link) and not self._is_slow(link)][:1]
+
+    def send(self, links: list[Link], post: Post) -> int:
+        """Send a frame on those of these links that have room. Returns their number."""
+        frame, ready = framed(post), []
+        # Marks must still pass, since they tell of the frames that did not.
+        room = self._context.config.limits.posts_behind * (1 if post.items else 2) - len(frame)
+        for link in links:
+            self.note(link, post)
+            if link.blocked_since is None:
+                ready.append(link)
+            elif link.behind <= room:
+                if link.behind <= SLACK:
+                    link.congested_at = self._context.now.monotonic
+                link.behind += len(frame)
+                ready.append(link)
+            else:
+                self._context.refuse("post-blocked")
+        send_announced(self._context, ready, frame, periods=1)
+        return len(ready)
+
+    def note(self, link: Link, post: Post) -> None:
+        """Note a frame on a link. If that were closed now, messages under way might be lost."""
+        if post.items and (not post.origin or (post.to and not post.flood)):
+            link.sole_way_at = self._context.now.monotonic
+
+    @property
+    def congested(self) -> bool:
+        """Whether messages pile up for a peer. One that is silent holds nobody up."""
+        links = self._context.links.best()
+        return any(link.behind > SLACK and self._works(link) for link in links)
+
+    def must_wait(self, to: str) -> bool:
+        """Whether a message for this member, or for all, should wait."""
+        links = self.links()
+        if to:
+            links = self.direct(to) or self._way_back(to, links) or links
+        links = list(filter(self._works, links))
+        # If all are slow, nobody gains by a loss. It may be our own line that is thin.
+        links = [link for link in links if not self._is_slow(link)] or links
+        return any(link.behind > SLACK for link in links)
+
+    def tick(self) -> None:
+        """Find the slow links. Called once a second."""
+        now = self._context.now.monotonic
+        for link in self._context.links.best():
+            if link.behind > SLACK and now - link.congested_at >= SLOW_AFTER:
+                link.slow_until = now + SLOW_FOR
+
+    def _is_slow(self, link: Link) -> bool:
+        return self._context.now.monotonic < link.slow_until
+
+    def reasons(self) -> Iterator[str]:
+        """The health reason that names the peers of slow links, if any."""
+        links = filter(self._is_slow, self._context.links.best())
+        if peers := sorted(link.peer or "" for link in links):
+            yield f"slow: messages pile up for {abbreviate(peers)}"

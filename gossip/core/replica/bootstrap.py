@@ -1,0 +1,107 @@
+"""Decides whether a store without the state may begin a cluster.
+
+Theory of operation. A node that has met no peer with the state asks what its bootstrap peers have
+shown. The first row that matches decides:
+
+    one refuses us, or we refuse it    a cluster is there: do not found
+    a peer is fetching                 it has found a cluster: wait for it
+    all are linked, and none waits     found at once
+    some are silent                    be provisional, and found after `found_after`
+
+A name that stands for several nodes counts as silent, since another node behind it may have the
+state. Each root says what its node waits for, so that no node founds beside one that must wait.
+"""
+
+from collections.abc import Iterator
+from enum import Enum, auto
+
+from gossip.core.abbreviation import abbreviate
+from gossip.core.context import Context
+from gossip.core.members.dial_scheduler import DialScheduler
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.reconnect import Reconnector
+from gossip.core.replica.digests import REFUSED, SILENT, Stage
+
+SEARCH = 2.0
+"""Seconds before a node is provisional. Reads wait a little longer than this."""
+LONGEST_SEARCH = 10.0
+"""The same while a node that we dialed has not said who it is, as legacy nodes do not."""
+STEP = 0.2
+"""Seconds between two steps of the search."""
+
+
+class Outcome(Enum):
+    """The result of the search so far."""
+
+    SEARCHING = auto()
+    REFUSED = auto()
+    PROVISIONAL = auto()
+    FOUND = auto()
+
+
+class Bootstrap:
+    """The search of a node that has met no peer with the state."""
+
+    def __init__(
+        self, context: Context, table: MemberList, dials: DialScheduler, contacts: Reconnector
+    ) -> None:
+        self._context = context
+        self._table = table
+        self._dials = dials
+        self._contacts = contacts
+        self._silence = 0.0
+        """Seconds of silence. Steps count them, so a process that stood still has not waited."""
+
+    @property
+    def _met_cluster(self) -> bool:
+        """Whether this store has a part of a cluster's state, and so knows that there is one."""
+        return self._context.sync_status.contact is not None
+
+    def waits_for(self) -> str:
+        """What keeps this node itself from founding, as its root says."""
+        if self._dials.refusals():
+            return REFUSED
+        missed = self._met_cluster and self._table.silent()
+        return SILENT if missed or self._dials.silent_bootstrap() else ""
+
+    def step(self) -> Outcome:
+        """Search on. Call it every `STEP` seconds."""
+        links = self._context.links
+        roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
+        waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
+        if REFUSED in waits or any(root.stage is Stage.FETCHING for root in roots):
+            self._silence = 0.0
+            return Outcome.REFUSED if REFUSED in waits else Outcome.SEARCHING
+        if not waits and self._contacts.knows_members():
+            return Outcome.FOUND
+        waited, self._silence = self._silence, self._silence + STEP
+        if waited < SEARCH:
+            self._dials.redial_bootstrap()
+        joining = any(link.dialed is not None and not link.joined for link in links)
+        if joining and waited < LONGEST_SEARCH:
+            return Outcome.SEARCHING
+        if waited >= self._context.config.found_after:
+            return Outcome.FOUND
+        return Outcome.SEARCHING if self._met_cluster or waited < SEARCH else Outcome.PROVISIONAL
+
+    def reasons(self, outcome: Outcome) -> Iterator[str]:
+        """The health reason of a node that searches."""
+        if outcome is Outcome.REFUSED:
+            refusals = [f"{url} ({cause})" for url, cause in self._dials.refusals()]
+            where = abbreviate(refusals, str) or "a peer's bootstrap peer"
+            yield f"refused: a cluster is there, but this node cannot join it: {where}"
+        elif outcome is Outcome.PROVISIONAL:
+            silent = (
+                abbreviate(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
+            )
+            yield f"provisional: {silent} may have the state; {self._then()}"
+        elif self._met_cluster:
+            yield f"catching-up: no peer has the rest of the state; {self._then()}"
+        else:
+            yield "catching-up: this node looks for a peer that has the state"
+
+    def _then(self) -> str:
+        after = self._context.config.found_after
+        if after == float("inf"):
+            return "this node waits, since GOSSIP_FOUND_AFTER is never"
+        return f"this node founds a cluster after {after:g} s of silence"

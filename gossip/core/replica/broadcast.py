@@ -1,0 +1,346 @@
+"""One set of entries that all native nodes keep equal: the data, or the members.
+
+Theory of operation. Both sets are maps of entries. So the same code receives entries, forwards new
+ones, and finds and repairs differences (`repair`). The owner of a set judges each entry (`MergeEntry`).
+A new entry is forwarded at once, or waits a moment so that several travel together. A
+peer that sends the same entry in that time is left out. During a burst of writes a rate limit on
+frames makes that moment longer.
+
+Members are a set of their own, not keys of the data, so that a suspicion does not start a repair of
+the data. New entries do not travel along spanning trees (Plumtree). Trees send fewer copies, but
+under packet loss they delay the slowest writes far more.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+
+import msgspec
+
+from gossip.core.context import CloseCode, Context
+from gossip.core.errors import EntryFault
+from gossip.core.events import LinkId
+from gossip.core.limits import Limits
+from gossip.core.links import Link
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.slow_links import send_announced
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.state import StateMap
+from gossip.core.wire.encoding import encode_entry, framed, rows
+from gossip.core.wire.messages import Entries, Exchange
+
+
+class PushBatch(msgspec.Struct):
+    """Entries with the same `hops`, for links that wait for the same ones."""
+
+    links: tuple[LinkId, ...]
+    hops: int
+    entries: tuple[bytes, ...]
+    """Encoded."""
+
+
+_Item = tuple[Entry, int, bytes]
+"""An entry, its hops and its text."""
+
+
+class _Waiting(msgspec.Struct):
+    entries: dict[str, _Item] = {}
+    bytes: int = 0
+
+    def remove(self, key: str) -> None:
+        self.bytes -= len(self.entries.pop(key)[2])
+
+
+class BroadcastQueue:
+    """The entries to push, by link and key: a newer version replaces the older one.
+
+    Links that wait for the same entries get the same frames, so that a write to all members is
+    encoded once.
+    """
+
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+        self._waiting: defaultdict[LinkId, _Waiting] = defaultdict(_Waiting)
+
+    def add(
+        self, entry: Entry, hops: int, links: Iterable[LinkId], text: bytes | None = None
+    ) -> None:
+        """Queue an entry for these links. `text`: what to send instead of all its fields."""
+        item = entry, hops, text or encode_entry(entry)
+        for link in links:
+            waiting = self._waiting[link]
+            if entry.key in waiting.entries:
+                waiting.remove(entry.key)
+            waiting.entries[entry.key] = item
+            waiting.bytes += len(item[2])
+
+    def has(self, link: LinkId, entry: Entry) -> None:
+        """Drop an entry that the peer of this link has: it sent the same one itself."""
+        waiting = self._waiting.get(link)
+        if waiting is None or (item := waiting.entries.get(entry.key)) is None:
+            return
+        if not item[0].supersedes(entry):
+            waiting.remove(entry.key)
+
+    def fullness(self, link: LinkId) -> float:
+        """What waits for this link, as a share of what a peer that reads would let pile up."""
+        if (waiting := self._waiting.get(link)) is None:
+            return 0.0
+        limits = self._limits
+        return max(
+            len(waiting.entries) / limits.outbox_entries, waiting.bytes / limits.outbox_bytes
+        )
+
+    def overflows(self, link: LinkId) -> bool:
+        """Whether too much waits for this link."""
+        return self.fullness(link) > 1
+
+    def drop(self, link: LinkId) -> None:
+        """Forget a link that is gone."""
+        self._waiting.pop(link, None)
+
+    def take(self, writable: Iterable[LinkId]) -> Iterator[PushBatch]:
+        """Remove and return what waits for these links, in the order of their numbers."""
+        groups: dict[tuple[int, ...], tuple[list[_Item], list[LinkId]]] = {}
+        for link in sorted(link for link in writable if link in self._waiting):
+            items = list(self._waiting.pop(link).entries.values())
+            # One `add` gives all its links the same item, so equal ids mean equal contents.
+            groups.setdefault(tuple(map(id, items)), (items, []))[1].append(link)
+        for items, links in groups.values():
+            by_hops: dict[int, list[bytes]] = {}
+            for _, hops, text in items:
+                by_hops.setdefault(hops, []).append(text)
+            for hops, entries in by_hops.items():
+                yield PushBatch(tuple(links), hops, tuple(entries))
+
+
+_TOGETHER = 0.003
+"""Seconds within which writes are sent as one array: shorter than a commit."""
+_FRAME = 0.003
+"""Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
+frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
+_LONGEST_GATHER = 0.05
+"""The most that one flush costs, and so the longest that a write waits."""
+_BURST = 0.25
+"""Seconds of cost that may be spent at once: a few writes in a row do not wait."""
+LONG = 512
+"""Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
+guess."""
+PAGE = 116_000
+"""Bytes that end a page. Even if the last entry is as long as one can be, with escapes that make
+its names six times as long, the page fits into a frame."""
+SIGNED = 10
+"""Entries that a signature counts for, because it is slow to check."""
+FOLLOWERS = 5
+"""Native peers to which a node forwards a new entry. One that misses a node arrives with the next
+repair."""
+FOLLOWERS_OF_WRITES = 12
+"""The same for writes if we are not linked to all members: clients may wait until the last node
+has them."""
+
+MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
+"""Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
+
+Also returns whether others should hear of it, and the text to forward, unless that is the usual
+one."""
+
+
+class Broadcaster:
+    """One set of entries, and how it spreads from peer to peer."""
+
+    def __init__(
+        self,
+        context: Context,
+        name: str,
+        judge: MergeEntry,
+        *,
+        slice_entries: int,
+        patience: float,
+        members: MemberList,
+    ) -> None:
+        """`name`: `data` or `members`, as in an exchange.
+
+        `slice_entries`: entries judged before other work gets a turn. `patience`: the longest wait
+        in seconds before a peer's entry is forwarded.
+        """
+        self.name = name
+        self.state = StateMap()
+        self._context = context
+        self._judge = judge
+        self._members = members
+        self._patience = patience
+        self._slice = slice_entries
+        self._outbox = BroadcastQueue(context.config.limits)
+        self._flushed_at = float("-inf")
+        self._paid_at = float("-inf")
+        """When the flushes so far are paid for, as in a leaky bucket; monotonic seconds."""
+        self._flush_set = False
+        self._unflushed = False
+        """Whether entries were queued since the last flush. Those that wait for blocked links do
+        not count."""
+        self.taken: Callable[[Entry, Link], None] = lambda _entry, _link: None
+        """Called with each new entry of a peer, and its link."""
+        self.grants: Callable[[Entry, Link], bool] = lambda _entry, _link: True
+        """Whether an entry may be pushed on a link."""
+
+    # Receiving
+
+    def receive(self, link: Link, entries: Entries) -> None:
+        """Take the entries of one frame."""
+        self._context.work(self.take(link, entries))
+
+    def take(
+        self, link: Link, entries: Entries, valid: list[Entry] | None = None
+    ) -> Iterator[None]:
+        """Take the entries of one frame in slices, and add the valid ones to this list."""
+        budget = self._slice
+        for text in entries.items:
+            cost = 1 + len(text) // LONG
+            if cost > budget:
+                yield
+                budget = self._slice
+            budget -= cost
+            if (entry := self._take_one(link, text, entries.hops)) is not None:
+                budget -= SIGNED if entry.signature is not None else 0
+                if valid is not None:
+                    valid.append(entry)
+
+    def _take_one(self, link: Link, text: bytes, hops: int | None) -> Entry | None:
+        try:
+            entry, new, forwarded = self._judge(text, link)
+        except EntryFault as fault:
+            self._context.refuse(fault.reason)
+            return None
+        if new:
+            self.taken(entry, link)
+            self._pass_on(entry, link, hops, forwarded)
+        else:
+            self._outbox.has(link.id, entry)
+        return entry
+
+    # Forwarding
+
+    def _pass_on(self, entry: Entry, link: Link, hops: int | None, text: bytes | None) -> None:
+        if not link.native:
+            hops = None
+        if hops == 0 or not (others := self._followers(link)):
+            return
+        hops = self._members.full_hops() if hops is None else hops - 1
+        hops = self._context.config.hops_left(hops, forwarded=True)
+        if hops < 0:
+            return
+        self._context.stats.forwarded += len(others)
+        if self._patience:
+            # Meanwhile some of these peers may send the entry themselves.
+            self._outbox.add(entry, hops, [other.id for other in others], text)
+            self._flush_in(self._patience * self._context.rng.uniform(0.2, 1))
+        else:
+            self.push(entry, others, hops)
+
+    def _followers(self, sender: Link) -> list[Link]:
+        """The peers that get a new entry from us: native ones that follow us in the ring of ids.
+
+        If all nodes are linked to all, each one follows equally many others. So none is missed, and
+        few are enough. An entry of a legacy node starts here, so then all get it, like a write.
+        """
+        links, me = self._context.links, self._context.config.node_id
+        partial = self.name == "data" and not self._members.linked_to_all()
+        native = [other for other in links.native() if other.peer != sender.peer]
+        native.sort(key=lambda other: ((other.peer or "") < me, other.peer or ""))
+        if partial:
+            return native[:FOLLOWERS_OF_WRITES]
+        return native[:FOLLOWERS] if sender.native else native
+
+    def push(
+        self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None
+    ) -> None:
+        """Queue an entry for these links."""
+        if chosen := [link.id for link in links if self.grants(entry, link)]:
+            self._outbox.add(entry, hops, chosen, text)
+            self._unflushed = True
+
+    def unqueue(self, link: Link, entries: Iterable[Entry]) -> None:
+        """Do not push these entries on this link: they travel another way."""
+        for entry in entries:
+            self._outbox.has(link.id, entry)
+
+    def is_backed_up(self, link: Link) -> bool:
+        """Whether a link is blocked, and half of what would close it waits already."""
+        return link.blocked_since is not None and self._outbox.fullness(link.id) > 0.5
+
+    def flush_soon(self) -> None:
+        """Send what was queued now, or a little later if flushes follow each other closely."""
+        if not self._unflushed:
+            return
+        due = max(self._flushed_at + _TOGETHER, self._paid_at - _BURST)
+        wait = due - self._context.now.monotonic
+        if wait <= 0:
+            self.flush()
+        else:
+            self._flush_in(wait)
+
+    def _flush_in(self, wait: float) -> None:
+        if not self._flush_set:
+            self._flush_set = True
+            self._context.set_timer(f"flush-{self.name}", wait, self.flush)
+
+    def flush(self) -> None:
+        """Send what waits for links that drain. Close blocked links for which too much waits."""
+        self._flush_set = self._unflushed = False
+        self._flushed_at = self._context.now.monotonic
+        writable: dict[LinkId, Link] = {}
+        for link in self._context.links:
+            if link.blocked_since is None:
+                writable[link.id] = link
+            elif self._outbox.overflows(link.id):
+                self._context.close(link, CloseCode.SLOW_READER, "slow reader")
+        frames = 0
+        for batch in self._outbox.take(writable):
+            self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
+            frames += len(batch.links)
+        if not self._patience:
+            self._pay(frames)
+
+    def _pay(self, frames: int) -> None:
+        """Count a flush in the rate limit."""
+        now = self._flushed_at
+        # A link that drains causes a flush before its time. That must not add up to a long wait.
+        owed = min(max(self._paid_at - now, 0.0), _BURST)
+        self._paid_at = now + owed + min(frames * _FRAME, _LONGEST_GATHER)
+
+    def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
+        """Send encoded entries now, in frames under the limit."""
+        context = self._context
+        if self.name == "data":
+            frames = context.encoder.sync(entries, hops)
+        else:
+            frames = rows(entries, hops, context.config.limits)
+        for frame in frames:
+            send_announced(context, links, frame, periods=1)
+
+    def closed(self, link: Link) -> None:
+        """Forget a link that is gone."""
+        self._outbox.drop(link.id)
+
+    # Pages
+
+    def is_responsive(self, link: Link) -> bool:
+        """Whether we have not found the peer on this link silent."""
+        member = self._members.get(link.peer or "")
+        return member is not None and member.responsive
+
+    def page(self, entries: Iterator[Entry], most: int, room: int = PAGE) -> list[bytes]:
+        """Take and encode the next entries: at most `most`, up to the one that fills the room."""
+        page: list[bytes] = []
+        for entry in islice(entries, most):
+            text = encode_entry(entry)
+            page.append(text)
+            room -= len(text) + 1
+            if room <= 0:
+                break
+        return page
+
+    def send_exchange(self, link: Link, exchange: Exchange) -> None:
+        """Send an exchange about this set."""
+        # That is short enough for a sketch, so a peer that pulls soon learns that we announce.
+        send_announced(self._context, [link], framed(exchange, self.name), periods=0.5)

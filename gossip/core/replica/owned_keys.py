@@ -1,0 +1,106 @@
+"""Keys that belong to a node: it signs the entries below `@<node id>/`.
+
+Theory of operation. The id of such a node is the hash of its node key. An entry below that id
+carries the public key and a signature, so that every node can check it, even one that does not know
+the owner. If the entry expires, any node may publish its tombstone. So the owner signs the
+tombstone in advance, and the others refuse it before its time.
+
+Only clusters that require proofs check these signatures. Without admission such a key is like any
+other.
+"""
+
+import re
+from base64 import b64decode, b64encode
+
+from msgspec.structs import replace
+
+from gossip.core.context import Context
+from gossip.core.errors import WriteRefused
+from gossip.core.members.admission_rules import Admission
+from gossip.core.members.record import NodeKey, bound_id, is_signed
+from gossip.core.replica.entries import SIGNATURE, Entry
+
+_LABEL = b"gossipnode entry 1"
+_PUBLIC = 32
+"""Bytes of a public key."""
+_EARLY = 5_000
+"""Milliseconds by which a tombstone may be early, as the clock of its publisher may be ahead."""
+OWNED = "@0x"
+"""The beginning of all keys that belong to a node."""
+_OWNED = re.compile("@(0x[0-9a-f]{64})/")
+
+
+class Owners:
+    """Says who may write a key, and signs and checks entries."""
+
+    def __init__(self, context: Context, key: NodeKey) -> None:
+        self._context = context
+        self._key = key
+        self._prefix = f"@{bound_id(bytes.fromhex(key.public))}/"
+
+    def may_write(self, key: str) -> bool:
+        """Whether this node may write a key."""
+        off = self._context.rules.mode is Admission.OFF
+        return off or key.startswith(self._prefix) or _OWNED.match(key) is None
+
+    def sign(self, entry: Entry) -> Entry:
+        """The same entry, signed if its key belongs to this node."""
+        if entry.signature is not None or not entry.key.startswith(self._prefix):
+            return entry
+        signature = self._signature(entry)
+        if entry.expires_at is not None and not entry.deleted:
+            signature += self._signature(entry.ended())
+        return replace(entry, signature=signature)
+
+    def _signature(self, entry: Entry) -> str:
+        signed = self._key.sign(_text(entry))
+        return b64encode(bytes.fromhex(self._key.public) + signed).decode()
+
+    def is_forged(self, entry: Entry, held: Entry | None) -> bool:
+        """Whether a peer's entry would replace ours, but its owner did not write it."""
+        required = self._context.rules.mode is Admission.REQUIRE
+        return required and is_forged(entry, held, self._context.now.wall)
+
+
+def owner_of(key: str) -> str | None:
+    """Return the prefix of a key that belongs to a node; None for any other key."""
+    owned = _OWNED.match(key)
+    return owned[0] if owned else None
+
+
+def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
+    """Whether an entry would replace the held one, but its owner did not write it."""
+    owned = _OWNED.match(entry.key)
+    if owned is None or not entry.supersedes(held):
+        return False
+    signature = entry.signature or ""
+    if entry.expires_at is not None and not entry.deleted:
+        # Without the second signature nobody could publish its tombstone.
+        return not (
+            _is_signed_by(owned[1], entry, signature[:SIGNATURE])
+            and _is_signed_by(owned[1], entry.ended(), signature[SIGNATURE:])
+        )
+    # Only a tombstone that was signed in advance can come too early. The version of a real
+    # delete is never below its timestamp, nor just one above that of the value.
+    in_advance = entry.timestamp > entry.version or (held is not None and entry == held.ended())
+    early = entry.deleted and in_advance and entry.timestamp > wall + _EARLY
+    return early or not _is_signed_by(owned[1], entry, signature)
+
+
+def forgery(key: str) -> WriteRefused:
+    """Return the refusal of an imported entry for which `is_forged` holds."""
+    return WriteRefused("owner", f"{key!r} lacks the signature of its owner", key)
+
+
+def _text(entry: Entry) -> bytes:
+    """The bytes to sign: the digest, and the time before which a tombstone does not count."""
+    return _LABEL + entry.digest + entry.timestamp.to_bytes(8)
+
+
+def _is_signed_by(node_id: str, entry: Entry, signature: str) -> bool:
+    try:
+        proof = b64decode(signature, validate=True)
+    except ValueError:
+        return False
+    public = proof[:_PUBLIC]
+    return bound_id(public) == node_id and is_signed(_text(entry), proof[_PUBLIC:], public.hex())

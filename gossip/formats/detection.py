@@ -1,0 +1,118 @@
+"""Tells the format of a file from its beginning. Where two formats fit, it refuses to guess."""
+
+import re
+from contextlib import suppress
+from enum import StrEnum
+from itertools import islice
+from typing import Any, Final
+
+from gossip.core.wire.exported import FIELDS
+from gossip.formats.export import FORMAT
+from gossip.formats.json_scanner import ArchiveFault, Scanner, refuse
+
+ENTRY_FIELDS: Final = frozenset(FIELDS)
+_MOST_NAMES: Final = 12
+"""Members of the first object that are read: only a plain object has more."""
+
+_is_base64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?").fullmatch
+
+
+class Format(StrEnum):
+    """What a file may be, by its name in `--format`."""
+
+    EXPORT = "export"
+    LIST = "list"
+    OBJECT = "object"
+    DATA = "data"
+    STATE = "state"
+    CONSUL = "consul"
+
+
+class _Unread(dict[str, Any]):
+    """Stands for a value that is too long or too broken to be read as a whole."""
+
+
+def recognize(scanner: Scanner) -> Format:
+    """Return the format of what follows, without moving the scanner. Raises `ArchiveFault`."""
+    opening = scanner.peek()
+    if opening not in {"[", "{"}:
+        first = scanner.value()
+        refuse(first.line, f"expecting a JSON object or array, not {first.text[:20]!r}")
+    return _of_array(scanner) if opening == "[" else _of_object(scanner)
+
+
+def _of_array(scanner: Scanner) -> Format:
+    first = None
+    # If the first element is malformed, the reader of any format names the fault.
+    with suppress(ArchiveFault, StopIteration):
+        first = next(scanner.preview().values()).data
+    if not isinstance(first, dict):
+        return Format.LIST
+    if first.get("format") == FORMAT:
+        return Format.EXPORT
+    if first.keys() & {"flags", "Flags"}:
+        return Format.CONSUL
+    return _list_unless_base64(first)
+
+
+def _list_unless_base64(first: dict[str, Any]) -> Format:
+    value = first.get("value")
+    # Consul's interface gives a folder the value null.
+    if value is None and str(first.get("key")).endswith("/"):
+        value = ""
+    if "version" not in first and isinstance(value, str) and _is_base64(value):
+        raise ArchiveFault(
+            "its values may be texts or Base64: say which with --format list or --format consul"
+        )
+    return Format.LIST
+
+
+def _of_object(scanner: Scanner) -> Format:
+    first, alone = _first_object(scanner.preview())
+    names = first.keys()
+    if first.get("format") == FORMAT:
+        return Format.EXPORT
+    if names >= {"key", "flags", "value"} and not alone:
+        return Format.CONSUL
+    if "key" in names and (not alone or (names <= ENTRY_FIELDS and "version" in names)):
+        return _list_unless_base64(first)
+    if {"key", "value"} <= names <= ENTRY_FIELDS | {"flags"}:
+        raise ArchiveFault(
+            "it may be one entry or several keys: say which with --format list, consul or object"
+        )
+    if _is_of_etcd(first):
+        raise ArchiveFault("it looks like the output of etcdctl, which is no known format")
+    return _of_answer(first) or Format.OBJECT
+
+
+def _is_of_etcd(first: dict[str, Any]) -> bool:
+    header = first.get("header")
+    # An empty listing has no `kvs`.
+    has_header = isinstance(header, dict) and header.keys() >= {"cluster_id", "member_id"}
+    return has_header or first.keys() >= {"header", "kvs"}
+
+
+def _of_answer(first: dict[str, Any]) -> Format | None:
+    """Return the format if this is an answer of a node."""
+    success = first.get("success")
+    if success is False and "message" in first:
+        raise ArchiveFault(f"it is a saved error of a node: {str(first['message'])[:200]!r}")
+    for name, found in (("data", Format.DATA), ("state", Format.STATE)):
+        # If a tool has sorted the names, `success` follows the entries, and may be out of sight.
+        answers = success is True or isinstance(first.get(name), _Unread)
+        if answers and first.keys() - {"success"} == {name}:
+            return found
+    if first.keys() >= {"nodeId", "dataCount", "data"}:
+        return Format.STATE
+    return None
+
+
+def _first_object(preview: Scanner) -> tuple[dict[str, Any], bool]:
+    """Return the first members of an object, and whether nothing is seen to follow it."""
+    members: dict[str, Any] = {}
+    with suppress(ArchiveFault):
+        for name in islice(preview.names(), _MOST_NAMES):
+            members[name] = _Unread()
+            members[name] = preview.value().data
+        return members, len(members) == _MOST_NAMES or preview.peek() != "{"
+    return members, True

@@ -1,0 +1,199 @@
+"""Builds the engine: the only module that knows the core, the store and the transport at once."""
+
+import os
+import threading
+from collections.abc import Iterator
+from random import SystemRandom
+from time import monotonic
+from typing import Final
+
+from django.db import Error as DatabaseFailure
+from django.db import connections
+
+from gossip.admin.auth import make_first_user
+from gossip.conf import NodeSettings
+from gossip.conf.secret import FILE_NAME as SECRET_FILE
+from gossip.core.config import Config
+from gossip.core.errors import ConfigurationError
+from gossip.core.members.record import PeerRecord
+from gossip.core.node import Node
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.sync_status import SyncStatus
+from gossip.runtime.engine import Engine, EngineComponents
+from gossip.runtime.history import Record
+from gossip.runtime.ports import Committed, Failed
+from gossip.stores.admission_files import AdmissionFiles, startup_warnings
+from gossip.stores.errors import database_error
+from gossip.stores.files import keep_private
+from gossip.stores.identity import KEY_FILE, resolve
+from gossip.stores.journal import DatabaseJournal
+from gossip.stores.loading import (
+    Epoch,
+    begin_epoch,
+    load_damaged,
+    load_history,
+    load_peers,
+    restore_entries,
+)
+from gossip.stores.location import (
+    ELSEWHERE_FILE,
+    SQLITE_FILE,
+    database_name,
+    keep_location,
+    unused_state,
+)
+from gossip.stores.migrating import prepare_database
+from gossip.stores.sqlite import files_of
+from gossip.transport.client import WebsocketDialer
+from gossip.transport.fetcher import HttpFetcher
+from gossip.transport.resolver import Resolver
+from gossip.transport.tls import PeerTls
+from gossip.utils.log import get_logger
+
+_log = get_logger()
+
+
+CONTEND_FOR: Final = 60.0
+"""Seconds that a worker waits at a takeover for a database that another worker has locked."""
+_RETRY: Final = 0.25
+
+
+class EngineBuilder:
+    """Builds the engine of these settings. Both steps block, and raise `ConfigurationError`."""
+
+    def __init__(self, settings: NodeSettings) -> None:
+        """Read the files that the settings name. Any process may do this."""
+        self._settings = settings
+        self._files = AdmissionFiles(settings)
+        self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
+
+    def build(self, last_epoch: int) -> tuple[Engine, "DatabaseState"]:
+        """Migrate the tables and assemble the engine. Only the winner of the election may."""
+        settings, files = self._settings, self._files
+        prepare_tables(settings)
+        identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
+        _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
+        # The files may have changed while this process stood by.
+        files.latest()
+        for concern in startup_warnings(settings, identity, files.rules):
+            _log.warning("admission", detail=concern)
+        config = settings.core(identity.node_id, identity.public_key, identity.key, files.rules)
+        database = DatabaseState(
+            config,
+            alias=settings.database_alias,
+            after_epoch=last_epoch,
+            patience=0.0 if settings.redis_url is None else CONTEND_FOR,
+        )
+        resolver = Resolver(allow=settings.dial_allow, deny=settings.dial_deny)
+        parts = EngineComponents(
+            config=config,
+            # Secure randomness, because the challenges for peers must be new and unpredictable.
+            node=Node(config, SystemRandom()),
+            stored_state=database,
+            journal=database.journal,
+            dialer=WebsocketDialer(resolver, self._tls),
+            fetcher=HttpFetcher(resolver, self._tls),
+            offline_dir=settings.offline,
+            rules=files if settings.cluster_keys_file or settings.members_file else None,
+            copies=settings.copies,
+        )
+        return Engine(parts), database
+
+
+def prepare_tables(settings: NodeSettings) -> None:
+    """Migrate the tables, and create the first user if the settings name one.
+
+    Raises `ConfigurationError`.
+    """
+    alias = settings.database_alias
+    _log.info("database", name=database_name(alias))
+    _keep_files_private(settings)
+    prepare_database(alias=alias)
+    keep_location(settings.data_dir, alias=alias)
+    if unused := unused_state(settings.data_dir, alias=alias):
+        _log.warning("state_unused", detail=unused)
+    if settings.superuser is not None:
+        try:
+            make_first_user(*settings.superuser)
+        except DatabaseFailure as error:
+            raise database_error(alias, error) from error
+
+
+def _keep_files_private(settings: NodeSettings) -> None:
+    """Narrow the rights that an earlier release, or the restore of a backup, left on our files."""
+    names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
+    keep_private(*(settings.data_dir / name for name in names))
+    if connections[settings.database_alias].vendor != "sqlite":
+        # Nobody opens the database from before the move to a server, which would do this.
+        keep_private(*files_of(settings.data_dir / SQLITE_FILE))
+
+
+class DatabaseState:
+    """The node's state in Django's database: a `gossip.runtime.engine.StoredState`, and the journal."""
+
+    def __init__(
+        self, config: Config, *, alias: str, after_epoch: int = 0, patience: float = 0.0
+    ) -> None:
+        """`after_epoch`: the latest epoch that others have seen; they ignore lower ones.
+
+        `patience`: seconds to wait for a database that another process has locked.
+        """
+        self._patience = patience
+        self._given_up = threading.Event()
+        self._alias = alias
+        self._after_epoch = after_epoch
+        self._node_id = config.node_id
+        self._life: Epoch | None = None
+
+    @property
+    def epoch(self) -> int:
+        """The epoch of this start, once `begin_epoch` has taken it."""
+        return self._begun.epoch
+
+    @property
+    def _begun(self) -> Epoch:
+        if self._life is None:
+            raise RuntimeError("no life has begun")
+        return self._life
+
+    def begin_epoch(self, wall: int) -> int:
+        """Take the node over, once no other process is in the middle of a transaction.
+
+        A process that was paused there keeps SQLite locked until it continues or is killed. We do
+        not kill it: its process id may belong to another process by now.
+        """
+        ends = monotonic() + self._patience
+        while self._life is None:
+            try:
+                self._life = begin_epoch(
+                    self._node_id, wall, after_epoch=self._after_epoch, alias=self._alias
+                )
+            except ConfigurationError as error:
+                if monotonic() >= ends or self._given_up.is_set():
+                    raise
+                _log.warning("take_over_waits", detail=str(error))
+                self._given_up.wait(_RETRY)
+        return self._life.incarnation
+
+    def give_up(self) -> None:
+        """Make no further try to take over; the one under way may still succeed."""
+        self._given_up.set()
+
+    def entries(self) -> Iterator[tuple[Entry, ...]]:
+        return restore_entries(alias=self._alias)
+
+    def sync_status(self) -> SyncStatus:
+        return self._begun.sync_status
+
+    def damaged(self) -> tuple[str, ...]:
+        return load_damaged(alias=self._alias)
+
+    def peers(self) -> tuple[PeerRecord, ...]:
+        return load_peers(alias=self._alias)
+
+    def history(self) -> tuple[Record, ...]:
+        return load_history(alias=self._alias)
+
+    def journal(self, committed: Committed, failed: Failed) -> DatabaseJournal:
+        """Return the journal of this start."""
+        return DatabaseJournal(committed, failed, epoch=self.epoch, alias=self._alias)

@@ -1,0 +1,164 @@
+"""A node within a host project: a Django project that has a purpose of its own.
+
+The project has `"gossip"` in `INSTALLED_APPS`. A dict `GOSSIP` in its settings may set variables
+of `docs/configuration.md`; the others come from the environment. The node's tables are in a
+separate database: a file in its data directory, or the one called `gossip` in `DATABASES`.
+"""
+
+import os
+import sys
+from collections.abc import Container, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from django.apps import apps
+from django.conf import settings
+from django.core import mail
+from django.core.exceptions import ImproperlyConfigured
+from django.core.signals import setting_changed
+from django.db import connections
+from django.db.models import Model
+from django.dispatch import receiver
+
+from gossip.conf import ALIAS, NodeSettings, load_given
+from gossip.conf.databases import sqlite_in
+from gossip.conf.variables import VARIABLES
+from gossip.core.errors import ConfigurationError
+from gossip.host import daphne_command, runserver_command
+
+_overridden: set[str] = set()
+"""The settings that a test has overridden."""
+
+
+def is_tested() -> bool:
+    """Whether Django's test runner or pytest-django runs this project.
+
+    Both runners collect mail and allow the host `testserver`; a site may well do one of these
+    itself. A test may override the hosts.
+    """
+    allowed = "testserver" in settings.ALLOWED_HOSTS or "ALLOWED_HOSTS" in _overridden
+    return allowed and hasattr(mail, "outbox")
+
+
+@receiver(setting_changed)
+def _note(*, setting: str, **_: Any) -> None:
+    _overridden.add(setting)
+
+
+T = TypeVar("T")
+
+OF_THE_PROJECT: Final = frozenset(
+    {
+        *("DATABASE_URL", "DJANGO_SECRET_KEY"),
+        *("DJANGO_SUPERUSER_USERNAME", "DJANGO_SUPERUSER_PASSWORD", "DJANGO_SUPERUSER_EMAIL"),
+    }
+)
+"""Variables that only a standalone node reads; in a host project they mean something else."""
+PORT: Final = "8000"
+"""The default port of the servers for Django projects."""
+
+
+def configure(settings: Any) -> None:
+    """Add what the node needs to the settings of a host project; skip those of a standalone node.
+
+    Raises `ImproperlyConfigured`.
+    """
+    if isinstance(getattr(settings, "GOSSIP", None), NodeSettings):
+        return
+    settings.GOSSIP = node = _node_settings(settings)
+    settings.DATABASES.setdefault("default", {})
+    settings.DATABASES.setdefault(ALIAS, sqlite_in(node.data_dir))
+    # Django may have read `DATABASES` already.
+    connections.configure_settings(settings.DATABASES)
+    # First, because another router may send all reads to a replica.
+    settings.DATABASE_ROUTERS = [
+        "gossip.host.django_project.OwnDatabase",
+        *settings.DATABASE_ROUTERS,
+    ]
+    setting_changed.connect(_follow)
+
+
+def register() -> None:
+    """Register with the project's admin, once its apps are loaded."""
+    if apps.is_installed("django.contrib.admin"):
+        # Imported here, because a standalone node loads its admin at the first request for it.
+        from gossip.admin import tables
+
+        tables.register()
+
+
+class OwnDatabase:
+    """The database router that keeps the node's tables, and only these, in its database."""
+
+    def db_for_read(self, model: type[Model], **_hints: Any) -> str | None:
+        return ALIAS if model._meta.app_label == "gossip" else None  # noqa: SLF001  (documented)
+
+    db_for_write = db_for_read
+
+    def allow_migrate(self, db: str, app_label: str, **hints: Any) -> bool | None:
+        if "model_name" in hints and "model" not in hints and db == ALIAS:
+            # `makemigrations` asks; it would open a file that exists only after a node ran.
+            return False
+        if app_label == "gossip":
+            return db == ALIAS
+        return False if db == ALIAS else None
+
+
+def _follow(*, setting: str, value: Any, **_: Any) -> None:
+    """Apply the setting `GOSSIP` when a test overrides it."""
+    from django.conf import settings
+
+    if setting == "GOSSIP" and isinstance(value, Mapping):
+        settings.GOSSIP = _node_settings(settings)
+
+
+def _node_settings(settings: Any) -> NodeSettings:
+    given = getattr(settings, "GOSSIP", {})
+    if not isinstance(given, Mapping):
+        raise ImproperlyConfigured("GOSSIP must be a dict of variables: see docs/configuration.md")
+    if unfit := OF_THE_PROJECT & given.keys():
+        raise ImproperlyConfigured(f"GOSSIP: {min(unfit)} is for a node of its own")
+    environ = _without(os.environ, OF_THE_PROJECT)
+    # The command that runs knows its address better than the settings do.
+    address = _address()
+    environ |= address
+    given = _without(given, address)
+    ignored = tuple(_foreign(_without(environ, given)))
+    environ = {"PORT": PORT} | _without(environ, ignored)
+    try:
+        node = load_given(given, environ, Path(getattr(settings, "BASE_DIR", "")).absolute())
+    except ConfigurationError as error:
+        raise ImproperlyConfigured(f"GOSSIP: {error}") from None
+    # Other servers listen behind a proxy, which forwards requests from everybody.
+    ours = runserver_command.is_running(sys.argv) or "rungossip" in sys.argv[1:2]
+    astray = tuple(
+        f"{variable.name} is a setting of its own: it belongs into the dict GOSSIP"
+        for variable in VARIABLES
+        if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
+    )
+    warnings = (*node.warnings, *astray)
+    return replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
+
+
+def _foreign(environ: Mapping[str, str]) -> Iterator[str]:
+    """Yield the everyday names whose values a node cannot use: the project means something else."""
+    for variable in VARIABLES:
+        if variable.name in environ and not variable.name.startswith("GOSSIP_"):
+            try:
+                variable.read(environ, int(PORT))
+            except ConfigurationError:
+                yield variable.name
+
+
+def _without(variables: Mapping[str, T], names: Container[str]) -> dict[str, T]:
+    return {name: value for name, value in variables.items() if name not in names}
+
+
+def _address() -> Mapping[str, str]:
+    """Return `PORT` and `HOST` if the running command sets them."""
+    if daphne_command.is_running():
+        return daphne_command.address(sys.argv[1:]) or {}
+    if runserver_command.is_running(sys.argv):
+        return runserver_command.address(sys.argv)
+    return {}

@@ -1,0 +1,160 @@
+"""`gossip.embed`: a node in the processes that serve a Django project, which stays as it is.
+
+The site keeps its server. Its requests, its WebSockets and its lifespan reach it unchanged. The
+node starts before the site's start-up and stops after its shutdown, so that both can use it.
+"""
+
+import asyncio
+import signal
+import sys
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Final
+
+from django.apps import apps
+from django.conf import settings
+
+from gossip.core.errors import GossipError
+from gossip.host import daphne_command, process, runserver_command
+from gossip.host.application import log_warnings
+from gossip.host.django_project import is_tested
+from gossip.host.runner import Runner
+from gossip.host.workers.election import Role
+from gossip.routing import websocket_application
+from gossip.runtime import registry
+from gossip.runtime.tasks import cancel
+from gossip.utils.asgi import Application, Message, Receive, Scope, Send
+from gossip.utils.log import get_logger
+from gossip.utils.streams import IN_REQUEST, STREAMS
+
+START_WITHIN: Final = 20.0
+"""Seconds that the site waits for its node, whose database may hang. gunicorn allows 30."""
+
+_log = get_logger()
+
+
+def embed(site: Application) -> Application:
+    """Return the site's application, extended by the node and the links of its peers."""
+    guest = EmbeddedApplication(site)
+    developing = runserver_command.is_running(sys.argv) and apps.is_installed("daphne")
+    if not (developing or is_tested()):
+        # `runserver` has shown them with its system checks.
+        log_warnings()
+    if developing or daphne_command.is_running():
+        daphne_command.with_reactor(guest.run_until)
+    return guest
+
+
+class EmbeddedApplication:
+    """The ASGI application of a site with a node."""
+
+    def __init__(self, site: Application) -> None:
+        self._site = site
+        self._websocket = websocket_application(site)
+        self._starting: asyncio.Event | None = None
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Serve one connection, or the lifespan."""
+        if self._starting is not None:
+            # Daphne listens before the node has started.
+            await self._starting.wait()
+        if scope["type"] == "websocket":
+            await self._websocket(scope, receive, send)
+        elif scope["type"] == "lifespan" and not is_tested():
+            await self._lifespan(scope, receive, send)
+        else:
+            IN_REQUEST.set(scope["type"] == "http")
+            await self._site(scope, receive, send)
+
+    async def run_until(self, ending: asyncio.Event) -> None:
+        """Run the node under Daphne, which has no lifespan."""
+        async with self._node(ending):
+            await ending.wait()
+
+    async def _lifespan(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Run the node around the lifespan of the site; answer for a site that has none."""
+        startup, phase = await receive(), "new"
+
+        async def receiving() -> Message:
+            nonlocal phase
+            message = startup if phase == "new" else await receive()
+            phase = message["type"]
+            return message
+
+        async def sending(message: Message) -> None:
+            nonlocal phase
+            if message["type"] == "lifespan.startup.complete":
+                phase = "serving"
+            else:
+                # The server may end the process as soon as it has this message.
+                await held.aclose()
+                phase = "over"
+            await send(message)
+
+        async with AsyncExitStack() as held:
+            await held.enter_async_context(self._node())
+            try:
+                await self._site(scope, receiving, sending)
+            except Exception:
+                # By ASGI, an exception during the start-up says that there is no lifespan.
+                if phase not in {"new", "lifespan.startup"}:
+                    raise
+                if phase != "new":
+                    # The site does know lifespan, and its server will not see this error.
+                    _log.exception("site_startup_failed")
+            if phase in {"new", "lifespan.startup"}:
+                await sending({"type": "lifespan.startup.complete"})
+            if phase == "serving":
+                await receiving()
+            if phase != "over":
+                await sending({"type": "lifespan.shutdown.complete"})
+
+    @asynccontextmanager
+    async def _node(self, ending: asyncio.Event | None = None) -> AsyncIterator[None]:
+        """Run the node during this block. `ending` breaks its start off, which may take long."""
+        runner = Runner(settings.GOSSIP, Role.GUEST)
+        self._starting = starting = asyncio.Event()
+        running = asyncio.create_task(runner.run())
+        waits = [asyncio.create_task(each.wait()) for each in (runner.started, ending) if each]
+        overhearing = asyncio.create_task(_overhear_once_tagged(runner))
+        try:
+            await asyncio.wait(waits, timeout=START_WITHIN, return_when=asyncio.FIRST_COMPLETED)
+            self._starting = None
+            starting.set()
+            if settings.GOSSIP.drain_time:
+                _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
+            elif ending is None:
+                # Daphne cancels its requests; others wait for them. A site that serves no events
+                # keeps the very handlers of its server.
+                STREAMS.before_first = lambda: process.chain_stop_handler(STREAMS.end)
+            yield
+        finally:
+            # Daphne has one process, which nothing recycles.
+            if ending is None and not registry.draining():
+                runner.recycle()
+            else:
+                runner.stop()
+            await cancel(overhearing, *waits)
+            try:
+                await running
+            except GossipError as error:
+                _log.error("node_failed", detail=str(error))
+
+
+async def _overhear_once_tagged(runner: Runner) -> None:
+    """Tell a stop from recycling. A site without tags keeps the very handlers of its server."""
+    await runner.tagged.wait()
+    process.chain_stop_handler(runner.note_stop_signal)
+
+
+def _drain_before_the_server_stops(seconds: float) -> None:
+    """Hold a stop signal back while `/readyz` says 503, because the operator asked for that."""
+    draining: list[asyncio.Task[None]] = []
+
+    async def drain(number: signal.Signals) -> None:
+        await registry.drain(seconds)
+        STREAMS.end()
+        restore()
+        process.forward_signal(number)
+
+    restore = process.on_stop(lambda number: draining.append(asyncio.create_task(drain(number))))

@@ -1,0 +1,125 @@
+"""Decides which process runs the engine. Without Redis, the lock of the data directory does.
+
+The winner answers the others on a socket in that directory. When it ends, the kernel frees the
+lock, and the next process that asks for it wins.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from enum import Enum, auto
+from typing import Final, Protocol
+
+from gossip.conf import NodeSettings
+from gossip.host.workers import snapshot_cache
+from gossip.rpc.server import RpcServer, serve_locally
+from gossip.runtime.engine import Engine
+from gossip.stores.files import prepare_directory
+from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock, LockHolder
+
+POLL_INTERVAL: Final = 0.25
+"""Seconds between two tries of a process that has lost."""
+
+
+class Role(Enum):
+    """What kind of process this is. Its entry point knows."""
+
+    SERVER = auto()
+    """It is the only process on its port."""
+    SIBLING = auto()
+    """Its server may run more processes on the same port."""
+    GUEST = auto()
+    """A sibling that belongs to a host site, which must not notice the node."""
+    WORKER = auto()
+    """It has no port."""
+
+
+class Election(Protocol):
+    """The candidacy of one process."""
+
+    @property
+    def last_epoch(self) -> int:
+        """The latest epoch that other processes have seen; they ignore lower ones."""
+
+    @property
+    def has_successor(self) -> bool:
+        """Whether another process will go on with the node as soon as this one ends."""
+
+    async def campaign(self) -> bool:
+        """Try to win. Raises `ConfigurationError` if the winner is of another node."""
+
+    async def wait_won(self) -> None:
+        """Try again until this process wins."""
+
+    def lead(self, engine: Engine, epoch: int) -> AbstractAsyncContextManager[None]:
+        """Answer the other processes during this block. The engine is loaded, and has not begun."""
+
+
+def election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextManager[Election]:
+    """Return the election of these settings. The end of the block frees what was won."""
+    if settings.redis_url is None:
+        return _by_lock(settings, role)
+    # Imports Redis and the channel layer, which other nodes do not need.
+    from gossip.host.workers.lease_election import by_lease
+
+    return by_lease(settings, settings.redis_url)
+
+
+@asynccontextmanager
+async def _by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]:
+    prepare_directory(settings.data_dir)
+    lock = EngineLock(settings.data_dir)
+    try:
+        yield _LockElection(settings, role, lock)
+    finally:
+        lock.release()
+
+
+class _LockElection:
+    last_epoch = 0
+    has_successor = False
+    """The lock does not tell who waits, and mostly the whole server stops."""
+
+    def __init__(self, settings: NodeSettings, role: Role, lock: EngineLock) -> None:
+        self._settings = settings
+        self._role = role
+        self._lock = lock
+
+    async def campaign(self) -> bool:
+        taken = self._try()
+        if taken is not None and taken.holder is not None and not self._is_ours(taken.holder):
+            raise taken
+        return taken is None
+
+    async def wait_won(self) -> None:
+        while self._try() is not None:  # noqa: ASYNC110  # a blocking `flock` cannot be cancelled
+            await asyncio.sleep(POLL_INTERVAL)
+
+    def _try(self) -> DirectoryTaken | None:
+        port = NO_PORT if self._role is Role.WORKER else self._settings.port
+        try:
+            self._lock.acquire(port, url=self._settings.public_url)
+        except DirectoryTaken as taken:
+            return taken
+        return None
+
+    def _is_ours(self, holder: LockHolder) -> bool:
+        """Whether the winner is a process of our node, and we are no accidental second node."""
+        if holder.shared:
+            # The node has workers with Redis, and `GOSSIP_REDIS_URL` is missing here.
+            return False
+        if self._role is Role.WORKER or holder.port == NO_PORT:
+            return True
+        if holder.port == self._settings.port:
+            return self._role is not Role.SERVER
+        # The default URL has the port in it.
+        return holder.url == self._settings.public_url
+
+    @asynccontextmanager
+    async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002
+        server, settings = RpcServer(engine.hub, engine.port, shared=engine), self._settings
+        async with (
+            serve_locally(server, settings.data_dir),
+            snapshot_cache.publish_snapshots(settings, engine),
+        ):
+            yield

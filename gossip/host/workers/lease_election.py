@@ -1,0 +1,253 @@
+"""The election among the workers of a node with Redis: by a lease, which says where the winner is.
+
+The workers may be on several machines. The epoch in the database has the last word (`lease_guard`).
+"""
+
+import asyncio
+import os
+import secrets
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from datetime import UTC, datetime
+from functools import partial
+from typing import Final
+
+import msgspec
+from channels_redis.pubsub import RedisPubSubChannelLayer
+from django.db import Error as DatabaseFailure
+from django.db import connections
+from redis.asyncio import Redis
+
+from gossip.conf import NodeSettings
+from gossip.host.workers import announcements, snapshot_cache
+from gossip.host.workers.addresses import worker_hosts
+from gossip.host.workers.election import POLL_INTERVAL, Election
+from gossip.host.workers.lease import Lease
+from gossip.host.workers.lease_guard import LeaseGuard
+from gossip.host.workers.redis_backends import open_layer
+from gossip.host.workers.redis_client import RedisUnavailable, open_redis
+from gossip.rpc.server import Address, RpcServer, serve_locally
+from gossip.runtime.engine import Engine
+from gossip.runtime.instruments import LayerCounts, Vitals
+from gossip.runtime.tasks import cancel, in_thread
+from gossip.runtime.timers import instant
+from gossip.stores.files import prepare_directory
+from gossip.stores.identity import resolve
+from gossip.stores.lock import EngineLock
+from gossip.stores.rows import stored_epoch
+from gossip.utils.log import Outage, get_logger
+
+STANDBY_TIMEOUT_TERMS: Final = 2
+"""Terms of the lease without a sign of a standby after which it counts as lost."""
+
+_log = get_logger()
+
+
+class StandbyMonitor:
+    """The standby as the active worker sees it. `stood_by`: until now this worker was it."""
+
+    def __init__(
+        self,
+        lease: Lease,
+        *,
+        stood_by: bool = False,
+        wall: Callable[[], int] = lambda: instant().wall,
+    ) -> None:
+        self._lease = lease
+        self._wall = wall
+        self._since: int | None = None
+        self._seen = wall() if stood_by else None
+
+    @property
+    def since(self) -> int | None:
+        """Wall time, in milliseconds, since which a standby is there."""
+        now = self._wall()
+        if self._lease.has_standby:
+            self._seen = now
+            if self._since is None:
+                self._since = now
+                _log.info("standby_found")
+        elif (
+            self._since
+            and now - (self._seen or 0) > STANDBY_TIMEOUT_TERMS * self._lease.term * 1000
+        ):
+            self._since = None
+            _log.warning("standby_lost")
+        return self._since
+
+    @property
+    def reasons(self) -> tuple[str, ...]:
+        """The problems, for people. A worker that never had a standby misses none."""
+        if self.since is not None or self._seen is None:
+            return ()
+        lost = datetime.fromtimestamp(self._seen / 1000, UTC)
+        return (f"standby: none since {lost:%Y-%m-%dT%H:%M:%SZ}, so nobody would take over",)
+
+
+ANSWER_WITHIN: Final = 0.3
+"""Seconds that a stop waits for Redis, which may hang: a stop has five in all."""
+
+
+@asynccontextmanager
+async def by_lease(settings: NodeSettings, url: str) -> AsyncIterator[Election]:
+    """Stand for election during this block."""
+    async with AsyncExitStack() as held:
+        prepare_directory(settings.data_dir)
+        # Workers share the directory, and keep out a node without Redis.
+        lock = EngineLock(settings.data_dir)
+        lock.acquire(settings.port, shared=True)
+        held.callback(lock.release)
+        identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
+        redis = await held.enter_async_context(open_redis(url))
+        layer = await held.enter_async_context(open_layer(settings))
+        election = LeaseElection(settings, redis, layer, identity.node_id)
+        held.push_async_callback(election.resign)
+        yield election
+
+
+class LeaseElection:
+    """Implements `Election`."""
+
+    def __init__(
+        self, settings: NodeSettings, redis: Redis, layer: RedisPubSubChannelLayer, node_id: str
+    ) -> None:
+        self._settings = settings
+        self._layer = layer
+        self._process = f"{socket.gethostname()}:{os.getpid()}"
+        self._lease = Lease(
+            redis,
+            settings.redis_prefix,
+            f"{self._process}:{secrets.token_hex(4)}",
+            node_id=node_id,
+            term=settings.lease_term / 1000,
+        )
+        self._outage = Outage("lease")
+        self._keeping: list[asyncio.Task[None]] = []
+        """Keeps the lease while the state is loaded."""
+
+    @property
+    def last_epoch(self) -> int:
+        return self._lease.last_epoch
+
+    @property
+    def has_successor(self) -> bool:
+        # Without a lease nobody can take over now; a later worker finds the members in the store.
+        return self._lease.held and self._lease.has_standby
+
+    async def campaign(self) -> bool:
+        if won := await self._is_ours(self._lease.acquire()):
+            self._won()
+        return won
+
+    async def wait_won(self) -> None:
+        changed = asyncio.Event()
+        listening = asyncio.create_task(announcements.listen(self._layer, changed.set))
+        try:
+            while not await self._is_ours(self._lease.try_acquire()):
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(POLL_INTERVAL):
+                        await changed.wait()
+                changed.clear()
+        finally:
+            await cancel(listening)
+        self._won()
+
+    def _won(self) -> None:
+        _log.info("lease_taken")
+        self._keeping.append(asyncio.create_task(self._keep()))
+
+    async def _keep(self) -> None:
+        while True:
+            await asyncio.sleep(POLL_INTERVAL)
+            await self._is_ours(self._lease.acquire())
+
+    async def _is_ours(self, asking: Awaitable[bool]) -> bool:
+        """Return whether the lease is ours; False if Redis does not answer."""
+        try:
+            ours = await asking
+        except RedisUnavailable as error:
+            self._outage.begin(error)
+            return False
+        self._outage.end()
+        return ours
+
+    @asynccontextmanager
+    async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:
+        """Answer on a port that the lease names, and on the socket of the data directory.
+
+        Processes of this machine find the socket while Redis is away, or without its URL.
+        """
+        settings = self._settings
+        _log.info("taking_over", epoch=epoch)
+        guard = LeaseGuard(
+            self._lease,
+            epoch,
+            outage=self._outage,
+            epoch_holds=lambda: _epoch_holds(epoch, settings.database_alias),
+            tell=self._tell,
+        )
+        secret = secrets.token_hex(32)
+        server = partial(
+            RpcServer,
+            engine.hub,
+            engine.port,
+            check=guard.check_call,
+            lease_left=lambda: self._lease.term - self._lease.age,
+            shared=engine,
+        )
+        remote, local = server(secret), server()
+        standby = StandbyMonitor(self._lease, stood_by=self._lease.stood_by)
+
+        def complete(vitals: Vitals) -> Vitals:
+            clients = remote.processes + local.processes
+            return msgspec.structs.replace(
+                vitals,
+                worker=self._process,
+                standby_since=standby.since,
+                web_processes=clients,
+                layer=dict.fromkeys(("web", "worker"), LayerCounts()),
+            )
+
+        listened, announced = await in_thread(lambda: worker_hosts(settings))
+        port = await remote.open(listened, settings.worker_port)
+        try:
+            guard.place = msgspec.msgpack.encode(Address(epoch, announced, port, secret))
+            engine.share(guard, lambda: standby.reasons, complete)
+            # From now on the guard renews the lease.
+            await cancel(*self._keeping)
+            async with (
+                serve_locally(local, settings.data_dir),
+                snapshot_cache.publish_snapshots(settings, engine, lambda: guard.late),
+            ):
+                yield
+        finally:
+            await remote.close()
+
+    async def resign(self) -> None:
+        """Release the lease, so that a standby gets it at once."""
+        await cancel(*self._keeping)
+        with suppress(RedisUnavailable, TimeoutError):
+            async with asyncio.timeout(ANSWER_WITHIN):
+                await self._lease.release()
+        await self._tell()
+
+    async def _tell(self) -> None:
+        await announcements.announce(self._layer)
+
+
+async def _epoch_holds(epoch: int, alias: str) -> bool:
+    """Return whether the database still has this epoch. Waits while it does not answer."""
+    while True:
+        try:
+            return await in_thread(lambda: _stored_epoch(alias)) == epoch
+        except DatabaseFailure as error:
+            _log.warning("epoch_unknown", detail=str(error))
+            await asyncio.sleep(POLL_INTERVAL)
+
+
+def _stored_epoch(alias: str) -> int | None:
+    try:
+        return stored_epoch(alias)
+    finally:
+        connections[alias].close()

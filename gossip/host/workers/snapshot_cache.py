@@ -1,0 +1,134 @@
+"""Carries the worker's view of the cluster through the cache `node` to the other processes.
+
+They ask the worker while it answers, and read the cache only while it does not. Both sides use the
+cache in a thread for which no request waits, so a Redis that hangs holds up nothing.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from time import monotonic, thread_time
+from typing import Final
+
+from django.core.cache import BaseCache
+
+from gossip.conf import NodeSettings
+from gossip.core.stats import Overview
+from gossip.host.workers.redis_backends import node_cache
+from gossip.rpc import snapshot
+from gossip.rpc.remote import RemoteNode
+from gossip.runtime import registry
+from gossip.runtime.engine import Engine
+from gossip.runtime.tasks import cancel, in_thread, report_failure
+from gossip.utils.log import Outage
+
+KEY: Final = "view"
+"""One key, so that a reader never gets the parts of two views."""
+LIFETIME: Final = 86_400
+"""Seconds after which the view of a node that is gone leaves the cache."""
+POLL_INTERVAL: Final = 1.0
+"""Seconds between two looks for a change; all changes between them cost one write."""
+REFRESH: Final = 10.0
+"""Seconds after which the view is written without a change: the cache may have lost it."""
+REST: Final = 100
+"""The pause after a view is this many times the processor time that it took, within `POLL_INTERVAL` and
+`REFRESH`: a large cluster costs a hundredth of the event loop."""
+
+
+@asynccontextmanager
+async def publish_snapshots(
+    settings: NodeSettings, engine: Engine, in_doubt: Callable[[], bool] = lambda: False
+) -> AsyncIterator[None]:
+    """Keep the view of this engine in the cache during the block.
+
+    `in_doubt` says whether another worker may have taken over, whose view must stay.
+    """
+    if settings.embedded and settings.redis_url is None:
+        # No other process could read it, and the caches of a site are not ours to fill.
+        yield
+        return
+    task = asyncio.create_task(_keep(_Cache(settings), engine, in_doubt), name="view")
+    task.add_done_callback(report_failure)
+    try:
+        yield
+    finally:
+        await cancel(task)
+
+
+async def _keep(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]) -> None:
+    written: object = None
+    due, pause = 0.0, POLL_INTERVAL
+    while True:
+        await asyncio.sleep(pause)
+        pause = POLL_INTERVAL
+        # The last view shows the node as it ran, not as it closed its links.
+        if registry.running() is not engine or "stopping" in engine.reasons or in_doubt():
+            continue
+        began, used = monotonic(), thread_time()
+        marks = _marks(await engine.port.overview())
+        if marks == written and began < due:
+            continue
+        plain = await snapshot.take(engine.port)
+        pause = min(max(POLL_INTERVAL, REST * (thread_time() - used)), REFRESH)
+        if await cache.write(plain):
+            written, due = marks, began + REFRESH
+
+
+def _marks(now: Overview) -> object:
+    """Return what a round or a change of a member alters.
+
+    A watch would tell as well, but makes the node record every write.
+    """
+    links = now.stats.links_opened, now.stats.links_closed
+    return now.stats.gossip_rounds, now.listed, now.active, now.suspected, links, now.reasons
+
+
+async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
+    """Give the node the view from the cache while no worker answers, until cancelled."""
+    cache = _Cache(settings)
+    while True:
+        if not node.client.connected and (found := await cache.read()) is not None:
+            node.remember(found)
+        await asyncio.sleep(POLL_INTERVAL)
+
+
+class _Cache:
+    """The cache, for one task. Logs failures as an outage, and raises none."""
+
+    def __init__(self, settings: NodeSettings) -> None:
+        self._settings = settings
+        self._backend: BaseCache | None = None
+        self._outage = Outage("view")
+        self._plain: object = None
+
+    async def write(self, plain: object) -> bool:
+        """Store a view, and return whether that worked."""
+        return await self._use(lambda backend: backend.set(KEY, plain, LIFETIME))
+
+    async def read(self) -> snapshot.ClusterSnapshot | None:
+        """Return the view; None if there is none, or no new one."""
+        found: list[snapshot.ClusterSnapshot] = []
+
+        def get(backend: BaseCache) -> None:
+            if (plain := backend.get(KEY)) is not None and plain != self._plain:
+                found.append(snapshot.parse(plain))
+                self._plain = plain
+
+        await self._use(get)
+        return found[0] if found else None
+
+    async def _use(self, call: Callable[[BaseCache], object]) -> bool:
+        def run() -> None:
+            # Kept, because each thread would get an instance and a connection of its own.
+            self._backend = self._backend or node_cache(self._settings)
+            call(self._backend)
+
+        try:
+            await in_thread(run)
+        except Exception as error:  # noqa: BLE001  # Django's caches have no common exception
+            # The connection may lead to a server that has become a replica.
+            self._backend = None
+            self._outage.begin(str(error)[:200])
+            return False
+        self._outage.end()
+        return True

@@ -1,0 +1,198 @@
+"""Reads and checks all of what an import was given: a file, standard input or a backup."""
+
+import sqlite3
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from io import BufferedReader
+from itertools import chain
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+from typing import BinaryIO, Final, NamedTuple
+
+from gossip.core.errors import GossipError
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.formats.detection import Format
+from gossip.formats.json_scanner import ArchiveFault
+from gossip.formats.reading import Reader
+from gossip.formats.spool import Spool
+from gossip.management.transfer.options import STDIO, Options
+from gossip.management.transfer.plan import ImportPlan, Progress, warn_of_changes
+from gossip.stores.files import sync, sync_path
+from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
+from gossip.stores.location import SQLITE_FILE
+from gossip.stores.sqlite import uri_to_read
+from gossip.utils.escaping import in_text
+from gossip.utils.texts import Undecodable, lines
+
+_MAGIC: Final = b"SQLite format 3\0"
+# The first release has no column for signatures, and a restore needs none. All rows are read,
+# whatever the prefix: the damage may be in a key, or in the index.
+_ROWS: Final = """
+    SELECT key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, NULL
+    FROM gossip_entry NOT INDEXED
+"""
+_MOVED_ASIDE: Final = """
+    SELECT DISTINCT key FROM gossip_damaged
+    WHERE NOT repaired AND key IS NOT NULL
+    AND NOT EXISTS (SELECT 1 FROM gossip_entry WHERE gossip_entry.key = gossip_damaged.key)
+"""
+
+
+class Damaged(NamedTuple):
+    """A key whose value the backup has lost."""
+
+    key: str | None
+    """None if the key itself is unreadable."""
+
+
+def database_of(path: Path) -> Path | None:
+    """Return the database if the path names a backup or its database. Raises `ArchiveFault`."""
+    if path.is_dir():
+        if not (path / SQLITE_FILE).exists():
+            raise ArchiveFault(f"it is a directory, but no backup: it has no {SQLITE_FILE}")
+        return path / SQLITE_FILE
+    # A pipe would lose what is read here.
+    if not path.is_file():
+        return None
+    with path.open("rb") as file:
+        return path if file.read(len(_MAGIC)) == _MAGIC else None
+
+
+def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
+    """Yield the entries and the damaged keys that begin with `prefix`. Raises `ArchiveFault`."""
+    try:
+        with closing(sqlite3.connect(uri_to_read(file), uri=True)) as database:
+            database.text_factory = lambda text: text.decode(errors="surrogateescape")
+            for found in chain(map(_checked, database.execute(_ROWS)), _moved_aside(database)):
+                if found.key is None or found.key.startswith(prefix):
+                    yield found
+    except sqlite3.Error as error:
+        raise ArchiveFault(f"its entries cannot be read ({error})") from error
+
+
+def _checked(row: Row) -> Entry | Damaged:
+    try:
+        return entry_from_row(row)
+    except RowDamaged:
+        return Damaged(key_of(row))
+
+
+def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
+    """Yield the keys that the node had found damaged, and still lacked at the backup."""
+    # Earlier releases have no such table.
+    if database.execute("SELECT 1 FROM sqlite_master WHERE name = 'gossip_damaged'").fetchone():
+        yield from (Damaged(str(key)) for [key] in database.execute(_MOVED_ASIDE))
+
+
+_NAMES: Final = {
+    Format.EXPORT: "an export",
+    Format.LIST: "a list of entries",
+    Format.OBJECT: "a JSON object",
+    Format.DATA: "an answer of /gossip/data",
+    Format.STATE: "an answer of /gossip/state",
+    Format.CONSUL: "an export of Consul",
+}
+_PART: Final = 1_000_000
+"""Characters of a long line that are read at once."""
+
+
+@contextmanager
+def plan_import(file: str, options: Options) -> Iterator[ImportPlan]:
+    """Yield the plan for a source without a fault. Raises `GossipError` and `OSError`."""
+    try:
+        with closing(Spool()) as spool:
+            yield _plan(file, options, spool)
+    except sqlite3.Error as error:
+        raise GossipError(
+            f"the temporary copy of {file} failed ({error}): TMPDIR needs room for twice its size"
+        ) from error
+
+
+def _plan(file: str, options: Options, spool: Spool) -> ImportPlan:
+    try:
+        if file != STDIO and (database := database_of(Path(file))):
+            plan = _of_backup(database, options, spool)
+        else:
+            with _reading(file) as source, closing(lines(source, _PART)) as parts:
+                plan = _of_text(parts, options, spool)
+    except (ArchiveFault, Undecodable) as fault:
+        raise GossipError(f"{file}: {fault}; nothing was imported") from fault
+    if options.prefix and not (spool or plan.left_out or plan.damaged_in_source.count):
+        raise GossipError(f"{file}: no key begins with {options.prefix!r}; nothing was imported")
+    return plan
+
+
+def _of_backup(database: Path, options: Options, spool: Spool) -> ImportPlan:
+    if options.format:
+        raise ArchiveFault("it is a backup, which has no --format")
+    plan = ImportPlan(spool, options, "a backup", merges=False)
+    for found in Progress("read").through(backup_entries(database, options.prefix)):
+        if isinstance(found, Damaged):
+            plan.damaged_in_source.add(found.key)
+        else:
+            plan.add(found, 0)
+    return plan
+
+
+def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPlan:
+    latest = int(time.time() * 1_000) + MOST_AHEAD
+    reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
+    merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
+    plan = ImportPlan(spool, options, _NAMES[reader.format], merges=merges)
+    for line, entry in Progress("read").through(reader):
+        plan.add(entry, line)
+    plan.left_out.update(reader.left_out)
+    warn_of_changes(reader.changed)
+    return plan
+
+
+@contextmanager
+def _reading(file: str) -> Iterator[BufferedReader]:
+    if file == STDIO:
+        yield sys.stdin.buffer  # type: ignore[misc]  # it is one
+    else:
+        with Path(file).open("rb") as source:
+            yield source
+
+
+@contextmanager
+def atomic_write(file: str) -> Iterator[BinaryIO]:
+    """Yield a new file, which replaces the old one once it is complete and on disk.
+
+    A link stays, and leads to the new file. A device or a pipe, such as `/dev/stdout`, stays too.
+    """
+    if file == STDIO:
+        yield sys.stdout.buffer
+        sys.stdout.buffer.flush()
+        return
+    path = Path(file)
+    if path.exists() and not path.is_file():
+        with path.open("wb") as target:
+            yield target
+        return
+    path = path.resolve()
+    with NamedTemporaryFile(dir=path.parent, prefix=f".{path.name}.", delete=False) as new:
+        try:
+            yield new  # type: ignore[misc]  # writes as a file does
+            new.flush()
+            sync(new.fileno())
+            Path(new.name).replace(path)
+        except BaseException:
+            Path(new.name).unlink(missing_ok=True)
+            raise
+    # A directory that we may write to but not list cannot be flushed.
+    with suppress(PermissionError):
+        sync_path(path.parent)
+
+
+def writer(target: BinaryIO) -> Callable[[bytes], object]:
+    """Return what writes lines of an export: exactly, or for a terminal with more escapes.
+
+    JSON allows some control characters in a string. Their escapes mean the same.
+    """
+    if not target.isatty():
+        return target.write
+    return lambda lines: target.write(in_text(lines.decode(errors="surrogateescape")).encode())

@@ -1,0 +1,100 @@
+"""Reads the entries of a node from its database, which other processes may do as well."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import Final, TypeVar
+
+from django.db import connections
+
+from gossip.core.errors import ConfigurationError
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.steps import STEP_BYTES
+from gossip.runtime.ports import STEP, Unavailable
+from gossip.stores.damage import gap
+from gossip.stores.loading import load_entries, load_entry
+
+T = TypeVar("T")
+
+READ_WITHIN: Final = 2.5
+"""Seconds for one answer of the database."""
+KEYS: Final = 32
+"""Keys in one step of `get_many`: few queries, and 2 MiB with the largest values."""
+
+
+class StoredEntries:
+    """Reads in one thread and on one connection, because a server allows few.
+
+    All calls raise `Unavailable` at a damaged row, and where the database may lack a key. They
+    always do without an `alias`: this process does not have the database of that node.
+    """
+
+    def __init__(self, alias: str | None) -> None:
+        self._alias = alias or ""
+        self._thread = ThreadPoolExecutor(1, "reads")
+        self._waiting = 0
+        self._closed = False
+
+    def close(self) -> None:
+        """Refuse the reads that wait and all later ones, and end the thread."""
+        self._closed = True
+        # Cancelling the waiting reads would cancel their requests, which then get no answer.
+        self._thread.shutdown(wait=False)
+
+    async def get_many(self, keys: list[str]) -> list[Entry | None]:
+        """See `NodePort.get_many`."""
+        return await self._answer(lambda: [self._get(key) for key in keys[:KEYS]])
+
+    async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
+        """See `NodePort.entries`."""
+        steps = load_entries(STEP, size=STEP_BYTES, prefix=prefix, after=after, alias=self._alias)
+        while (step := await self._answer(partial(self._step, steps, prefix, after))) is not None:
+            yield list(step)
+            after = step[-1].key
+
+    def _get(self, key: str) -> Entry | None:
+        if (entry := load_entry(key, alias=self._alias)) is not None:
+            return entry
+        self._refuse_gap(key=key)
+        # A worker may have closed the gap, with this very key, since the first read.
+        return load_entry(key, alias=self._alias)
+
+    def _step(
+        self, steps: Iterator[tuple[Entry, ...]], prefix: str, after: str
+    ) -> tuple[Entry, ...] | None:
+        # Before and after, because a worker may close a gap meanwhile, or move a row aside.
+        self._refuse_gap(prefix, after)
+        step = next(steps, None)
+        self._refuse_gap(prefix, after)
+        return step
+
+    def _refuse_gap(self, prefix: str = "", after: str = "", key: str | None = None) -> None:
+        if why := gap(prefix, after, key=key, alias=self._alias):
+            raise Unavailable(why)
+
+    async def _answer(self, read: Callable[[], T]) -> T:
+        self._check_open()
+        self._waiting += 1
+        try:
+            async with asyncio.timeout(READ_WITHIN):
+                loop = asyncio.get_running_loop()
+                return await loop.run_in_executor(self._thread, self._read, read)
+        except (ConfigurationError, TimeoutError) as error:
+            raise Unavailable(f"neither a worker nor the database answers: {error}") from error
+        finally:
+            self._waiting -= 1
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise Unavailable("this process is stopping")
+        if not self._alias:
+            raise Unavailable("the node does not answer, and its database is not this project's")
+
+    def _read(self, read: Callable[[], T]) -> T:
+        try:
+            self._check_open()
+            return read()
+        finally:
+            if self._waiting <= 1:
+                connections[self._alias].close()

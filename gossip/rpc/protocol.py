@@ -1,0 +1,252 @@
+"""Calls between the processes of a node: the methods of `NodePort`, by their names.
+
+The annotations of a method say how its arguments and its result travel. A process opens one
+connection for all its calls, which travel in groups, as do their answers. It opens one for each
+stream, so that a slow reader delays only itself, and one for each peer, which carries the peer's
+frames.
+"""
+
+import asyncio
+from collections import Counter, deque
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager, suppress
+from functools import cache
+from math import ceil
+from typing import (
+    Any,
+    Concatenate,
+    Final,
+    ParamSpec,
+    Protocol,
+    TypeAlias,
+    TypeVar,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
+
+import msgspec
+from websockets.asyncio.connection import Connection
+from websockets.exceptions import ConnectionClosed
+
+from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.runtime.backpressure import SendRefused
+from gossip.runtime.change_counters import Location
+from gossip.runtime.listeners import Gap, Message, Topics
+from gossip.runtime.ports import NodePort, Unavailable, Unsure
+from gossip.runtime.tasks import Tasks
+from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
+
+CALLS: Final = "/calls"
+STREAM: Final = "/stream"
+TAGS: Final = "/tags"
+"""See `gossip.rpc.tag_carrier`."""
+PEER: Final = "/peer"
+LOCAL_PEER: Final = "/peer/local"
+"""For a peer that runs on the same machine as the process that forwards it."""
+BY_TLS: Final = "/tls"
+"""Follows the path for a peer that came by TLS."""
+WORKER: Final = "worker"
+"""The word of `NodePort.stale` in a process that answers without the one that runs the node."""
+WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
+"""The methods that may have changed something if their answer is lost."""
+
+
+class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
+    """Changes for a watcher. The first batch has none: it says that the watch has begun."""
+
+    start: str
+    """See `Watch`, as for `resumed`."""
+    resumed: bool
+    changes: list[Change]
+
+
+class RemotePort(NodePort, Protocol):
+    """What other processes may call."""
+
+    async def counters(self) -> Location | None:
+        """See `gossip.runtime.change_counters.ChangeCounters.location`."""
+
+    def changes(self, interest: ChangeFilter, after: str | None) -> AsyncIterator[ChangeBatch]:
+        """`NodePort.watch` as a stream."""
+
+    def messages(self, topics: Topics) -> AsyncIterator[list[Message | Gap]]:
+        """`NodePort.listen` as a stream. The first list is empty: it says that it has begun."""
+
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Method: TypeAlias = Callable[Concatenate[RemotePort, P], Coroutine[Any, Any, T]]
+"""A coroutine method of `RemotePort`, such as `RemotePort.write`."""
+Stream: TypeAlias = Callable[Concatenate[RemotePort, P], AsyncIterator[T]]
+
+
+class RpcRequest(msgspec.Struct, frozen=True, array_like=True):
+    """A call; its number, chosen by the caller, returns with the answer."""
+
+    number: int
+    method: str
+    arguments: msgspec.Raw
+
+
+class RpcFault(msgspec.Struct, frozen=True, array_like=True):
+    """An error that a method raised."""
+
+    kind: str
+    text: str
+    attributes: dict[str, str | int]
+
+
+class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
+    """The result of the call with this number, or the next item of a stream; None ends it."""
+
+    number: int
+    result: msgspec.Raw
+    fault: RpcFault | None = None
+    stale: str | None = None
+    """`NodePort.stale` at the time of this answer, so that nobody needs a call for it."""
+    partial: bool = False
+    """`NodePort.partial`, in the answers of a listing."""
+
+
+_ERRORS: Final[dict[str, type[GossipError]]] = {
+    kind.__name__: kind
+    for kind in (
+        *(WriteRefused, WriteUnanswered, WriteUnconfirmed, SendRefused),
+        *(WatchRefused, WatchEnded, Unavailable, Unsure),
+    )
+}
+
+
+def _decoded(kind: type, value: Any) -> Any:
+    """Decode a type that MessagePack does not know."""
+    if kind is Counter or get_origin(kind) is Counter:
+        return Counter(value)
+    raise NotImplementedError(kind)
+
+
+encode: Final = msgspec.msgpack.Encoder().encode
+decode_request: Final = msgspec.msgpack.Decoder(RpcRequest).decode
+decode_requests: Final = msgspec.msgpack.Decoder(list[RpcRequest]).decode
+decode_response: Final = msgspec.msgpack.Decoder(RpcResponse).decode
+decode_responses: Final = msgspec.msgpack.Decoder(list[RpcResponse]).decode
+
+
+@cache
+def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpack.Decoder[Any]]:
+    """Return the decoders for the arguments and for the result, or an item of the stream."""
+    kinds = get_type_hints(getattr(RemotePort, method))
+    result = kinds.pop("return")
+    if get_origin(result) is AsyncIterator:
+        (item,) = get_args(result)
+        result = item | None
+    return (
+        msgspec.msgpack.Decoder(tuple[tuple(kinds.values())]),  # type: ignore[misc]
+        msgspec.msgpack.Decoder(result, dec_hook=_decoded),
+    )
+
+
+def call(number: int, method: Callable[..., object], arguments: tuple[object, ...]) -> RpcRequest:
+    """Return the message that calls a method of `RemotePort`."""
+    return RpcRequest(number, method.__name__, msgspec.Raw(encode(arguments)))
+
+
+def arguments_of(asked: RpcRequest) -> tuple[Any, ...]:
+    found: tuple[Any, ...] = _decoders(asked.method)[0].decode(asked.arguments)
+    return found
+
+
+def result_response(
+    number: int, result: Any, stale: str | None = None, partial: bool = False
+) -> RpcResponse:
+    """Return the answer that carries this result."""
+    return RpcResponse(number, msgspec.Raw(encode(result)), None, stale, partial)
+
+
+def error_response(number: int, error: GossipError, stale: str | None = None) -> RpcResponse:
+    """Return the answer that makes the calling process raise this error."""
+    fault = RpcFault(type(error).__name__, str(error), vars(error))
+    return RpcResponse(number, msgspec.Raw(encode(None)), fault, stale)
+
+
+def result_of(method: Callable[..., object], result: msgspec.Raw) -> Any:
+    """Return what this method returned, or the next item of its stream; None at its end."""
+    return _decoders(method.__name__)[1].decode(result)
+
+
+def to_exception(fault: RpcFault) -> GossipError:
+    """Return the error to raise here for one that was raised there."""
+    kind = _ERRORS.get(fault.kind, Unavailable)
+    error = kind.__new__(kind, fault.text)
+    vars(error).update(fault.attributes)
+    return error
+
+
+GROUP: Final = 64
+"""Maximum messages in a group."""
+GROUP_BYTES: Final = 4_194_304
+"""Bytes that end a group. With one more batch it is still far below what the server accepts."""
+
+
+class SendBuffer:
+    """Sends the messages of one turn of the event loop together, because a group costs hardly more
+    than one message. So the answers to writes of the same commit travel together.
+    """
+
+    def __init__(self, connection: Connection, tasks: Tasks) -> None:
+        self._connection = connection
+        self._tasks = tasks
+        self._waiting: deque[msgspec.Raw] = deque()
+
+    def put(self, message: RpcRequest | RpcResponse) -> None:
+        """Send a message soon. If the connection breaks, its reader notices.
+
+        Raises what `calls.encode` raises, such as `UnicodeEncodeError` for half a surrogate pair.
+        """
+        self._waiting.append(msgspec.Raw(encode(message)))
+        if len(self._waiting) == 1:
+            self._tasks.start(self._send())
+
+    async def _send(self) -> None:
+        with suppress(ConnectionClosed):
+            while self._waiting:
+                await self._connection.send(encode(self._take()))
+
+    def _take(self) -> list[msgspec.Raw]:
+        group: list[msgspec.Raw] = []
+        size = 0
+        while self._waiting and len(group) < GROUP and size < GROUP_BYTES:
+            group.append(self._waiting.popleft())
+            size += len(group[-1])
+        return group
+
+
+_TICK: Final = 0.05
+
+
+@asynccontextmanager
+async def lag_tolerant_timeout(seconds: float | None) -> AsyncIterator[None]:
+    """Like `asyncio.timeout`, but one turn of the loop counts for at most 50 ms.
+
+    An answer needs several turns until its caller has it. Under a burst of requests these take
+    seconds, although the other process answered at once.
+    """
+    if seconds is None:
+        yield
+        return
+    loop = asyncio.get_running_loop()
+    timer: asyncio.TimerHandle
+
+    def count(left: int) -> None:
+        nonlocal timer
+        if left > 0:
+            timer = loop.call_later(_TICK, count, left - 1)
+        else:
+            timeout.reschedule(loop.time())
+
+    async with asyncio.timeout(None) as timeout:
+        timer = loop.call_later(_TICK, count, ceil(seconds / _TICK) - 1)
+        try:
+            yield
+        finally:
+            timer.cancel()

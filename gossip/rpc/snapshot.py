@@ -1,0 +1,104 @@
+"""The worker's view of the cluster, as it stands in the cache.
+
+What a process reads there may be of another release, or of no node at all. It reaches pages and
+metrics, so `parse` admits only what they can show.
+"""
+
+from collections import Counter
+from typing import Any, Final, get_origin
+
+import msgspec
+
+from gossip import __version__
+from gossip.core.limits import Limits
+from gossip.core.members.member import Status
+from gossip.core.members.record import PeerRecord
+from gossip.core.stats import MemberView, Overview
+from gossip.core.wire.addresses import api_url, gossip_url
+from gossip.runtime.instruments import Distribution, Vitals
+from gossip.runtime.ports import NodePort
+from gossip.runtime.timers import instant
+
+GREATEST: Final = 2**63
+"""No counter gets there, and arithmetic with smaller numbers does not overflow a float."""
+LATEST: Final = 2**47
+"""Milliseconds: the year 6429. Python's dates end with 9999."""
+
+_LIMITS: Final = Limits()
+_STATUSES: Final = frozenset(map(str, Status))
+
+
+class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
+    """The results of three methods of `NodePort`, under their names, at one instant."""
+
+    release: str
+    at: int
+    """Milliseconds of the worker's wall time."""
+    overview: Overview
+    vitals: Vitals
+    members: list[MemberView]
+
+
+async def take(port: NodePort) -> dict[str, Any]:
+    """Return the present view as plain data, which shares nothing with the node."""
+    view = ClusterSnapshot(
+        release=__version__,
+        at=instant().wall,
+        overview=await port.overview(),
+        vitals=await port.vitals(),
+        members=await port.members(),
+    )
+    plain: dict[str, Any] = msgspec.to_builtins(view)
+    return plain
+
+
+def parse(plain: object) -> ClusterSnapshot:
+    """Return the view that `take` gave. Raises `ValueError`, and `RecursionError`."""
+    if not isinstance(plain, dict) or plain.get("release") != __version__:
+        raise ValueError("the view in the cache is not of this release")
+    view = msgspec.convert(plain, ClusterSnapshot, dec_hook=_counter)
+    if not (
+        len(view.members) <= _LIMITS.members
+        and _has_sound_numbers(plain)
+        and _has_sound_times(view)
+        and all(member.status in _STATUSES for member in view.members)
+        and all(map(_has_sound_urls, (view.overview.me, *(it.record for it in view.members))))
+        and all(map(_has_all_buckets, (view.vitals.loop_lag, view.vitals.commits)))
+    ):
+        raise ValueError("the view in the cache has impossible values")
+    return view
+
+
+def _counter(kind: type, value: object) -> Counter[str]:
+    if Counter not in {kind, get_origin(kind)}:
+        raise NotImplementedError(kind)
+    return Counter(msgspec.convert(value, dict[str, int]))
+
+
+def _has_sound_numbers(plain: object) -> bool:
+    if isinstance(plain, dict):
+        return all(map(_has_sound_numbers, plain.values()))
+    if isinstance(plain, list | tuple):
+        return all(map(_has_sound_numbers, plain))
+    return not isinstance(plain, int | float) or abs(plain) < GREATEST
+
+
+def _has_sound_times(view: ClusterSnapshot) -> bool:
+    now = view.overview
+    times = [view.at, now.started, now.last_updated, now.me.last_seen, now.stats.last_gossip_time]
+    times.append(view.vitals.standby_since)
+    for member in view.members:
+        times += member.silent_since, member.record.last_seen
+    return all(0 <= (time or 0) < LATEST for time in times)
+
+
+def _has_sound_urls(record: PeerRecord) -> bool:
+    """Pages link to them."""
+    gossip, api = record.gossip_endpoint, record.api_endpoint
+    return (not gossip or gossip_url(gossip, _LIMITS) is not None) and (
+        not api or api_url(api, _LIMITS) is not None
+    )
+
+
+def _has_all_buckets(durations: Distribution) -> bool:
+    return len(durations.counts) == len(durations.bounds) + 1

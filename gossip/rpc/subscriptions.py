@@ -1,0 +1,162 @@
+"""The watchers and listeners of a process that does not run the node.
+
+Each has a connection to the worker.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Hashable
+from contextlib import aclosing
+from typing import Generic, TypeVar
+from weakref import WeakValueDictionary
+
+import msgspec
+
+from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient
+from gossip.rpc.protocol import RemotePort, lag_tolerant_timeout
+from gossip.runtime import listeners
+from gossip.runtime.in_process import CATCH_UP_WITHIN
+from gossip.runtime.listeners import Gap, Listener, Message, Topics
+from gossip.runtime.ports import Unavailable
+from gossip.runtime.watch import (
+    Change,
+    ChangeFilter,
+    Filter,
+    Subscription,
+    T,
+    Watch,
+    WatchEnded,
+    WatchRefused,
+)
+from gossip.runtime.watchers import OF_CHANGES, ReaderKind, WatchCounts, Watchers
+
+B = TypeVar("B")
+
+
+class _Subscriptions(Generic[T]):
+    """Carries items from the worker into this process. `identity` is equal for copies of one."""
+
+    def __init__(self, kind: ReaderKind, identity: Callable[[T], Hashable]) -> None:
+        self._identity = identity
+        self._watchers: Watchers[T] = Watchers(self._leave, kind=kind)
+        self._following: dict[Subscription[T], asyncio.Task[None]] = {}
+        self._beginning = 0
+        self._waiting: WeakValueDictionary[Hashable, T] = WeakValueDictionary()
+        """The items that some reader still holds."""
+
+    @property
+    def counts(self) -> WatchCounts:
+        return self._watchers.counts
+
+    def close(self) -> None:
+        """End all, or their readers would wait for ever, and some servers for those."""
+        for watch in self._watchers:
+            watch.end(WatchEnded("stopping", "this process is stopping"))
+            self._leave(watch)
+
+    def end_silent(self) -> None:
+        """End those of clients, which can go to another node. Ours wait for the worker."""
+        for watch in self._watchers:
+            if not watch.interest.internal:
+                watch.end(WatchEnded("lost", "the worker does not answer"))
+                self._leave(watch)
+
+    async def _begin(self, interest: Filter, batches: AsyncGenerator[B, None]) -> B:
+        """Return the first batch, with which the worker says that the subscription has begun."""
+        self._watchers.admit(interest, self._beginning)
+        self._beginning += 1
+        try:
+            async with lag_tolerant_timeout(RESPONSE_TIMEOUT + CATCH_UP_WITHIN):
+                return await anext(batches)
+        except TimeoutError:
+            raise Unavailable("the worker does not answer") from None
+        except WatchRefused as refusal:
+            self._watchers.count_refusal(interest, refusal)
+            raise
+        finally:
+            self._beginning -= 1
+
+    def _add(
+        self,
+        watch: Subscription[T],
+        batches: AsyncGenerator[B, None],
+        items: Callable[[B], list[T]],
+    ) -> None:
+        self._watchers.add(watch)
+        self._following[watch] = asyncio.create_task(self._follow(watch, batches, items))
+
+    async def _follow(
+        self,
+        watch: Subscription[T],
+        batches: AsyncGenerator[B, None],
+        items: Callable[[B], list[T]],
+    ) -> None:
+        try:
+            async with aclosing(batches):
+                async for batch in batches:
+                    if not all(watch.put(self._shared(item)) for item in items(batch)):
+                        self._watchers.drop(watch)
+                        return
+                    # The next batch may be hours away, and this one has copies of its own.
+                    items(batch).clear()
+        except WatchEnded as ended:
+            watch.end(ended)
+        except Unavailable as error:
+            watch.end(WatchEnded("lost", f"what happened may be lost: {error}"))
+        finally:
+            self._leave(watch)
+
+    def _shared(self, item: T) -> T:
+        """Return the one copy of this item for all readers: each connection brings its own."""
+        identity = self._identity(item)
+        shared = self._waiting.get(identity)
+        if shared is None:
+            shared = self._waiting[identity] = item
+            self._watchers.count_change(item)
+        return shared
+
+    def _leave(self, watch: Subscription[T]) -> None:
+        if self._watchers.remove(watch):
+            self._following.pop(watch).cancel()
+
+
+class RemoteWatches(_Subscriptions[Change]):
+    """Begins watches at the worker."""
+
+    def __init__(self, client: RpcClient) -> None:
+        super().__init__(OF_CHANGES, lambda change: change.id)
+        self._client = client
+
+    async def watch(
+        self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
+    ) -> Watch:
+        """See `NodePort.watch`. The node keeps the latest changes, so any process can resume."""
+        batches = self._client.stream(None, RemotePort.changes, interest, after)
+        begun = await self._begin(interest, batches)
+        missed: list[Change] | None = [] if begun.resumed else None
+        watch = Watch(interest, begun.start, self._leave, reader=reader, missed=missed)
+        self._add(watch, batches, lambda batch: batch.changes)
+        return watch
+
+
+class RemoteListeners(_Subscriptions[Message | Gap]):
+    """Listens at the worker. A message for one has no id, so equal ones share a copy too."""
+
+    def __init__(self, client: RpcClient) -> None:
+        super().__init__(listeners.LISTENERS, msgspec.structs.astuple)
+        self._client = client
+
+    async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
+        """See `NodePort.listen`."""
+        batches = self._client.stream(None, RemotePort.messages, topics)
+        await self._begin(topics, batches)
+        listener = listeners.MessageSubscription(
+            topics, self._leave, reader=reader, bound=listeners.QUEUED
+        )
+        self._add(listener, batches, lambda batch: batch)
+        return listener
+
+    def _shared(self, item: Message | Gap) -> Message | Gap:
+        if isinstance(item, Message) and item.deadline is not None:
+            # The worker may run on a machine with another clock.
+            item = msgspec.structs.replace(item, deadline=item.deadline - self._client.skew)
+        return super()._shared(item)

@@ -1,0 +1,158 @@
+"""Carries the tags of a node over a takeover: both ends of the connection (`gossip.runtime.shared_tags`).
+
+    carrier   its table, as an offer                    confirms each
+    engine                             its table, and again after each change
+
+The engine goes on without a carrier that is silent for `CONFIRM_WITHIN`. A carrier that stood still
+for nearly as long cannot know whether that has happened, so it drops its table and asks again.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from time import monotonic
+from typing import Final, Protocol
+
+import msgspec
+from websockets.asyncio.connection import Connection
+from websockets.exceptions import ConnectionClosed
+from websockets.protocol import State
+
+from gossip.rpc import protocol
+from gossip.rpc.protocol import lag_tolerant_timeout
+from gossip.runtime.ports import Unavailable
+from gossip.runtime.shared_tags import SharedTags, TagTable
+from gossip.runtime.tasks import cancel
+from gossip.utils.log import get_logger
+
+CONFIRM_WITHIN: Final = 5.0
+"""Seconds that a change waits for a frozen process: half of what its caller waits."""
+STALL: Final = 4.0
+"""Seconds without a turn of its event loop after which a carrier drops its table."""
+_TICK: Final = 1.0
+_RETRY: Final = 0.25
+"""Seconds between two tries while the engine refuses: it stops, or is of an earlier release."""
+
+_log = get_logger()
+
+
+class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
+    """The first message of a carrier."""
+
+    table: TagTable
+    standby: bool
+    """Whether its process is connected for this alone, and serves nobody."""
+
+
+class Upstream(Protocol):
+    """What a carrier needs of `RpcClient`."""
+
+    @property
+    def session(self) -> object | None: ...
+    async def wait_connected(self, within: float | None) -> None: ...
+    async def connect(self, path: str) -> Connection: ...
+
+
+class TagFollower:
+    """The copy of the table in a process that does not run the engine."""
+
+    def __init__(self, on_tags: Callable[[], None], *, standby: bool = False) -> None:
+        """`on_tags` is called for each table that has tags."""
+        self._on_tags = on_tags
+        self._standby = standby
+        self._released = False
+        self._table = TagTable()
+        self._awake = monotonic()
+        self._connection: Connection | None = None
+        self._session: object | None = None
+
+    @property
+    def table(self) -> TagTable:
+        """The latest table of the engine; an empty one if this process may have missed a change."""
+        self._check_stall()
+        return self._table
+
+    def release(self) -> bool:
+        """Stop carrying, unless this may be the last copy. Returns whether it has stopped."""
+        relied_on = self._connection is None or self._table.orphaned
+        if not (relied_on and self._table.lasting().tags):
+            self._released = True
+            self._disconnect()
+        return self._released
+
+    @asynccontextmanager
+    async def following(self, upstream: Upstream) -> AsyncIterator[None]:
+        """Follow the table of whichever process runs the engine, during this block."""
+        tasks = (
+            asyncio.create_task(self._follow(upstream)),
+            asyncio.create_task(self._tick(upstream)),
+        )
+        try:
+            yield
+        finally:
+            await cancel(*tasks)
+
+    async def _follow(self, upstream: Upstream) -> None:
+        while not self._released:
+            await upstream.wait_connected(None)
+            self._session = upstream.session
+            try:
+                with suppress(Unavailable, ConnectionClosed, msgspec.DecodeError):
+                    await self._copy(await upstream.connect(protocol.TAGS))
+            finally:
+                self._disconnect()
+            await asyncio.sleep(_RETRY)
+
+    async def _copy(self, connection: Connection) -> None:
+        offer = FollowerHello(self.table.shifted(-monotonic()), self._standby)
+        self._connection = connection
+        await connection.send(protocol.encode(offer))
+        while True:
+            table = msgspec.msgpack.decode(await connection.recv(decode=False), type=TagTable)
+            self._check_stall()
+            if self._connection is not connection or self._released:
+                return
+            if table.revision[0] != self._table.revision[0]:
+                _log.info("carrying_tags", epoch=table.revision[0])
+            self._table = table.shifted(monotonic())
+            if table.tags:
+                self._on_tags()
+            await connection.send(b"")
+
+    async def _tick(self, upstream: Upstream) -> None:
+        while True:
+            await asyncio.sleep(_TICK)
+            self._check_stall()
+            if upstream.session not in (None, self._session):
+                # Another engine may run, while a child of the former keeps our connection open.
+                self._disconnect()
+
+    def _check_stall(self) -> None:
+        before, self._awake = self._awake, monotonic()
+        if self._awake - before > STALL:
+            self._table = TagTable()
+            self._disconnect()
+
+    def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None and connection.state is not State.CLOSED:
+            connection.transport.abort()
+
+
+async def serve_follower(connection: Connection, tags: SharedTags, offer: FollowerHello) -> None:
+    """Take the offer of a carrier, and keep its copy current until it is gone or silent."""
+    tags.offer(offer.table.shifted(monotonic()))
+    with tags.copy() as copy, suppress(TimeoutError):
+        closed = asyncio.create_task(connection.wait_closed())
+        closed.add_done_callback(lambda _: copy.outdated.set())
+        try:
+            while True:
+                copy.outdated.clear()
+                table = tags.table
+                async with lag_tolerant_timeout(CONFIRM_WITHIN):
+                    await connection.send(protocol.encode(table.shifted(-monotonic())))
+                    await connection.recv()
+                tags.confirm(copy, table.revision)
+                await copy.outdated.wait()
+        finally:
+            closed.cancel()

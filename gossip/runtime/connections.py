@@ -1,0 +1,280 @@
+"""The queue in front of one socket, which never makes the node wait."""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+
+from gossip.core.context import CloseCode
+from gossip.core.effects import Dial
+from gossip.core.events import (
+    DialFailed,
+    Event,
+    FrameReceived,
+    LinkBlocked,
+    LinkClosed,
+    LinkOpened,
+    LinkWritable,
+)
+from gossip.core.limits import Limits
+from gossip.runtime.inbox import Inbox
+from gossip.runtime.ports import Dialer, DialRefused, Hub, OpenLink, Wire
+from gossip.runtime.tasks import report_failure
+from gossip.utils.log import get_logger
+
+HIGH_WATER = 256_000
+"""Queued characters above which the node holds data back: one frame of the largest size."""
+LOW_WATER = 64_000
+"""Queued characters below which a link takes data again. A guess: a quarter of `HIGH_WATER`."""
+HARD_BOUND = Limits().outbox_bytes
+"""Queued characters above which the link is closed, control frames included."""
+CLOSE_WITHIN = 1.0
+"""Seconds that a closing link has to send what is queued; a whole stop may take five."""
+
+
+class Outbound:
+    """The queue of one link, and the task that sends its frames.
+
+    `on_pressure(True)` is called once when the queue passes `HIGH_WATER`, `on_pressure(False)` once
+    when it is below `LOW_WATER` again.
+    """
+
+    def __init__(self, wire: Wire, on_pressure: Callable[[bool], None]) -> None:
+        self._wire = wire
+        self._on_pressure = on_pressure
+        self._queue: deque[str | bytes] = deque()
+        self._waiting = 0
+        self._blocked = False
+        self._wake = asyncio.Event()
+        self._closing = False
+        self._goodbye = (CloseCode.GOODBYE, "")
+        self._gone = False
+        self._drained = False
+        self._deadline: asyncio.TimerHandle | None = None
+        self._task = asyncio.create_task(self._run(), name="wire")
+        self._task.add_done_callback(report_failure)
+
+    @property
+    def waiting(self) -> int:
+        """Queued characters or bytes, including those of the frame that is being sent."""
+        return self._waiting
+
+    @property
+    def closing(self) -> bool:
+        """Whether the queue takes no more frames."""
+        return self._closing
+
+    @property
+    def task(self) -> asyncio.Task[None]:
+        """The task that sends; done once the wire is closed or given up."""
+        return self._task
+
+    def send(self, frame: str | bytes) -> None:
+        """Queue one frame; drop it if the link is closing."""
+        if self._closing:
+            return
+        self._queue.append(frame)
+        self._waiting += len(frame)
+        self._wake.set()
+        if self._waiting > HARD_BOUND:
+            self.close(CloseCode.SLOW_READER, "slow reader")
+        elif self._waiting > HIGH_WATER and not self._blocked:
+            self._blocked = True
+            self._on_pressure(True)
+
+    def close(self, code: int, reason: str) -> None:
+        """Send what is queued, for `CLOSE_WITHIN` at most, then close the wire."""
+        if self._closing:
+            return
+        self._closing = True
+        self._goodbye = (code, reason)
+        self._wake.set()
+        loop = asyncio.get_running_loop()
+        self._deadline = loop.call_later(CLOSE_WITHIN, self._task.cancel)
+
+    def abandon(self) -> None:
+        """Drop what is queued, because the socket is closed."""
+        self._closing = self._gone = True
+        self._queue.clear()
+        if not self._drained:
+            self._task.cancel()
+
+    async def _run(self) -> None:
+        try:
+            await self._drain()
+        finally:
+            # Also reached by cancellation, when a slow reader blocks `_drain` until the deadline.
+            self._closing = self._drained = True
+            self._queue.clear()
+            if self._deadline is not None:
+                self._deadline.cancel()
+            if not self._gone:
+                await self._wire.close(*self._goodbye)
+
+    async def _drain(self) -> None:
+        while not self._closing or self._queue:
+            if not self._queue:
+                self._wake.clear()
+                await self._wake.wait()
+                continue
+            frame = self._queue.popleft()
+            await self._wire.send(frame)
+            self._waiting -= len(frame)
+            if self._blocked and self._waiting < LOW_WATER:
+                self._blocked = False
+                self._on_pressure(False)
+
+
+WAITING_FRAMES = 2_000
+"""Frames of one link that may wait before its socket is paused: a tenth of a second of work."""
+WAITING_SIZE = 1_048_576
+"""Characters or bytes that these frames may have; a single frame may be larger."""
+
+
+class LinkConnection:
+    """A connection that the node knows: an `OpenLink` for its transport, a `Source` for the inbox.
+
+    Its events wait in one queue from `LinkOpened` to `LinkClosed`, so that the node sees them in
+    the order in which they happened.
+    """
+
+    def __init__(self, opened: LinkOpened, wire: Wire, inbox: Inbox) -> None:
+        self.id = opened.link
+        self.enlisted = False
+        self._inbox = inbox
+        self._events: deque[Event] = deque((opened,))
+        self._size = 0
+        self._room: asyncio.Event | None = None
+        self._closed = False
+        self._outbound = Outbound(wire, self._pressure)
+        inbox.enlist(self)
+
+    def received(self, data: str | bytes) -> bool:
+        """Queue one frame for the node; return False if too much of this link waits."""
+        if self._closed or self._outbound.closing:
+            return True
+        self._events.append(FrameReceived(self.id, data))
+        self._size += len(data)
+        if not self.enlisted:
+            self._inbox.enlist(self)
+        if self._size <= WAITING_SIZE and len(self._events) <= WAITING_FRAMES:
+            return True
+        if self._room is None:
+            self._room = asyncio.Event()
+        return False
+
+    async def room(self) -> None:
+        """Return once the queue is down to half of its bound, or the link closes."""
+        if self._room is not None:
+            await self._room.wait()
+
+    def closed(self, code: int | None) -> None:
+        """Note that the socket is closed. The node still gets the frames that came before."""
+        if self._closed:
+            return
+        self._closed = True
+        self._outbound.abandon()
+        self._events.append(LinkClosed(self.id, code))
+        self._inbox.enlist(self)
+
+    @property
+    def waiting(self) -> bool:
+        return bool(self._events)
+
+    @property
+    def events_waiting(self) -> int:
+        """How many events of this link wait for the node."""
+        return len(self._events)
+
+    @property
+    def outbound_waiting(self) -> int:
+        """Characters or bytes that wait for the socket."""
+        return self._outbound.waiting
+
+    def take(self) -> Event:
+        event = self._events.popleft()
+        if type(event) is FrameReceived:
+            self._size -= len(event.data)
+            if self._room is not None and self._has_room:
+                self._make_room()
+        return event
+
+    def send(self, frame: str | bytes) -> None:
+        """Queue one frame for the socket."""
+        self._outbound.send(frame)
+
+    def close(self, code: int, reason: str) -> None:
+        """Close after sending what is queued. Drop what the peer sends from now on."""
+        self._outbound.close(code, reason)
+        # The transport may wait in `room`, where it would never see the socket close.
+        self._make_room()
+
+    @property
+    def outbound(self) -> asyncio.Task[None]:
+        """The task that sends; done once the wire is closed."""
+        return self._outbound.task
+
+    @property
+    def _has_room(self) -> bool:
+        # Half of the bound, so that a waiting socket is not woken for every single frame.
+        return self._size <= WAITING_SIZE // 2 and len(self._events) <= WAITING_FRAMES // 2
+
+    def _make_room(self) -> None:
+        if self._room is not None:
+            self._room.set()
+            self._room = None
+
+    def _pressure(self, blocked: bool) -> None:
+        self._inbox.enqueue(LinkBlocked(self.id) if blocked else LinkWritable(self.id))
+
+
+_log = get_logger()
+
+
+class DialRunner:
+    """Carries out `Dial` effects through the injected dialer."""
+
+    def __init__(self, dialer: Dialer, hub: Hub, failed: Callable[[DialFailed], None]) -> None:
+        self._dialer = dialer
+        self._hub = hub
+        self._failed = failed
+
+    async def run(self, dial: Dial) -> None:
+        """Dial, and return when the connection closes.
+
+        If none opened, the answer is `DialFailed`, whatever went wrong.
+        """
+        attempt = _Attempt(self._hub)
+        refused, detail = False, ""
+        try:
+            await self._dialer(dial, attempt)
+        except DialRefused as error:
+            refused, detail = error.refused, str(error)
+            _log.debug("dial_failed", url=dial.url, detail=str(error))
+        except Exception:  # noqa: BLE001  # a bug in one dial must not end the others
+            _log.exception("dialer_failed", url=dial.url)
+        finally:
+            if attempt.link is not None:
+                attempt.link.closed(None)
+        if attempt.link is None:
+            self._failed(DialFailed(dial.url, refused, detail))
+
+
+class _Attempt:
+    """The hub for one dial. `link` is set once the connection opened."""
+
+    def __init__(self, hub: Hub) -> None:
+        self._hub = hub
+        self.link: OpenLink | None = None
+
+    def opened(
+        self,
+        wire: Wire,
+        *,
+        dialed: str | None = None,
+        remote_is_loopback: bool = False,
+        tls: bool = False,
+    ) -> OpenLink:
+        self.link = self._hub.opened(
+            wire, dialed=dialed, remote_is_loopback=remote_is_loopback, tls=tls
+        )
+        return self.link

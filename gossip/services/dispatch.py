@@ -1,0 +1,140 @@
+"""How a caller reaches the node, which answers in an event loop of its own.
+
+in the node's loop       the caller awaits the coroutine itself, without a task or a future
+in another event loop    the coroutine runs in the node's loop, and the caller awaits the result
+in a thread              the coroutine runs in the node's loop, and the thread blocks meanwhile
+"""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any, Final, TypeVar
+
+from gossip.core.errors import GossipError, WriteUnanswered
+from gossip.runtime import registry
+from gossip.runtime.ports import NodePort, Unavailable
+
+_OURS: Final = "the node of this process is starting or stopping, or has failed"
+_NONE: Final = (
+    "no node runs in this process, nor in another with its GOSSIP_DATA_DIR (or PORT) or its"
+    " GOSSIP_REDIS_URL: start one, use the HTTP API of one by its URL, or embed one by"
+    " `gossip.embed`"
+)
+
+
+class NoEngine(GossipError):
+    """No node runs in this process, nor beside it on its data directory."""
+
+    def __init__(self, *, ours: bool = False) -> None:
+        """`ours`: whether the process should have a node of its own."""
+        super().__init__(_OURS if ours else _NONE)
+
+
+class UnknownKey(GossipError, KeyError):
+    """The key was never written, or is deleted."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(key)
+        self.key = key
+
+    def __str__(self) -> str:
+        return f"Key '{self.key}' not found"
+
+
+class UnknownMember(GossipError, KeyError):
+    """No such member is listed."""
+
+    def __str__(self) -> str:
+        return f"Member '{self.args[0]}' is not listed"
+
+
+class ForgetRefused(GossipError):
+    """The member is connected: stop it, and it leaves by itself."""
+
+
+TIMEOUT = 10.0
+"""Seconds. A commit takes milliseconds, and a write waits at most five seconds for its copies."""
+
+T = TypeVar("T")
+
+
+def serving_port() -> NodePort:
+    """Return the port of the node in this process, or beside it. Raises `NoEngine`."""
+    found = registry.running()
+    if found is None:
+        raise NoEngine(ours=registry.has_own_node())
+    return found.port
+
+
+def reading_port() -> NodePort:
+    """Like `serving_port`, for entries: while the node beside us is away, they are stored."""
+    if (found := registry.running()) is not None:
+        return found.port
+    if registry.has_own_node() or (port := registry.offline_port()) is None:
+        raise NoEngine(ours=registry.has_own_node())
+    return port
+
+
+def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+    """Return an awaitable, for any event loop, that gives the result of a coroutine of the port.
+
+    It raises what the coroutine raises, and `Unavailable` if the node's loop takes too long.
+    """
+    if asyncio.get_running_loop() is port.loop:
+        return work
+    return _within(port, work, Unavailable)
+
+
+def write(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+    """Like `read`, for a coroutine that changes something. Raises `WriteUnanswered` if too late."""
+    return _within(port, work, WriteUnanswered)
+
+
+def wait(
+    instead: str,
+    work: Callable[[], Coroutine[Any, Any, T]],
+    late: Callable[[str], GossipError] = Unavailable,
+    port: NodePort | None = None,
+) -> T:
+    """Run this coroutine in the node's event loop, and block the thread until it returns.
+
+    Raises what the coroutine raises, `late` if it takes too long, and `NoEngine`. Raises
+    `RuntimeError` in the node's own loop, where blocking would stop the node; `instead` names the
+    coroutine function to await there.
+    """
+    port = port or serving_port()
+    refuse_own_loop(port, instead)
+    answer = asyncio.run_coroutine_threadsafe(work(), port.loop)
+    try:
+        return answer.result(TIMEOUT)
+    except TimeoutError:
+        answer.cancel()
+        raise late(_too_late()) from None
+
+
+def refuse_own_loop(port: NodePort, instead: str) -> None:
+    """Raise `RuntimeError` in the node's event loop, naming the coroutine function to await."""
+    if _running_loop() is port.loop:
+        raise RuntimeError(f"in the node's event loop, await {instead}() instead")
+
+
+async def _within(
+    port: NodePort, work: Coroutine[Any, Any, T], late: Callable[[str], GossipError]
+) -> T:
+    try:
+        async with asyncio.timeout(TIMEOUT):
+            if asyncio.get_running_loop() is port.loop:
+                return await work
+            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, port.loop))
+    except TimeoutError:
+        raise late(_too_late()) from None
+
+
+def _too_late() -> str:
+    return f"the node did not answer within {TIMEOUT:g} s"
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None

@@ -1,0 +1,115 @@
+"""Checks keys, topics, values, times to live and copies. Invalid ones raise `EntryFault`."""
+
+import inspect
+import math
+import warnings
+
+import msgspec
+
+from gossip.core.errors import EntryFault
+from gossip.core.events import Copies
+from gossip.core.limits import Limits
+from gossip.core.replica.canonical_json import losses, normalise
+
+LIMITS = Limits()
+LONGEST_TTL = 3_155_760_000
+"""Seconds: a hundred years. A key that stays longer needs no ttl."""
+
+
+def checked_key(key: str) -> str:
+    """Return the key if it has 1 to 512 bytes of UTF-8, else raise `EntryFault("key")`."""
+    return _checked_name("key", key)
+
+
+def checked_topic(topic: str) -> str:
+    """Like `checked_key`; raises `EntryFault("topic")`."""
+    return _checked_name("topic", topic)
+
+
+def _checked_name(what: str, name: str) -> str:
+    try:
+        size = len(name.encode())
+    except UnicodeEncodeError:
+        raise EntryFault(what, f"the {what} is not valid Unicode") from None
+    if not 1 <= size <= LIMITS.key:
+        raise EntryFault(what, f"a {what} has 1 to {LIMITS.key} bytes, this one {size}")
+    return name
+
+
+def value_text(value: object) -> bytes:
+    """Return the normalised JSON text of a Python object, or of JSON text as `msgspec.Raw`.
+
+    An integer of a Python object that is rounded causes a `RuntimeWarning`. Callers with JSON text
+    serve somebody else, and ask `losses` themselves.
+    """
+    if isinstance(value, msgspec.Raw):
+        return normalise(bytes(value), LIMITS)
+    given = _json(value)
+    text = normalise(given, LIMITS)
+    if losses(given, text):
+        # Without the number: Python remembers each text that it has warned with.
+        _warn_caller("an integer beyond 2^53 is rounded: write it as text")
+    return text
+
+
+def lifetime(ttl: float | None) -> int | None:
+    """Convert a `ttl` in seconds to milliseconds, at least one."""
+    if ttl is None:
+        return None
+    if not 0 < ttl <= LONGEST_TTL:
+        raise EntryFault("ttl", f"a ttl is more than 0 and at most {LONGEST_TTL:,} seconds")
+    return max(1, round(ttl * 1000))
+
+
+def checked_copies(copies: object) -> Copies | None:
+    """Return a number of nodes, `"all"`, or None, which stands for the default of the node."""
+    if copies is None:
+        return None
+    if copies == "all":
+        return "all"
+    if isinstance(copies, float) and copies.is_integer():
+        # JSON has one type of number.
+        copies = int(copies)
+    if isinstance(copies, int) and not isinstance(copies, bool) and 1 <= copies <= LIMITS.members:
+        return int(copies)
+    raise EntryFault("copies", f'`copies` must be an integer from 1 to {LIMITS.members}, or "all"')
+
+
+def _warn_caller(message: str) -> None:
+    """Warn at the first line outside the services."""
+    frame, level = inspect.currentframe(), 1
+    while frame is not None and frame.f_globals.get("__package__") == __package__:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, RuntimeWarning, stacklevel=level)
+
+
+def _json(value: object) -> bytes:
+    _refuse_non_json(value, LIMITS.depth)
+    try:
+        return msgspec.json.encode(value)
+    except UnicodeEncodeError:
+        raise EntryFault("value-json", "a text of the value is not valid Unicode") from None
+    except OverflowError:
+        raise EntryFault("value-json", "a number of the value is out of range") from None
+
+
+def _refuse_non_json(value: object, depth: int) -> None:
+    """Raise `EntryFault` for a value that an encoder would silently change, as NaN into null."""
+    match value:
+        case None | bool() | int() | str():
+            return
+        case float():
+            if not math.isfinite(value):
+                raise EntryFault("value-json", f"JSON cannot say {value}")
+        case list() | tuple() | dict() if depth == 0:
+            raise EntryFault("depth", f"the value is nested deeper than {LIMITS.depth}")
+        case list() | tuple():
+            for item in value:
+                _refuse_non_json(item, depth - 1)
+        case dict():
+            for key, item in value.items():
+                if not isinstance(key, str):
+                    raise EntryFault("value-json", f"{key!r} is no text, as keys in JSON are")
+                _refuse_non_json(item, depth - 1)
+        case _:
+            raise EntryFault("value-json", f"JSON cannot say a {type(value).__name__}")

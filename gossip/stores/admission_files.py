@@ -1,0 +1,172 @@
+"""The operator's admission files: one lists the cluster's keys, the other its members.
+
+Each line has one item; empty lines and comments (`#`) do not count. No message quotes a line: a
+cluster key may be in the wrong file.
+
+The files may change while the node runs. If a changed file cannot be used, its last usable content
+stays in force, so that a typo or a missing volume shuts nobody out.
+"""
+
+import re
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from stat import S_IROTH
+from typing import Final, TypeAlias, TypeVar
+
+from gossip.conf import NodeSettings
+from gossip.conf.cluster_key import read_key
+from gossip.conf.followed_files import UnusableFile, WatchedFile
+from gossip.core.errors import ConfigurationError
+from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import ClusterKey, Rules
+from gossip.stores.identity import Identity
+
+T = TypeVar("T")
+
+Members: TypeAlias = frozenset[tuple[str, str]]
+
+KEYS: Final = 16
+"""Maximum keys in a file: replacing one needs two, and every handshake carries their names."""
+MEMBERS: Final = 2 * Limits().members
+"""Maximum members in a file: an id is listed twice while its key changes."""
+
+_KEY_LINE: Final = re.compile(r"(\S+)(\s+#.*)?")
+# An id may contain spaces and `#`, but not begin with them. The bounds keep matching fast.
+_MEMBER_LINE: Final = re.compile(r"(.{1,256}?)\s{1,256}(?:0x)?([0-9a-fA-F]{64})(\s+#.*)?")
+# Finds two lines that became one: `>>` joins them if the file has no final newline.
+_KEY_WITHIN: Final = re.compile(r"\s(?:0x)?[0-9a-fA-F]{64}")
+
+
+class AdmissionFiles:
+    """The admission rules, from the settings and the current content of the files."""
+
+    def __init__(self, settings: NodeSettings) -> None:
+        """Read the files. Raises `ConfigurationError` if one is set but cannot be used."""
+        self._settings = settings
+        self._keys = _opened("GOSSIP_CLUSTER_KEYS_FILE", settings.cluster_keys_file, _keys)
+        self._members = _opened("GOSSIP_MEMBERS_FILE", settings.members_file, _members)
+        self.rules = self._combined()
+        """The rules as of the last `poll`."""
+
+    @property
+    def problems(self) -> tuple[str, ...]:
+        """Why a changed file is not used, one line each, for health and the log."""
+        files = (self._keys, self._members)
+        return tuple(f"admission-files: {file.problem}" for file in files if file and file.problem)
+
+    def poll(self) -> Rules | None:
+        """Return new rules if a file has changed. Call it every few seconds, from a thread.
+
+        A changed file counts once two looks in a row find it the same: the first may come in the
+        middle of a write.
+        """
+        looks = [file.poll() for file in (self._keys, self._members) if file]
+        if not any(looks):
+            return None
+        self.rules = self._combined()
+        return self.rules
+
+    def latest(self) -> Rules:
+        """Return the rules of the files as they are now, for a node that is about to begin."""
+        self.poll()
+        self.poll()
+        return self.rules
+
+    def _combined(self) -> Rules:
+        return Rules(
+            cluster=self._settings.cluster,
+            mode=self._settings.admission,
+            keys=self._keys.content if self._keys else (),
+            members=self._members.content if self._members else None,
+        )
+
+
+def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -> Iterator[str]:
+    """Yield the warnings that the operator should see at start, one line each."""
+    if settings.admits_strangers:
+        yield (
+            f"GOSSIP_ADMISSION={settings.admission}: whoever reaches this node can take part in the"
+            " cluster and write; docs/admission.md says how to let only members in"
+        )
+    keys = settings.cluster_keys_file
+    if keys is not None and _is_open(keys):
+        yield f"GOSSIP_CLUSTER_KEYS_FILE={keys} can be read by every user here: chmod o= {keys}"
+    me = (identity.node_id, identity.key.public)
+    if rules.members is not None and me not in rules.members:
+        yield (
+            f"GOSSIP_MEMBERS_FILE={settings.members_file} does not name this node:"
+            " `manage.py gossip identity` prints its line"
+        )
+
+
+def member_line(node_id: str, node_key: str) -> str:
+    """Return the line for this node in a members file.
+
+    Raises `ConfigurationError` for an id that would be read as another id, or as a comment.
+    """
+    line = f"{node_id} {node_key}"
+    try:
+        is_read_again = _members(line) == {(node_id, node_key)}
+    except UnusableFile:
+        is_read_again = False
+    if not is_read_again:
+        raise ConfigurationError(f"no members file can name {node_id!r}: set another NODE_ID")
+    return line
+
+
+def _opened(name: str, path: Path | None, parse: Callable[[str], T]) -> WatchedFile[T] | None:
+    return None if path is None else WatchedFile(name, path, parse)
+
+
+def _is_open(path: Path) -> bool:
+    """Return whether the mode of the file lets every user read it."""
+    try:
+        return bool(path.stat().st_mode & S_IROTH)
+    except OSError:
+        return False
+
+
+def _keys(text: str) -> tuple[ClusterKey, ...]:
+    keys: dict[ClusterKey, None] = {}
+    for number, line in _lines(text):
+        found = _KEY_LINE.fullmatch(line)
+        key = None if found is None else read_key(found[1])
+        if key is None:
+            raise UnusableFile(f"line {number} is no whole key as `manage.py gossip key` prints it")
+        keys[key] = None
+        if len(keys) > KEYS:
+            raise UnusableFile(f"line {number} is one key too many: there may be {KEYS}")
+    if not keys:
+        raise UnusableFile("there is no key in it: `manage.py gossip key` prints one")
+    return tuple(keys)
+
+
+def _members(text: str) -> Members:
+    members: set[tuple[str, str]] = set()
+    for number, line in _lines(text):
+        found = _MEMBER_LINE.fullmatch(line)
+        if found is None or not _is_id(found[1]):
+            raise UnusableFile(
+                f"line {number} is no id with a node key as `manage.py gossip identity` prints it"
+            )
+        members.add((found[1], found[2].lower()))
+        if len(members) > MEMBERS:
+            raise UnusableFile(f"line {number} is one member too many: there may be {MEMBERS:,}")
+    if not members:
+        raise UnusableFile("there is no member in it: `manage.py gossip identity` prints one")
+    return frozenset(members)
+
+
+def _is_id(text: str) -> bool:
+    # Invisible characters, copied from a web page or an editor, would make it another id.
+    is_plain = text.isprintable() and not _KEY_WITHIN.search(text)
+    return is_plain and len(text.encode()) <= Limits().node_id
+
+
+def _lines(text: str) -> Iterator[tuple[int, str]]:
+    """Yield the lines that count, with their numbers."""
+    for number, line in enumerate(text.splitlines(), 1):
+        # Concatenated files may have a byte-order mark in the middle.
+        bare = line.strip().removeprefix("\ufeff").strip()
+        if bare and not bare.startswith("#"):
+            yield number, bare

@@ -1,0 +1,134 @@
+"""Reads rows of entries as they are, also those at which the database's driver would fail."""
+
+import sqlite3
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from operator import length_hint
+from typing import Any, Final
+
+from django.db import OperationalError, connections
+
+from gossip.columns import escaped, unescaped
+from gossip.core.replica.steps import BULK_BYTES, first_step
+from gossip.stores.integrity import Row
+from gossip.stores.rows import ENTRY_COLUMNS
+
+_COLUMNS: Final = ", ".join((*ENTRY_COLUMNS, "signature"))
+
+# The driver fetches a whole result, so the server has to end the step. `octet_length` reads no
+# value, and `textsend` returns the bytes of a text without looking at them.
+_ON_SERVER: Final = """
+    SELECT place::text, textsend(key), version, textsend(value), expires_at, timestamp,
+        textsend(origin), value_hash, entry_hash, textsend(signature)
+    FROM (
+        SELECT *, sum(octet_length(key) + coalesce(octet_length(value), 0))
+            OVER (ORDER BY key ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS ahead
+        FROM (SELECT ctid AS place, * FROM {table} {clauses} LIMIT %s) AS chosen
+    ) AS measured
+    WHERE coalesce(ahead, 0) < %s ORDER BY key
+"""
+_KEYS: Final = 500
+"""Keys in one query: old versions of SQLite take 999 parameters."""
+
+lenient: Final = partial(str, encoding="utf-8", errors="surrogateescape")
+"""Decodes any bytes; those that are not UTF-8 become lone surrogates."""
+
+Placed = tuple[Any, Row]
+"""Where a row is in its table, and the row. The place holds until the transaction ends."""
+
+
+def select_rows(
+    alias: str,
+    clauses: str,
+    parameters: Sequence[str | int],
+    most: int,
+    *,
+    size: int = BULK_BYTES,
+    table: str = "gossip_entry",
+) -> list[Placed]:
+    """Return the first step of the rows that these clauses of SQL select: see `first_step`.
+
+    Only an empty step says that no row is left.
+    """
+    connection = connections[alias]
+    with connection.cursor() as cursor:
+        if connection.vendor == "sqlite":
+
+            def step() -> list[Placed]:
+                cursor.execute(f"SELECT rowid, {_COLUMNS} FROM {table} {clauses}", parameters)  # noqa: S608
+                return [(row[0], row[1:]) for row in first_step(iter(cursor), most, size, _length)]
+
+            try:
+                return step()
+            except OperationalError as error:
+                # SQLite's errors have a code. The driver's own means a text that is not UTF-8.
+                if hasattr(error.__cause__, "sqlite_errorcode"):
+                    raise
+            # Only now, because this way is much slower.
+            with _leniently(connection.connection):
+                return step()
+        stored = [escaped(each) if isinstance(each, str) else each for each in parameters]
+        cursor.execute(_ON_SERVER.format(table=table, clauses=clauses), [*stored, most, size])
+        return [_from_server(*row) for row in cursor.fetchall()]
+
+
+def select_after(
+    alias: str, last: Placed | None, most: int, table: str = "gossip_entry"
+) -> list[Placed]:
+    """Return the rows that follow a sound one, or the first rows, in the order that is fastest."""
+    if connections[alias].vendor == "sqlite":
+        # In the order of the file: by key, SQLite would read most pages many times.
+        clauses, behind = "WHERE rowid > %s ORDER BY rowid", last[0] if last else 0
+    else:
+        clauses, behind = "WHERE key > %s ORDER BY key", last[1][0] if last else ""
+    return select_rows(alias, clauses, (behind,), most, table=table)
+
+
+def select_keys(alias: str, keys: Sequence[str]) -> Iterator[Placed]:
+    """Yield the rows of these keys. The caller may write between two of them."""
+    for start in range(0, len(keys), _KEYS):
+        left = set(keys[start : start + _KEYS])
+        while left:
+            clauses = f"WHERE key IN ({', '.join(['%s'] * len(left))})"
+            rows = select_rows(alias, clauses, sorted(left), _KEYS)
+            yield from rows
+            found = left.intersection(row[0] for _, row in rows)
+            left = left - found if found else set()
+
+
+def delete_row(alias: str, place: Any) -> None:
+    """Delete a row by its place: the key of a damaged row may be one that no query can name."""
+    connection = connections[alias]
+    where = "rowid = %s" if connection.vendor == "sqlite" else "ctid = %s::tid"
+    with connection.cursor() as cursor:
+        cursor.execute(f"DELETE FROM gossip_entry WHERE {where}", [place])  # noqa: S608
+
+
+@contextmanager
+def _leniently(driver: sqlite3.Connection) -> Iterator[None]:
+    usual, driver.text_factory = driver.text_factory, lenient
+    try:
+        yield
+    finally:
+        driver.text_factory = usual
+
+
+def _length(placed: Sequence[Any]) -> int:
+    """Return the length of key and value, which in a damaged row may be numbers."""
+    return length_hint(placed[1]) + length_hint(placed[3])
+
+
+def _from_server(place: str, *row: Any) -> Placed:
+    key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
+    return place, (
+        unescaped(lenient(key)),
+        version,
+        None if value is None else lenient(value),
+        expires_at,
+        timestamp,
+        None if origin is None else unescaped(lenient(origin)),
+        bytes(value_hash),
+        entry_hash,
+        None if signature is None else lenient(signature),
+    )

@@ -1,0 +1,112 @@
+"""Stores the `SyncStatus` of a node, in three rows with a checksum each.
+
+    standing      all fields but `withheld`; changes once a minute
+    withheld      may be large, and seldom changes
+    incarnation   of the last start that knew this table, which earlier releases do not
+
+The functions that write need a transaction of their caller.
+"""
+
+from typing import Final, TypeVar
+from zlib import crc32
+
+import msgspec
+from django.db import connections
+from django.db.models import BinaryField, Max
+from django.db.models.functions import Cast
+from msgspec.structs import replace
+
+from gossip.core.replica.sync_status import NEW, SyncStatus
+from gossip.models import HistoryRow, NodeRow, PeerRow, StandingRow
+from gossip.utils.log import get_logger
+
+log = get_logger()
+
+T = TypeVar("T")
+
+UNREADABLE: Final = SyncStatus(complete=False)
+"""Replaces a damaged standing: the node catches up again."""
+
+# The condition spares the disk a row that has not changed.
+_UPSERT = """
+    INSERT INTO gossip_standing (part, content, checksum) VALUES (%s, %s, %s)
+    ON CONFLICT (part) DO UPDATE SET content = excluded.content, checksum = excluded.checksum
+    WHERE gossip_standing.content <> excluded.content
+        OR gossip_standing.checksum <> excluded.checksum
+"""
+
+
+def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
+    """Replace the stored standing."""
+    _write(alias, sync_status=replace(sync_status, withheld=()), withheld=sync_status.withheld)
+
+
+def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
+    """Store the standing with which this start begins, and return it.
+
+    `before` is the node's row as the last run left it. The start overwrites that row, so a later
+    one could no longer tell a new store from that of an earlier release.
+    """
+    try:
+        sync_status = _found(alias, before)
+    except msgspec.DecodeError as error:
+        log.warning("standing_damaged", detail=str(error))
+        sync_status = UNREADABLE
+    write_sync_status(alias, sync_status)
+    _write(alias, incarnation=incarnation)
+    return sync_status
+
+
+def is_complete(alias: str) -> bool:
+    """Return whether a key that the store lacks can be taken not to exist."""
+    if not (parts := _parts(alias, "standing")):
+        # Only an earlier release has run here, or no node at all.
+        return NodeRow.objects.using(alias).exists()
+    try:
+        return _decoded(parts, "standing", SyncStatus).complete
+    except msgspec.DecodeError:
+        return False
+
+
+def _found(alias: str, before: NodeRow) -> SyncStatus:
+    if not before.incarnation:
+        return NEW
+    if not (parts := _parts(alias, "standing", "withheld", "incarnation")):
+        return SyncStatus(contact=_last_sign_of_life(alias, before))
+    withheld = _decoded(parts, "withheld", tuple[str, ...])
+    sync_status = replace(_decoded(parts, "standing", SyncStatus), withheld=withheld)
+    if _decoded(parts, "incarnation", int) != before.incarnation:
+        # An earlier release has run in between.
+        return replace(sync_status, contact=_last_sign_of_life(alias, before), inherited=None)
+    return sync_status
+
+
+def _last_sign_of_life(alias: str, node: NodeRow) -> int:
+    """Return the latest wall time that the last run left in the database."""
+    recorded = HistoryRow.objects.using(alias).order_by("number").values_list("at", flat=True)
+    seen = PeerRow.objects.using(alias).aggregate(last=Max("last_seen"))["last"]
+    times = (node.incarnation, node.clock_floor, recorded.last(), seen)
+    return max(time for time in times if isinstance(time, int))
+
+
+def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
+    """Return the content of those parts that exist; None for one that fails its checksum."""
+    rows = StandingRow.objects.using(alias).filter(part__in=names)
+    # SQLite stores any type in any column.
+    columns = rows.values_list("part", Cast("content", BinaryField()), "checksum")
+    return {
+        part: bytes(content) if content and crc32(content) == checksum else None
+        for part, content, checksum in columns
+    }
+
+
+def _decoded(parts: dict[str, bytes | None], name: str, shape: type[T]) -> T:
+    if (content := parts.get(name)) is None:
+        raise msgspec.DecodeError(f"the row {name!r} is missing or fails its checksum")
+    return msgspec.json.decode(content, type=shape)
+
+
+def _write(alias: str, **parts: object) -> None:
+    encoded = {name: msgspec.json.encode(value) for name, value in parts.items()}
+    with connections[alias].cursor() as cursor:
+        cursor.executemany(_UPSERT, [(name, text, crc32(text)) for name, text in encoded.items()])

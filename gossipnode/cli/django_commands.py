@@ -1,0 +1,147 @@
+"""Django commands with shorter names in `gossipnode`, but with their own options and help.
+
+They work on this machine's node. Only `import` and `export` can ask a node by URL instead.
+"""
+
+import os
+from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple
+
+import typer
+from typer.core import TyperCommand
+
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.options import COPIES
+
+if TYPE_CHECKING:
+    from argparse import ArgumentParser, Namespace
+
+
+class DjangoCommand(NamedTuple):
+    """A Django command."""
+
+    words: tuple[str, ...]
+    """Its name, and perhaps a verb."""
+    help: str
+
+
+OPERATIONS: Final = {
+    "run": DjangoCommand(("rungossip",), "Run a node, or a process of one that is several."),
+    "backup": DjangoCommand(("gossip", "backup"), "Copy the directory of a node, which may run."),
+    "export": DjangoCommand(("gossip", "export"), "Write the state of the node to a file."),
+    "import": DjangoCommand(
+        ("gossip", "import"), "Write the keys of a file or backup to the node."
+    ),
+    "key": DjangoCommand(("gossip", "key"), "Print a new key for the cluster."),
+    "keys": DjangoCommand(("gossip", "keys"), "Show who accepts which key of the cluster."),
+    "token": DjangoCommand(("gossip", "token"), "Print a new token, and its table of rights."),
+    "identity": DjangoCommand(("gossip", "identity"), "Print the line that lets this node in."),
+    "simulate": DjangoCommand(("simulategossip",), "Simulate a cluster in virtual time."),
+}
+
+BY_URL: Final = ("export", "import")
+"""The operations that take `--url` and `--token`."""
+
+
+class Forwarded(TyperCommand):
+    """Passes all its arguments to Django, `--help` included."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        ctx.args = args
+        return args
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> Any:
+        """Let the argument of `operate` complete options too."""
+        [words] = self.params
+        return words.shell_complete(ctx, incomplete)
+
+
+def _options(ctx: typer.Context, incomplete: str) -> list[tuple[str, str]]:
+    """Return the options of the Django command that begin with `incomplete`, with their help."""
+    return [
+        (option, action.help or "")
+        for action in _parser(str(ctx.info_name))._actions  # noqa: SLF001  # argparse has no other list
+        for option in action.option_strings
+        if option.startswith(incomplete)
+    ]
+
+
+def operate(
+    ctx: typer.Context,
+    _words: Annotated[list[str] | None, typer.Argument(autocompletion=_options)] = None,
+) -> None:
+    """Run the command of Django that has this name here."""
+    from django.core.management import CommandError
+
+    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
+    name = str(ctx.info_name)
+    before = ctx.find_root().params
+    try:
+        # Parse here first: the help then has our name, and a wrong option gets one line.
+        given = _parser(name).parse_args([*_verb(name), *ctx.args])
+    except CommandError as error:
+        raise Failure(str(error).removeprefix("Error: "), ExitCode.USAGE) from error
+    for option in ("url", "token"):
+        if getattr(given, option, None) is None:
+            setattr(given, option, before[option])
+    _refuse_unused(name, given)
+    if given.url:
+        from gossipnode.cli.transfer import transfer
+
+        transfer(name, given)
+        return
+    from gossip.management.running import run
+
+    run(["gossipnode", *OPERATIONS[name].words, *ctx.args])
+
+
+def _refuse_unused(name: str, given: "Namespace") -> None:
+    """Raise `Failure` for an option that would have no effect."""
+    if getattr(given, "copies", None) is not None and given.url is None:
+        raise Failure(f"--copies needs --url: without it `{name}` is local", ExitCode.USAGE)
+    if given.url is None and given.token is None:
+        return
+    if name not in BY_URL:
+        option = "--token" if given.url is None else "--url"
+        raise Failure(
+            f"`{name}` works on this machine alone, and takes no {option}", ExitCode.USAGE
+        )
+    if given.url is None:
+        raise Failure(f"--token needs --url: without it `{name}` is local", ExitCode.USAGE)
+    if not given.url:
+        # An unset variable in a script must not turn the command into a local one.
+        raise Failure("--url is empty", ExitCode.USAGE)
+
+
+def _verb(name: str) -> tuple[str, ...]:
+    """Return the words that `_parser` expects before the user's."""
+    return () if name in BY_URL else OPERATIONS[name].words[1:]
+
+
+def _parser(name: str) -> "ArgumentParser":
+    """Return the parser of the Django command, with our name for it."""
+    from django.core.management import load_command_class
+
+    if name in BY_URL:
+        return _transfer_parser(name)
+    command, *verb = OPERATIONS[name].words
+    return load_command_class("gossip", command).create_parser("gossipnode", "" if verb else name)
+
+
+def _transfer_parser(name: str) -> "ArgumentParser":
+    from django.core.management import CommandParser
+
+    from gossip.management.transfer import options
+
+    description, add_options = {
+        "export": (options.EXPORT, options.add_export_options),
+        "import": (options.IMPORT, options.add_import_options),
+    }[name]
+    parser = CommandParser(prog=f"gossipnode {name}", description=description)
+    add_options(parser)
+    parser.add_argument(
+        "--url", help="of a running node; without it, the local database, whatever GOSSIP_URL is"
+    )
+    parser.add_argument("--token", help="for that node; GOSSIP_TOKEN if not given")
+    if name == "import":
+        parser.add_argument("--copies", metavar="NUMBER|all", help=f"{COPIES} It needs --url.")
+    return parser

@@ -1,0 +1,89 @@
+"""The options that several commands share, and the completion of keys."""
+
+import os
+import re
+import shlex
+from itertools import islice
+from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
+
+import typer
+
+from gossip import __version__
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.output import print_line
+
+if TYPE_CHECKING:
+    from gossipnode.client import Copies
+
+Url: TypeAlias = Annotated[
+    str | None,
+    typer.Option(
+        envvar="GOSSIP_URL",
+        help="Of the node, or of several with commas between; http://localhost:3001 if not given.",
+    ),
+]
+Token: TypeAlias = Annotated[
+    str | None,
+    typer.Option(envvar="GOSSIP_TOKEN", help="One of the node's GOSSIP_API_TOKENS."),
+]
+Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print JSON, an object a line.")]
+COPIES: Final = "Wait until so many nodes, or `all`, have it on their disks."
+CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
+
+OFFERED: Final = 50
+"""Keys that completion offers at once."""
+COMPLETION_TIMEOUT: Final = 1.0
+"""Seconds that completion waits for a node."""
+
+
+def keys(ctx: typer.Context, incomplete: str) -> list[str]:
+    """Return keys that begin with `incomplete`, for shell completion; none if no node answers.
+
+    The shell inserts them unquoted, so a key that it would not read as one plain word is left out.
+    """
+    from gossipnode.client import Client, ClientError
+
+    # These options may also stand before the command.
+    before = ctx.find_root().params
+    url = ctx.params.get("url") or before.get("url")
+    token = ctx.params.get("token") or before.get("token")
+    try:
+        with Client(url, token, timeout=COMPLETION_TIMEOUT, retries=0) as client:
+            found = islice(client.entries(incomplete), OFFERED)
+            return [entry.key for entry in found if shlex.quote(entry.key) == entry.key]
+    except ClientError:
+        return []
+
+
+Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", autocompletion=keys)]
+
+
+def parsed_copies(given: str | None) -> "Copies | None":
+    """Return the value of `--copies` for the client. Raises `Failure`."""
+    if given is None:
+        return None
+    if given == "all":
+        return "all"
+    if re.fullmatch("[1-9][0-9]{0,8}", given):
+        return int(given)
+    raise Failure(f"--copies takes a whole number from 1, or `all`, not {given!r}", ExitCode.USAGE)
+
+
+def global_options(
+    ctx: typer.Context,
+    version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False,
+    # Without `envvar`: some commands must tell the option from the variable.
+    url: Annotated[
+        str | None, typer.Option(help="Of the node, or several with commas; see GOSSIP_URL.")
+    ] = None,
+    token: Annotated[str | None, typer.Option(help="For the node; see GOSSIP_TOKEN.")] = None,
+) -> None:
+    """Run a node of gossipnode, and ask any node."""
+    # The options of each command read these variables.
+    given = {"GOSSIP_URL": url, "GOSSIP_TOKEN": token}
+    os.environ.update({name: text for name, text in given.items() if text})
+    if version:
+        print_line(__version__)
+        raise typer.Exit
+    if ctx.invoked_subcommand is None:
+        print_line(ctx.get_help())

@@ -1,0 +1,314 @@
+"""`gossipnode watch` and `gossipnode wait`."""
+
+import math
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from hashlib import sha256
+from operator import attrgetter
+from typing import TYPE_CHECKING, Annotated, Final, Generic, NamedTuple, TypeVar
+
+import typer
+
+from gossip.utils.escaping import in_line
+from gossipnode.cli.connection import CLIENT_LOG, node
+from gossipnode.cli.data import described, print_entry
+from gossipnode.cli.exit_codes import ExitCode, Failure
+from gossipnode.cli.options import Json, Key, Token, Url
+from gossipnode.cli.output import as_json, as_text, print_line, print_stderr, tag_list, waiting
+from gossipnode.cli.programs import Program
+
+LONGEST_QUIET: Final = 3_600.0
+"""Seconds of the longest `--debounce`: a greater number was probably meant as milliseconds."""
+LONGEST_BURST: Final = 10
+"""A burst ends after so many times the quiet time, so that steady changes are reported too."""
+MOST: Final = 100_000
+"""Items of a burst. Beyond it the watch pauses, and later reads what it has missed."""
+
+T = TypeVar("T")
+
+
+class Debouncer(Generic[T]):
+    """Yields lists of items: the last item of each subject, in the order of their arrival.
+
+    A thread reads the items, because a watch blocks until its next change. It also reads while the
+    caller handles a burst, so all changes of that time form the next one.
+    """
+
+    def __init__(self, subject: Callable[[T], str], quiet: float, *, held: bool = False) -> None:
+        """A burst ends when no item came for `quiet` seconds. `held`: not before `release`."""
+        self._is_held = held
+        self._subject = subject
+        self._quiet = quiet
+        self._changed = threading.Condition()
+        self._burst: dict[str, T] = {}
+        self._first = self._last = 0.0
+        self._due = math.inf
+        """When the next burst begins, even if no item comes."""
+        self._failed: list[T] = []
+        self._has_ended = False
+        self._error: Exception | None = None
+
+    def of(self, items: Iterable[T]) -> Iterator[list[T]]:
+        """Yield the bursts. An error of the items is raised after the last one."""
+        threading.Thread(target=self._gather, args=(items,), daemon=True).start()
+        while (burst := self._next()) is not None:
+            yield burst
+        if self._error is not None:
+            raise self._error
+
+    def release(self, *, even_empty: bool) -> None:
+        """Let the first burst end: it has all items that belong together."""
+        with self._changed:
+            self._is_held = False
+            if even_empty:
+                self._due = time.monotonic()
+            self._changed.notify_all()
+
+    def repeat(self, failed: list[T], after: float) -> None:
+        """Begin the next burst with these items, unless it has later ones of their subjects.
+
+        If no item comes for `after` seconds, they are that burst, even if there are none.
+        """
+        with self._changed:
+            self._due, self._failed = time.monotonic() + after, failed
+
+    def _next(self) -> list[T] | None:
+        with self._changed:
+            while not self._has_ended and len(self._burst) < MOST and (left := self._left()) > 0:
+                self._changed.wait(min(left, threading.TIMEOUT_MAX))
+            if self._has_ended and (self._is_held or not self._burst):
+                return None
+            again = [item for item in self._failed if self._subject(item) not in self._burst]
+            burst = [*again, *self._burst.values()]
+            if len(burst) > MOST:
+                # Only a program that keeps failing gets here.
+                print_stderr(f"the oldest {len(burst) - MOST:,} changes are not repeated")
+            self._burst, self._failed, self._due = {}, [], math.inf
+            self._changed.notify_all()
+        return burst[-MOST:]
+
+    def _left(self) -> float:
+        if self._is_held:
+            return math.inf
+        if not self._burst:
+            return self._due - time.monotonic()
+        end = min(self._last + self._quiet, self._first + LONGEST_BURST * self._quiet)
+        return end - time.monotonic()
+
+    def _gather(self, items: Iterable[T]) -> None:
+        try:
+            for item in items:
+                self._add(item)
+        except Exception as error:  # noqa: BLE001  # the caller's thread raises it
+            self._error = error
+        with self._changed:
+            self._has_ended = True
+            self._changed.notify()
+
+    def _add(self, item: T) -> None:
+        with self._changed:
+            self._changed.wait_for(lambda: len(self._burst) < MOST)
+            self._last = time.monotonic()
+            if not self._burst:
+                self._first = self._last
+            self._burst.pop(self._subject(item), None)
+            self._burst[self._subject(item)] = item
+            self._changed.notify()
+
+
+if TYPE_CHECKING:
+    from gossipnode.client import Change, Client, Member
+
+FIRST_PAUSE: Final = 1.0
+"""Seconds before a rendering program runs again after a failure. Each failure doubles them."""
+LONGEST_PAUSE: Final = 60.0
+
+
+def watch(
+    prefix: Annotated[str, typer.Argument(metavar="PREFIX", help="All keys if not given.")] = "",
+    url: Url = None,
+    token: Token = None,
+    command: Annotated[
+        str | None,
+        typer.Option(
+            "--exec",
+            metavar="COMMAND",
+            help="Run this for each change, with the value as its input and the key in"
+            " GOSSIP_WATCH_KEY; no shell reads it.",
+        ),
+    ] = None,
+    current: Annotated[
+        bool, typer.Option("--current", help="Begin with the values that there are.")
+    ] = False,
+    once: Annotated[bool, typer.Option("--once", help="End after the first change.")] = False,
+    exact: Annotated[
+        bool, typer.Option("--exact", help="Follow only the key PREFIX, and no longer ones.")
+    ] = False,
+    members: Annotated[
+        bool, typer.Option("--members", help="Follow the status and tags of members, not keys.")
+    ] = False,
+    debounce: Annotated[
+        float | None,
+        typer.Option(
+            metavar="SECONDS",
+            help="Gather changes until none came for so long. The program runs once for them,"
+            " with a line for each key as its input.",
+        ),
+    ] = None,
+    changed_only: Annotated[
+        bool, typer.Option("--changed-only", help="Leave out writes that change no value.")
+    ] = False,
+    json: Json = False,
+) -> None:
+    """Print each change of the keys that begin with PREFIX, as it happens."""
+    if members and (prefix or exact):
+        raise Failure("--members takes no PREFIX and no --exact", ExitCode.USAGE)
+    if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
+        raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", ExitCode.USAGE)
+    run = None if command is None else Program(command, "GOSSIP_WATCH_")
+    bursts = None
+    if debounce is not None:
+        # The present values are one burst, however long their pages take.
+        bursts = Debouncer[_Report](attrgetter("subject"), debounce, held=current)
+    # With these options a program renders the state, so its result must exist and stay current.
+    renders = current and run is not None and bursts is not None
+    on_synced = partial(bursts.release, even_empty=renders) if bursts and current else None
+    with node(url, token) as client:
+        if members:
+            # It reports only changes of status and tags anyway.
+            found = client.watch_members(current=current, on_synced=on_synced)
+            reports = (_of_member(member, whole=json) for member in found)
+        else:
+            follow = partial(_changed_values, client) if changed_only else client.watch
+            changes = follow(prefix, current=current, exact=exact, on_synced=on_synced)
+            reports = (_of_change(change, whole=json) for change in changes)
+        if bursts is None:
+            for report in reports:
+                _deliver(report, run, once=once)
+            return
+        pause = FIRST_PAUSE
+        try:
+            for burst in bursts.of(reports):
+                # A burst of one exact key is its last change, so the program still gets the value.
+                report = _last_of(burst, prefix, whole=json) if exact else _of_burst(burst)
+                if _deliver(report, run, once=once) == 0:
+                    pause = FIRST_PAUSE
+                elif renders:
+                    print_stderr(f"--exec runs again in {pause:g} s")
+                    bursts.repeat(burst, pause)
+                    pause = min(2 * pause, LONGEST_PAUSE)
+        finally:
+            # The thread of the bursts would report that the client closes its connection.
+            CLIENT_LOG.disabled = True
+
+
+def wait(
+    key: Key,
+    url: Url = None,
+    token: Token = None,
+    newer_than: Annotated[
+        int, typer.Option(metavar="VERSION", help="Wait for a greater version than this.")
+    ] = 0,
+    timeout: Annotated[
+        float | None, typer.Option(min=0, help="Seconds; exit code 124 after them.")
+    ] = None,
+    json: Json = False,
+) -> None:
+    """Wait until a key has a value, and print that."""
+    with node(url, token) as client, waiting(f"waiting for {key}"):
+        entry = client.wait(key, newer_than=newer_than, within=timeout)
+    print_entry(entry, whole=json)
+
+
+class _Report(NamedTuple):
+    """What `watch` prints, or gives to its program."""
+
+    subject: str
+    output: str
+    input: str
+    variables: dict[str, str]
+
+
+def _deliver(report: _Report, run: Program | None, *, once: bool) -> int:
+    """Print the report or run the program with it, and return the exit code."""
+    status = 0
+    if run is not None:
+        status = run(report.variables, report.input, report.subject)
+    else:
+        print_line(report.output)
+    if once:
+        raise typer.Exit(status)
+    return status
+
+
+def _changed_values(
+    client: "Client",
+    prefix: str,
+    *,
+    current: bool,
+    exact: bool,
+    on_synced: Callable[[], object] | None,
+) -> Iterator["Change"]:
+    """Watch like `client.watch`, but leave out the changes after which a value is as before."""
+    digests: dict[str, bytes] = {}
+    is_reporting = current
+
+    def synced() -> None:
+        nonlocal is_reporting
+        is_reporting = True
+        if on_synced is not None:
+            on_synced()
+
+    # Only the present values tell whether the first write of a key is a renewal.
+    for change in client.watch(prefix, current=True, exact=exact, on_synced=synced):
+        before = digests.pop(change.key, None)
+        if not change.deleted:
+            digests[change.key] = sha256(ascii(change.value).encode()).digest()
+        if is_reporting and digests.get(change.key) != before:
+            yield change
+
+
+def _of_change(change: "Change", *, whole: bool) -> _Report:
+    event = "deleted" if change.deleted else "set"
+    if whole:
+        told = described(change)
+        if change.deleted:
+            del told["value"]
+        line = given = as_json({"event": event, **told})
+    else:
+        given = "" if change.deleted else as_text(change.value)
+        line = _line(event, change.key, given)
+    version = "" if change.version is None else str(change.version)
+    return _Report(change.key, line, given, {"EVENT": event, "KEY": change.key, "VERSION": version})
+
+
+def _of_member(member: "Member", *, whole: bool) -> _Report:
+    told = {
+        "event": member.status,
+        "nodeId": member.node_id,
+        "name": member.name,
+        "apiEndpoint": member.api_endpoint,
+    }
+    if whole:
+        line = as_json(told | {"tags": member.tags} if member.tags else told)
+    else:
+        line = _line(*(text or "-" for text in told.values()), tag_list(member.tags))
+    variables = {"EVENT": member.status, "MEMBER": member.node_id}
+    return _Report(member.node_id, line, f"{line}\n", variables)
+
+
+def _of_burst(reports: list[_Report]) -> _Report:
+    lines = "".join(f"{report.output}\n" for report in reports)
+    return _Report("", lines[:-1], lines, {"EVENT": "burst", "COUNT": str(len(reports))})
+
+
+def _last_of(reports: list[_Report], key: str, *, whole: bool) -> _Report:
+    from gossipnode.client import Change
+
+    return reports[-1] if reports else _of_change(Change(key, deleted=True), whole=whole)
+
+
+def _line(*cells: str) -> str:
+    return "\t".join(map(in_line, cells)).rstrip("\t")

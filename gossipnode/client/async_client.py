@@ -1,0 +1,387 @@
+"""`AsyncClient`: a node's HTTP interface for coroutines."""
+
+import os
+import ssl
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
+from contextlib import aclosing
+from types import TracebackType
+from typing import Any, Self, TypeVar
+
+import httpx
+
+from gossipnode.client import batches, endpoints, messages
+from gossipnode.client.address import clients, options
+from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
+from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
+from gossipnode.client.models import Change, Copies, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.retry import (
+    FAILURES,
+    MAX_CONCURRENT,
+    RETRIES,
+    TIMEOUT,
+    Attempts,
+    to_client_error,
+)
+from gossipnode.client.sse import AsyncStream
+from gossipnode.client.watch import Watcher, check_stream
+from gossipnode.client.watch_targets import KeysTarget, MembersTarget, WatchTarget
+
+T = TypeVar("T")
+
+
+class AsyncClient:
+    """The same as `gossipnode.client.Client`, with coroutines for one event loop."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        token: str | None = None,
+        *,
+        timeout: float = TIMEOUT,
+        retries: int = RETRIES,
+        tls: ssl.SSLContext | None = None,
+        startup_timeout: float = 0.0,
+    ) -> None:
+        # Not at the top: a script that only uses `Client` would wait for the import.
+        import asyncio
+
+        nodes = options(url, token, timeout, tls)
+        self._http = PerProcess(lambda: clients(httpx.AsyncClient, nodes))
+        self._nodes = NodeSelector(len(nodes))
+        self._urls = [str(node["base_url"]) for node in nodes]
+        self._timeout = timeout
+        self._retries = retries
+        self._startup_timeout = startup_timeout
+        self._turns = PerProcess(lambda: asyncio.Semaphore(MAX_CONCURRENT))
+
+    async def get(self, key: str) -> Entry | None:
+        """Read a key; None if it has no value."""
+        return await self._call(endpoints.get(key))
+
+    async def set(
+        self,
+        key: str,
+        value: object,
+        *,
+        ttl: float | None = None,
+        if_absent: bool = False,
+        if_version: int | None = None,
+        copies: Copies | None = None,
+    ) -> Entry:
+        """Write a key; return once it is on the node's disk. See `Client.set`."""
+        return await self._call(
+            endpoints.set_value(
+                key, value, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=copies
+            )
+        )
+
+    async def delete(
+        self, key: str, *, if_version: int | None = None, copies: Copies | None = None
+    ) -> int:
+        """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
+        return await self._call(endpoints.delete(key, if_version=if_version, copies=copies))
+
+    async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
+        """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
+        call: endpoints.Call[endpoints.KeyPage] | None = endpoints.page(prefix)
+        while call is not None:
+            page = await self._call(call)
+            for entry in page.entries():
+                yield entry
+            call = page.next
+
+    async def batch(self, writes: Iterable[Write], *, copies: Copies | None = None) -> list[Change]:
+        """Write and delete keys: all or none at this node. See `Client.batch`."""
+        listed = list(writes)
+        return await self._call(batches.batch(listed, copies)) if listed else []
+
+    async def delete_prefix(
+        self, prefix: str, dry_run: bool = False, *, copies: Copies | None = None
+    ) -> int:
+        """Delete all keys that begin with `prefix`, batch by batch; return their number."""
+        count = 0
+        call: endpoints.Call[endpoints.KeyPage] | None = endpoints.page(
+            batches.checked_prefix(prefix)
+        )
+        while call is not None:
+            page = await self._call(call)
+            writes = [Write(entry.key, delete=True) for entry in page.entries()]
+            if dry_run:
+                count += len(writes)
+            else:
+                for some in batches.in_batches(writes):
+                    changes = await self.batch(some, copies=copies)
+                    count += sum(bool(done.version) for done in changes)
+            call = page.next
+        return count
+
+    async def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
+        """Merge one batch of the entries of an export; return how many were newer."""
+        return await self._call(batches.merge(lines, copies)) if lines else 0
+
+    async def check_writable(self, *, merge: bool = False, copies: Copies | None = None) -> None:
+        """See `Client.check_writable`."""
+        await self._call(batches.empty(copies, merges=merge))
+
+    async def export(self, prefix: str = "") -> AsyncIterator[bytes]:
+        """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
+        export = batches.Export(prefix)
+        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
+        await self._probe(attempts.probes())
+        while True:
+            try:
+                stream = self._stream(self._nodes, attempts.begin(), export.request(), export.check)
+                async with aclosing(stream) as parts:
+                    await anext(parts)
+                    await self._probe(attempts.probes_after_response())
+                    if attempts.must_repeat:
+                        continue
+                    async for received in parts:
+                        for line in export.lines(received):
+                            yield line
+                export.finish()
+            except FAILURES as error:
+                if export.has_begun:
+                    raise to_client_error(error, is_read=True) from error.__cause__
+                await _sleep(attempts.retry_delay(error))
+            else:
+                return
+
+    async def forget(self, node_id: str) -> None:
+        """Remove a member that is gone for good, on all nodes."""
+        await self._call(endpoints.forget(node_id))
+
+    async def members(
+        self, status: str = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] = ()
+    ) -> list[Member]:
+        """Return the node that answers, then the other members; or only those of one status.
+
+        `tag` selects by `NAME` or `NAME=VALUE`; of several, all must hold. It finds only active
+        members, unless you give a `status`, such as `all`.
+        """
+        return await self._call(endpoints.members(status, tag))
+
+    async def tag(self, name: str, value: str, *, ttl: float | None = None) -> None:
+        """Set a tag of the node of the first URL, until that restarts or for `ttl` seconds."""
+        await self._call(endpoints.tag(name, value, ttl=ttl))
+
+    async def untag(self, name: str) -> None:
+        """Remove a tag of the node of the first URL, if it has it."""
+        await self._call(endpoints.untag(name))
+
+    async def tags(self) -> dict[str, str]:
+        """Return the tags of the node of the first URL."""
+        return await self._call(endpoints.tags())
+
+    async def send(self, topic: str, value: object, *, to: str | None = None) -> None:
+        """Send a message to all members, or to the one with the id `to`. See `Client.send`."""
+        await self._call(messages.send(topic, value, to))
+
+    async def send_many(
+        self, pairs: Iterable[tuple[str, object]], *, to: str | None = None
+    ) -> None:
+        """Send up to 1,000 pairs of topic and value, 1 MiB in all: in order, and all or none."""
+        if listed := list(pairs):
+            await self._call(messages.send_many(listed, to))
+
+    async def listen(self, prefix: str = "") -> AsyncStream[Message | Gap]:
+        """Return the messages with this prefix, from now on. See `Client.listen`."""
+        return await AsyncStream.open(
+            self._hear(
+                Subscriber(
+                    prefix,
+                    self._urls,
+                    self._retries,
+                    self._timeout,
+                    startup_timeout=self._startup_timeout,
+                )
+            )
+        )
+
+    async def reply(self, message: Message, value: object) -> None:
+        """Reply to a query, as the member that delivered it."""
+        await self._call(messages.reply(message, value, self._urls))
+
+    async def ask(
+        self, topic: str, value: object, *, to: str | None = None, wait: float = WAIT
+    ) -> AsyncStream[Message]:
+        """Send a query; return the replies of the next `wait` seconds. See `Client.ask`."""
+        attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
+        await self._probe(attempts.probes())
+        async with self._turns.get():
+            return await AsyncStream.open(self._hear(QueryStream(topic, value, to, wait, attempts)))
+
+    async def health(self) -> Health:
+        """Return the health of the node."""
+        return await self._call(endpoints.health())
+
+    def watch(
+        self,
+        prefix: str = "",
+        *,
+        current: bool = False,
+        exact: bool = False,
+        on_synced: Callable[[], object] | None = None,
+    ) -> AsyncGenerator[Change, None]:
+        """Yield changes of all keys that begin with `prefix`, as they happen, without end.
+
+        With `current` it begins with the current values. See `Client.watch`.
+        """
+        keys = KeysTarget(prefix, current=current, exact=exact)
+        return self._follow(self._following(keys, on_synced=on_synced))
+
+    def watch_members(
+        self, *, current: bool = False, on_synced: Callable[[], object] | None = None
+    ) -> AsyncGenerator[Member, None]:
+        """Yield each member that appears or changes its status or tags, without end.
+
+        With `current` it begins with all members. One that is no longer listed is `removed`.
+        """
+        return self._follow(self._following(MembersTarget(current=current), on_synced=on_synced))
+
+    async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
+        """Return the entry of a key once it has a value with a version above `newer_than`.
+
+        Raises `WaitTimeout` after `within` seconds.
+        """
+        keys = KeysTarget(key, current=True, exact=True)
+        following = self._following(keys, within=within)
+        async with aclosing(self._follow(following)) as changes:
+            while True:
+                entry = (await anext(changes)).entry
+                if entry is not None and entry.version > newer_than:
+                    return entry
+
+    async def close(self) -> None:
+        """Close the connections of this process."""
+        for http in self._http.get():
+            await http.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        await self.close()
+
+    async def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
+        attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
+        await self._probe(attempts.probes())
+        while True:
+            try:
+                # The node is chosen within the turn: it may have failed while this call waited.
+                async with self._turns.get():
+                    node = attempts.begin()
+                    http = self._http.get()[node]
+                    response = await http.request(**call.request(), timeout=attempts.timeout)
+                result = call.parse_response(response)
+            except FAILURES as error:
+                await _sleep(attempts.retry_delay(error))
+            else:
+                self._nodes.note_response(node, response)
+                attempts.succeed()
+                await self._probe(attempts.probes_after_response())
+                if not attempts.must_repeat:
+                    return result
+
+    async def _probe(self, probes: Iterable[Probe]) -> None:
+        for probe in probes:
+            try:
+                probe.finish(await self._http.get()[probe.node].request(**probe.request()))
+            except FAILURES as error:
+                probe.finish(error)
+
+    async def _stream(
+        self,
+        nodes: NodeSelector,
+        node: int,
+        request: dict[str, Any],
+        check: Callable[[httpx.Response], None],
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield an empty part once the node has accepted the request, then those of its answer.
+
+        `check` raises the error for an answer that is not wanted.
+        In a forked process it ends early: the rest belongs to the parent.
+        """
+        pid, http = os.getpid(), self._http.get()[node]
+        response = await http.send(http.build_request(**request), stream=True)
+        parts = response.aiter_bytes()
+        try:
+            if not response.is_success:
+                await response.aread()
+            check(response)
+            nodes.note_response(node, response)
+            yield b""
+            if os.getpid() != pid:
+                return
+            async for part in parts:
+                yield part
+                if os.getpid() != pid:
+                    return
+        finally:
+            if os.getpid() == pid:
+                await response.aclose()
+            else:
+                INHERITED.append(parts)
+
+    async def _hear(self, hearing: MessageReader[T]) -> AsyncGenerator[T | None, None]:
+        while True:
+            broken: Exception | None = None
+            try:
+                node = hearing.begin()
+                stream = self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
+                async with aclosing(stream) as parts:
+                    async for received in parts:
+                        for heard in hearing.receive(received):
+                            yield heard
+                        if hearing.is_over:
+                            return
+                        await self._probe(hearing.probes())
+                        if hearing.should_reconnect():
+                            break
+            except FAILURES as error:
+                broken = error
+            await _sleep(hearing.retry_delay(broken))
+
+    def _following(self, subject: WatchTarget[T], **options: Any) -> Watcher[T]:
+        return Watcher(
+            subject,
+            self._nodes,
+            retries=self._retries,
+            startup_timeout=self._startup_timeout,
+            **options,
+        )
+
+    async def _follow(self, following: Watcher[T]) -> AsyncGenerator[T, None]:
+        while True:
+            broken: Exception | None = None
+            try:
+                stream = self._stream(
+                    self._nodes, following.node, following.request(), check_stream
+                )
+                async with aclosing(stream) as parts:
+                    async for received in parts:
+                        for news in following.receive(received):
+                            yield news
+                        while following.to_read is not None:
+                            read = await self._call(
+                                following.to_read, following.attempts(self._timeout)
+                            )
+                            for news in following.take(read):
+                                yield news
+                        await self._probe(following.probes())
+                        if following.should_reconnect():
+                            break
+            except FAILURES as error:
+                broken = error
+            await _sleep(following.retry_delay(broken))
+
+
+async def _sleep(seconds: float) -> None:
+    import asyncio  # late, as in `AsyncClient`
+
+    await asyncio.sleep(seconds)

@@ -1,0 +1,325 @@
+"""All requests of a client, and how to read their answers. No I/O."""
+
+import json
+import re
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Final, Generic, NamedTuple, TypeVar
+from urllib.parse import quote
+
+import httpx
+
+from gossipnode.client.errors import (
+    BadRequest,
+    KeyMissing,
+    MemberMissing,
+    UnexpectedAnswer,
+    Unsupported,
+)
+from gossipnode.client.models import Change, Copies, Entry, Health, Member
+from gossipnode.client.responses import STALE, fields, log_warnings, require_copies, require_route
+
+PAGE: Final = 500
+"""Keys in one page of a listing: usually some 100 kB, with the largest values some 64 MB."""
+FIRST: Final = 0
+"""The node of the first URL."""
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Call(Generic[T]):
+    """A request, and how to read its answer."""
+
+    read: Callable[[httpx.Response], T]
+    method: str
+    path: str
+    query: Mapping[str, str | float | list[str]] = field(default_factory=dict)
+    body: bytes | None = None
+    only: int | None = None
+    """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
+    copies: Copies | None = None
+    """What its query or body asks for; None leaves them to the node."""
+
+    @property
+    def waits_for_copies(self) -> bool:
+        """Whether it asks the node to wait for other nodes."""
+        return self.copies not in {None, 1}
+
+    @property
+    def is_read(self) -> bool:
+        """Whether it changes nothing, so that it may be repeated."""
+        return self.method == "GET"
+
+    def request(self) -> dict[str, Any]:
+        """Return the arguments of `request` of an `httpx` client."""
+        json_body = {} if self.body is None else {"Content-Type": "application/json"}
+        return {
+            "method": self.method,
+            "url": self.path,
+            "params": self.query,
+            "content": self.body,
+            "headers": json_body,
+        }
+
+    def parse_response(self, response: httpx.Response) -> T:
+        """Return the result that the answer has. Raises `ClientError`."""
+        # First, because a write that lacks copies raises an error, but is made.
+        if not self.is_read:
+            log_warnings(response)
+        try:
+            result = self.read(response)
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
+            raise UnexpectedAnswer(f"{response.url} answers in a form that is not known") from error
+        if self.waits_for_copies:
+            require_copies(response)
+        return result
+
+
+class KeyPage(NamedTuple):
+    """Part of the state, in the order of keys, deletions included."""
+
+    changes: tuple[Change, ...]
+    next: "Call[KeyPage] | None"
+    """The call for the next page; None on the last."""
+    stale: str = ""
+    """The node's word if it may lack keys."""
+
+    def entries(self) -> list[Entry]:
+        """Return the entries that have a value."""
+        return [entry for change in self.changes if (entry := change.entry) is not None]
+
+
+def get(key: str) -> Call[Entry | None]:
+    """Read one key."""
+
+    def read(response: httpx.Response) -> Entry | None:
+        try:
+            value = fields(response)["data"]
+        except KeyMissing:
+            return None
+        tag = re.search(r"(\d+)-", response.headers.get("ETag", ""))
+        if tag is None:
+            raise UnexpectedAnswer(f"{response.url} does not say which version it has")
+        expires_at = response.headers.get("Expires-At")
+        return Entry(key, value, int(tag[1]), None if expires_at is None else int(expires_at))
+
+    return Call(read, "GET", _path(key))
+
+
+def set_value(
+    key: str,
+    value: object,
+    *,
+    ttl: float | None,
+    if_version: int | None,
+    if_absent: bool = False,
+    copies: Copies | None = None,
+) -> Call[Entry]:
+    """Write one key; `if_version` 0 means the same as `if_absent`."""
+    if if_absent:
+        if if_version not in (None, 0):
+            raise BadRequest("if_absent and if_version cannot both hold: give one of them")
+        if_version = 0
+
+    def read(response: httpx.Response) -> Entry:
+        told = fields(response)
+        return Entry(key, value, told["version"], told.get("expiresAt"))
+
+    wanted = {"key": key, "value": value, "ttl": ttl, "ifVersion": if_version}
+    given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
+    # Not PUT: a proxy may send that again to another process when the first is slow.
+    body = json_text(given | copies_option(copies))
+    only = None if if_version is None else FIRST
+    return Call(read, "POST", "gossip/data", body=body, only=only, copies=copies)
+
+
+def delete(key: str, *, if_version: int | None, copies: Copies | None = None) -> Call[int]:
+    """Delete one key; the result is the version of the deletion."""
+    query = ({} if if_version is None else {"ifVersion": if_version}) | copies_option(copies)
+    only = None if if_version is None else FIRST
+    return Call(_version, "DELETE", _path(key), query, only=only, copies=copies)
+
+
+def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[KeyPage]:
+    """List up to `limit` keys that begin with `prefix`, behind the key `after`."""
+
+    def read(response: httpx.Response) -> KeyPage:
+        found = fields(response)["state"]["data"]
+        changes = tuple(change(key, told) for key, told in found.items())
+        following = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
+        return KeyPage(changes, following, response.headers.get(STALE, ""))
+
+    return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
+
+
+class _DefaultStatus(str):
+    """The status of a caller who names none: `all`, but a search by tag finds active members."""
+
+    __slots__ = ()
+
+
+DEFAULT_STATUS: Final = _DefaultStatus("all")
+
+
+def members(status: str, tag: str | Iterable[str] = ()) -> Call[list[Member]]:
+    """List the members of this status, or `all`, that have each `NAME` or `NAME=VALUE`."""
+    wanted = [tag] if isinstance(tag, str) else list(tag)
+
+    def read(response: httpx.Response) -> list[Member]:
+        peers = fields(response)["peers"]
+        # An older node ignores the filter, and lists everybody.
+        if wanted and not all("tags" in told for told in peers):
+            raise Unsupported(f"{response.url} ignores tags: the node is too old")
+        return [_member(told) for told in peers]
+
+    if status is DEFAULT_STATUS:
+        status = "active" if wanted else "all"
+    return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
+
+
+class Roster(NamedTuple):
+    """All members that a node lists."""
+
+    members: list[Member]
+    stale: str
+    """The node's word if it may lack some."""
+
+
+def roster() -> Call[Roster]:
+    """List all members."""
+    call = members("all")
+
+    def read(response: httpx.Response) -> Roster:
+        return Roster(call.read(response), response.headers.get(STALE, ""))
+
+    return Call(read, call.method, call.path, call.query)
+
+
+def tag(name: str, value: str, *, ttl: float | None) -> Call[None]:
+    """Set a tag of the first node."""
+    query = {} if ttl is None else {"ttl": ttl}
+    return Call(_tagged, "PUT", _tag_path(name), query, json_text(value), only=FIRST)
+
+
+def untag(name: str) -> Call[None]:
+    """Remove a tag of the first node, if it has it."""
+    return Call(_tagged, "DELETE", _tag_path(name), only=FIRST)
+
+
+def tags() -> Call[dict[str, str]]:
+    """Read the tags of the first node."""
+
+    def read(response: httpx.Response) -> dict[str, str]:
+        require_route(response, "have tags")
+        return dict(fields(response)["tags"])
+
+    return Call(read, "GET", "gossip/tags", only=FIRST)
+
+
+def forget(node_id: str) -> Call[None]:
+    """Remove a member that is gone for good."""
+
+    def read(response: httpx.Response) -> None:
+        require_route(response, "forget members")
+        if response.status_code == 404:
+            raise MemberMissing(response.json()["message"])
+        fields(response)
+
+    if not node_id:
+        raise BadRequest("the id of the member is empty")
+    return Call(read, "DELETE", f"gossip/peers/{_segment(node_id)}")
+
+
+def health() -> Call[Health]:
+    """Read the health of the node."""
+    return Call(_health, "GET", "gossip/health")
+
+
+def change(key: str, told: Mapping[str, Any]) -> Change:
+    """Return the change that the state or an event describes: without `value`, a deletion."""
+    deleted = "value" not in told
+    expires_at = None if deleted else told.get("expiresAt")
+    return Change(key, told.get("value"), told["version"], expires_at, deleted)
+
+
+def _version(response: httpx.Response) -> int:
+    version: int = fields(response)["version"]
+    return version
+
+
+def _tagged(response: httpx.Response) -> None:
+    require_route(response, "have tags")
+    fields(response)
+
+
+def _tag_path(name: str) -> str:
+    if not name:
+        raise BadRequest("the name of the tag is empty")
+    return f"gossip/tags/{_segment(name)}"
+
+
+def _health(response: httpx.Response) -> Health:
+    told = fields(response)["health"]
+    peers = told["peers"]
+    reasons = tuple(told.get("reasons", ()))
+    return Health(told["status"], reasons, peers["total"], peers["active"], peers["suspected"])
+
+
+def _member(told: Mapping[str, Any]) -> Member:
+    seen = told["lastSeen"]
+    return Member(
+        node_id=told["nodeId"],
+        status=told["status"],
+        api_endpoint=told["apiEndpoint"],
+        gossip_endpoint=told["gossipEndpoint"],
+        region=told["region"],
+        version=told["version"],
+        last_seen=None if seen is None else datetime.fromisoformat(seen),
+        name=told.get("name", ""),
+        software=told.get("software", ""),
+        tags=dict(told.get("tags", {})),
+        encryption=told.get("encryption"),
+    )
+
+
+def checked_key(key: str) -> str:
+    """Return the key. Raises `BadRequest` if no node can have it."""
+    if not key:
+        raise BadRequest("the key is empty")
+    try:
+        key.encode()
+    except UnicodeEncodeError:
+        raise BadRequest("the key is not valid Unicode") from None
+    return key
+
+
+def copies_option(copies: Copies | None) -> dict[str, Copies]:
+    """Return the option of a write. Raises `BadRequest`: an older node may ignore a wrong one."""
+    if copies is None:
+        return {}
+    if copies == "all" or (type(copies) is int and copies >= 1):
+        return {"copies": copies}
+    raise BadRequest(f"copies must be a whole number from 1, or 'all', not {copies!r}")
+
+
+def _path(key: str) -> str:
+    return f"gossip/data/{_segment(key)}"
+
+
+def _segment(name: str) -> str:
+    """Return a name as part of a path. `.` and `..` are escaped, or they would be resolved."""
+    quoted = quote(checked_key(name), safe="")
+    return quoted if name.strip(".") else quoted.replace(".", "%2E")
+
+
+def json_text(body: object) -> bytes:
+    """Return compact JSON. Raises `BadRequest`."""
+    try:
+        text = json.dumps(body, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        return text.encode()
+    except UnicodeEncodeError as error:
+        raise BadRequest("the key or a text of the value is not valid Unicode") from error
+    except (TypeError, ValueError, RecursionError) as error:
+        raise BadRequest(f"JSON cannot say this: {error}") from error

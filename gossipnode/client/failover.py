@@ -1,0 +1,219 @@
+"""The nodes of a client: which one to ask, and the connections of each process to them.
+
+Theory of operation. A node is sound while it responds without the mark `Gossip-Stale`. The client
+leaves a node in doubt for a sound one, and returns to the first URL, which has its tags and
+conditions, once that has been sound for a while. It learns this from ordinary responses and
+heartbeats, and from probes. It has no thread of its own, so it sends the probes that are due before
+a request, and between two parts of a stream.
+"""
+
+import math
+import os
+import time
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from typing import Any, Final, Generic, TypeVar
+
+import httpx
+
+from gossipnode.client.endpoints import FIRST
+from gossipnode.client.responses import STALE
+
+PROBE_INTERVAL: Final = 2.0
+"""Seconds for which a response shows the condition of a node."""
+PROBE_TIMEOUT: Final = 1.0
+"""Seconds. A probe delays the caller, so this is short."""
+SILENT_INTERVAL: Final = 10.0
+"""Seconds between the probes of a node that lets them time out: a tenth of the caller's time."""
+PROBES: Final = 3
+"""Probes in a row, so that a long list of silent nodes does not stall the caller."""
+HOLD_DOWN: Final = 5.0
+"""Seconds for which the first node must be sound before a return; each relapse doubles them."""
+LONGEST_HOLD_DOWN: Final = 60.0
+"""Seconds. A failure after twice as long without one is no relapse."""
+REPLICATION: Final = 1.0
+"""Seconds after a write in which the client does not return: the first node may still lack it."""
+
+T = TypeVar("T")
+
+INHERITED: Final[list[object]] = []
+"""Answers that the parent process was reading at a fork. The garbage collector would close them,
+which takes the parent's locks and removes the socket from the parent's event loop."""
+
+
+@dataclass(slots=True)
+class _Condition:
+    """What a client knows of one node."""
+
+    mark: str = ""
+    """The word of its last response."""
+    seen_at: float = -math.inf
+    sound_since: float = math.inf
+    next_probe: float = -math.inf
+    hold_down: float = 0.0
+
+    def is_in_doubt(self, *, listing: bool = False) -> bool:
+        # `partial` is about one listing: no probe or heartbeat has it.
+        return bool(self.mark) and (listing or self.mark != "partial")
+
+    def spoil(self, now: float) -> None:
+        sound_for = now - self.sound_since
+        if sound_for > 2 * LONGEST_HOLD_DOWN or not self.hold_down:
+            self.hold_down = HOLD_DOWN
+        elif self.seen_at - self.sound_since >= self.hold_down:
+            self.hold_down = min(2 * self.hold_down, LONGEST_HOLD_DOWN)
+        self.sound_since = math.inf
+
+
+class NodeSelector:
+    """Chooses among the nodes of a client, which are numbered in the order of their URLs.
+
+    Threads need no lock: if two of them disagree, a request begins at another node.
+    """
+
+    def __init__(self, count: int, clock: Callable[[], float] = time.monotonic) -> None:
+        self.count = count
+        self.clock = clock
+        self._preferred = FIRST
+        self._conditions = [_Condition() for _ in range(count)]
+        self._written_at = -math.inf
+        self._is_pinned = False
+
+    def choose(self, tried: Collection[int] = ()) -> int:
+        """Return the node to ask next. At least one must not be among the `tried`."""
+        first = self._preferred
+        in_turn = ((first + step) % self.count for step in range(self.count))
+        return next(node for node in in_turn if node not in tried)
+
+    def prefer(self, node: int) -> None:
+        """Ask this node first from now on."""
+        self._preferred = node
+
+    def note_write(self, node: int) -> None:
+        """Prefer the node that has made a write: the next read should find it."""
+        self._preferred, self._written_at = node, self.clock()
+
+    def pin(self, node: int) -> None:
+        """Send the next read to this node, even if it is in doubt."""
+        self._preferred, self._is_pinned = node, True
+
+    def take_pin(self) -> bool:
+        """Return whether `pin` was called since the last time."""
+        was_pinned, self._is_pinned = self._is_pinned, False
+        return was_pinned
+
+    def avoid(self, node: int) -> None:
+        """Stop asking a node first that has failed."""
+        self.note_failure(node)
+        if self._preferred == node:
+            self._preferred = (node + 1) % self.count
+
+    def note(self, node: int, mark: str) -> None:
+        """Remember a response or a heartbeat; `mark` is empty if it has none."""
+        now, condition = self.clock(), self._conditions[node]
+        condition.mark = mark
+        if condition.is_in_doubt():
+            condition.spoil(now)
+        else:
+            condition.sound_since = min(condition.sound_since, now)
+        condition.seen_at, condition.next_probe = now, now + PROBE_INTERVAL
+
+    def note_response(self, node: int, response: httpx.Response) -> None:
+        """Remember the mark of a response that the client can use."""
+        self.note(node, response.headers.get(STALE, ""))
+
+    def note_failure(self, node: int, *, is_silent: bool = False) -> None:
+        """Remember that a node is not sound."""
+        now, condition = self.clock(), self._conditions[node]
+        condition.spoil(now)
+        condition.next_probe = now + (SILENT_INTERVAL if is_silent else PROBE_INTERVAL)
+
+    def has_marked(self, node: int) -> bool:
+        """Whether the last response of this node had a mark."""
+        return bool(self._conditions[node].mark)
+
+    def probes(self, node: int, *, listing: bool = False) -> Iterator["Probe"]:
+        """Yield the probes that `better` needs. Send each before you take the next."""
+        for _ in range(PROBES):
+            now = self.clock()
+            others = self._alternatives(node, listing=listing)
+            other = min(others, key=lambda each: self._conditions[each].next_probe, default=None)
+            if other is None or self._conditions[other].next_probe > now:
+                return
+            yield self._probe(other)
+            if self.better(node, listing=listing) != node:
+                return
+
+    def stream_probes(self, node: int) -> Iterator["Probe"]:
+        """The same, and first one for this node if its stream has been too busy for heartbeats."""
+        if self.count > 1 and self.clock() > self._conditions[node].next_probe + PROBE_INTERVAL:
+            yield self._probe(node)
+        yield from self.probes(node)
+
+    def better(self, node: int, *, listing: bool = False) -> int:
+        """Return the node to move to, or else this one. With `listing`, `partial` is a doubt."""
+        is_urgent = self._conditions[node].is_in_doubt(listing=listing)
+        oldest = self.clock() - PROBE_INTERVAL
+        for other in self._alternatives(node, listing=listing):
+            condition = self._conditions[other]
+            needed = 0.0 if is_urgent else max(condition.hold_down, HOLD_DOWN)
+            if condition.seen_at >= oldest and condition.seen_at - condition.sound_since >= needed:
+                return other
+        return node
+
+    def reconsider(self, *, is_read: bool) -> None:
+        """Prefer a better node, if there is one."""
+        current, now = self._conditions[self._preferred], self.clock()
+        # A client that writes without a pause returns all the same, but later, and with a write.
+        is_overdue = not is_read and now - self._conditions[FIRST].sound_since > LONGEST_HOLD_DOWN
+        if current.is_in_doubt() or is_overdue or now - self._written_at >= REPLICATION:
+            self._preferred = self.better(self._preferred)
+
+    def _probe(self, node: int) -> "Probe":
+        # Other threads and tasks need not send the same probe.
+        self._conditions[node].next_probe = self.clock() + PROBE_INTERVAL
+        return Probe(self, node)
+
+    def _alternatives(self, node: int, *, listing: bool) -> list[int]:
+        is_in_doubt = self._conditions[node].is_in_doubt(listing=listing)
+        return [other for other in (range(self.count) if is_in_doubt else [FIRST]) if other != node]
+
+
+@dataclass(frozen=True, slots=True)
+class Probe:
+    """Asks whether a node is sound."""
+
+    nodes: NodeSelector
+    node: int
+
+    def request(self) -> dict[str, Any]:
+        """Return the arguments of `request` of an `httpx` client."""
+        # Any token may ask this, and it costs the node nothing. `/readyz` has no mark.
+        return {"method": "HEAD", "url": "gossip/events", "timeout": PROBE_TIMEOUT}
+
+    def finish(self, outcome: httpx.Response | Exception) -> None:
+        """Remember the response, or the error of the request."""
+        if isinstance(outcome, httpx.Response) and outcome.is_success:
+            self.nodes.note_response(self.node, outcome)
+        else:
+            is_silent = isinstance(outcome, httpx.TimeoutException)
+            self.nodes.note_failure(self.node, is_silent=is_silent)
+
+
+class PerProcess(Generic[T]):
+    """Something that a forked process must not share with its parent: sockets and locks.
+
+    The child keeps the parent's object and never touches it. No lock guards the objects, because
+    a fork could copy it while another thread holds it.
+    """
+
+    def __init__(self, make: Callable[[], T]) -> None:
+        self._make = make
+        self._made = {os.getpid(): make()}
+
+    def get(self) -> T:
+        """Return the object of this process."""
+        pid = os.getpid()
+        if pid not in self._made:
+            self._made.setdefault(pid, self._make())
+        return self._made[pid]

@@ -1,0 +1,278 @@
+"""Streams of messages: a listener, and the replies to a query. No I/O.
+
+The client sends `request` to the node that `begin` names, and passes what it receives to `receive`
+until `is_over`. If the connection ends before that, it waits for `retry_delay` and begins again.
+
+Nodes keep no messages. So a listener cannot resume, and reports a gap instead. A query that may
+have been sent is never sent again.
+
+After each part the client sends the `probes`, and ends the connection if that `should_reconnect`. A listener
+moves of its own will only when it has no backlog, and delivers its last part once it is connected
+again. So it misses only what comes while it connects, however slow its caller is.
+"""
+
+import logging
+import sys
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final, Generic, TypeVar
+
+import httpx
+
+from gossipnode.client import messages
+from gossipnode.client.endpoints import FIRST
+from gossipnode.client.errors import AnswerLost, Unavailable, UnexpectedAnswer
+from gossipnode.client.failover import NodeSelector, Probe
+from gossipnode.client.models import Gap, Message
+from gossipnode.client.retry import Attempts, Startup, backoff, to_client_error
+from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
+from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
+
+WAIT: Final = 5.0
+"""Seconds for which a query takes replies, unless the caller says otherwise."""
+SHORT_SILENCE: Final = 3.0 * HEARTBEAT
+"""Seconds without a byte after which a listener of several nodes leaves one. It is longer than that
+of a watch, because a needless change loses messages."""
+RUNS: Final = 20_000
+"""Runs of senders whose last message a listener remembers: as many as a node lists members."""
+
+T_co = TypeVar("T_co", covariant=True)
+
+_log = logging.getLogger("gossipnode.client")
+
+
+class MessageReader(ABC, Generic[T_co]):
+    """Finds the items of a stream in the bytes of its connections."""
+
+    def __init__(self, attempts: Attempts) -> None:
+        self.nodes = attempts.nodes
+        self.is_over = False
+        self._attempts = attempts
+        self._events = EventReader()
+        self._node = 0
+        self._is_open = False
+
+    def begin(self) -> int:
+        """Return the node for the next connection."""
+        self._events, self._node = EventReader(), self._attempts.begin()
+        return self._node
+
+    @abstractmethod
+    def request(self) -> dict[str, Any]:
+        """Return the arguments of `build_request` of an `httpx` client."""
+
+    @abstractmethod
+    def receive(self, received: bytes) -> Iterator[T_co | None]:
+        """Yield the items in these bytes. The stream begins with one None, once it is open."""
+
+    @abstractmethod
+    def retry_delay(self, error: Exception | None) -> float:
+        """Return the seconds to wait before the next connection. Raises `ClientError`."""
+
+    def probes(self) -> Iterator[Probe]:
+        """Yield the probes to send after a part of the stream."""
+        return iter(())
+
+    def should_reconnect(self) -> bool:
+        """Whether to close this connection, in order to move."""
+        return False
+
+
+class Subscriber(MessageReader[Message | Gap]):
+    """Listens at the first URL, or at another while that fails or is in doubt."""
+
+    def __init__(
+        self,
+        prefix: str,
+        urls: Sequence[str],
+        retries: int,
+        timeout: float,
+        *,
+        startup_timeout: float = 0.0,
+        clock: Callable[[], float] = time.monotonic,
+        wall_clock: Callable[[], float] = time.time,
+    ) -> None:
+        # Not the nodes of the client: the first URL has the tags, so it gets the queries.
+        nodes, startup = NodeSelector(len(urls), clock), Startup(startup_timeout, clock)
+        super().__init__(Attempts(nodes, retries, timeout, is_read=True, startup=startup))
+        self._prefix = prefix
+        self._urls = urls
+        self._retries = retries
+        self._timeout = timeout
+        self._wall_clock = wall_clock
+        self._is_connected = False
+        self._backlog = BacklogEstimator(clock)
+        self._move_to: int | None = None
+        self._is_due = False
+        self._held: list[Message | Gap | None] = []
+        """The last items of the connection before a move."""
+        self._offsets: tuple[float, float] | None = None
+        """Our wall clock and our monotonic clock at the greeting, each less the node's clock."""
+        self._last: dict[tuple[str, int], list[int]] = {}
+        """By sender and run: the position of the last message."""
+
+    def request(self) -> dict[str, Any]:
+        has_others = self.nodes.count > 1
+        heartbeat = {"heartbeat": str(HEARTBEAT)} if has_others else {}
+        silence = SHORT_SILENCE if has_others else IDLE_TIMEOUT
+        return {
+            "method": "GET",
+            "url": messages.PATH,
+            "params": {"prefix": self._prefix} | heartbeat,
+            "timeout": httpx.Timeout(self._attempts.timeout.connect, read=silence),
+        }
+
+    def receive(self, received: bytes) -> Iterator[Message | Gap | None]:
+        self._backlog.end_waiting()
+        if self._move_to is not None and self._backlog.is_empty:
+            self._is_due = True
+            self._held.extend(self._items(received))
+            return
+        for item in self._items(received):
+            deadline = item.deadline if isinstance(item, Message) else None
+            late = 0.0 if deadline is None else self._wall_clock() - deadline
+            if not isinstance(item, Message) or late <= 0:
+                yield item
+            elif late > self._backlog.age:
+                # A node sends no query that is over, so its clock has been set back.
+                yield replace(item, deadline=None)
+            else:
+                line = "skipping the query %r from %s: its asker gave up %.1f s ago"
+                _log.warning(line, item.topic, item.sender, late)
+
+    def probes(self) -> Iterator[Probe]:
+        if not self._is_due:
+            yield from self.nodes.stream_probes(self._node)
+            other = self.nodes.better(self._node)
+            self._move_to = None if other == self._node else other
+            self._is_due = self._move_to is not None and not self._is_connected
+            self._backlog.begin_waiting()
+
+    def should_reconnect(self) -> bool:
+        return self._is_due
+
+    def _items(self, received: bytes) -> Iterator[Message | Gap | None]:
+        for event in self._events.read(received):
+            if event.kind == COMMENT:
+                self.nodes.note(self._node, event.data["mark"])
+            elif event.kind == "hello":
+                yield from self._greet(event.data)
+            elif not self._is_connected:
+                raise UnexpectedAnswer(f"{self._urls[self._node]} sends events without a greeting")
+            elif event.kind == "message":
+                message = _message(event, self._urls[self._node], self._offset())
+                if self._follows(message.sender, event.data.get("position")):
+                    yield message
+            elif event.kind == "gap":
+                yield Gap(event.data.get("from") or "")
+            elif event.kind == "end":
+                raise Unavailable(_reason(event))
+
+    def _greet(self, hello: dict[str, Any]) -> list[Message | Gap | None]:
+        self._offsets = None
+        if "now" in hello:
+            now = hello["now"] / 1000
+            self._offsets = self._wall_clock() - now, self.nodes.clock() - now
+        # The gap comes only now, so that whoever catches up after it misses nothing more.
+        items, self._held = [*self._held, Gap() if self._is_open else None], []
+        self._is_open = self._is_connected = True
+        return items
+
+    def _offset(self) -> float | None:
+        """Return the seconds by which our wall clock is ahead of the node's; in doubt, more."""
+        if self._offsets is None:
+            return None
+        # If ours was set, the node's may have been set with it, or not.
+        wall, monotonic = self._offsets
+        return max(wall, monotonic + self._wall_clock() - self.nodes.clock())
+
+    def _follows(self, sender: str, position: list[int] | None) -> bool:
+        """Whether a message follows those that we have heard: the next node may lag."""
+        if not position:
+            return True
+        run = sender, position[0]
+        if position <= self._last.get(run, []):
+            return False
+        self._last.pop(run, None)
+        self._last[run] = position
+        if len(self._last) > RUNS:
+            del self._last[next(iter(self._last))]
+        return True
+
+    def retry_delay(self, error: Exception | None) -> float:
+        move_to, self._move_to, self._is_due = self._move_to, None, False
+        if move_to is not None:
+            log_move(self._node, move_to, self.nodes)
+            self._restart()
+            self.nodes.prefer(move_to)
+            return 0.0
+        error = error or Unavailable("the node ends the stream")
+        if not self._is_connected or isinstance(error, UnexpectedAnswer):
+            return self._attempts.retry_delay(error)
+        _log.warning("%s; listening again", to_client_error(error, is_read=True))
+        self._restart()
+        if isinstance(error, httpx.ReadTimeout):
+            self.nodes.avoid(self._node)
+        return backoff(1)
+
+    def _restart(self) -> None:
+        """Begin a round over all nodes. Once the caller has the stream, the rounds have no end."""
+        retries = sys.maxsize if self._is_open else self._retries
+        self._attempts = Attempts(self.nodes, retries, self._timeout, is_read=True)
+        self._is_connected = False
+        self.nodes.prefer(FIRST)
+
+
+class QueryStream(MessageReader[Message]):
+    """Sends a query, and takes replies until the node says that the time is over."""
+
+    def __init__(
+        self, topic: str, value: object, to: str | None, wait: float, attempts: Attempts
+    ) -> None:
+        super().__init__(attempts)
+        self._call = messages.send(topic, value, to, wait)
+
+    def request(self) -> dict[str, Any]:
+        timeout = self._attempts.timeout
+        # Heartbeats bridge the time without replies.
+        timeout.read = max(timeout.read or 0.0, 3.0 * HEARTBEAT)
+        query = {"params": {"heartbeat": str(HEARTBEAT)}, "timeout": timeout}
+        return self._call.request() | query
+
+    def receive(self, received: bytes) -> Iterator[Message | None]:
+        if not self._is_open:
+            self._is_open = True
+            self._attempts.succeed()
+            yield None
+        for event in self._events.read(received):
+            if event.kind == "reply":
+                yield _message(event)
+            elif event.kind == "end":
+                if event.data.get("reason") != "over":
+                    raise Unavailable(_reason(event))
+                self.is_over = True
+
+    def retry_delay(self, error: Exception | None) -> float:
+        if self._is_open or error is None:
+            cause = to_client_error(error, is_read=True) if error else "the node ends the stream"
+            lost = AnswerLost(f"{cause}: the query was sent, and replies may be missing")
+            lost.__cause__ = error
+            error = lost
+        return self._attempts.retry_delay(error)
+
+
+def _message(event: ServerSentEvent, via: str = "", offset: float | None = None) -> Message:
+    """`offset`: seconds by which our clock is ahead of the node's, if that is known."""
+    told = event.data
+    try:
+        to, reply, due = told.get("to") or "", told.get("reply") or "", told.get("deadline")
+        deadline = None if due is None or offset is None else due / 1000 + offset
+        return Message(told["from"], told["topic"], told["value"], to, reply, via, deadline)
+    except (AttributeError, KeyError, TypeError) as error:
+        raise UnexpectedAnswer("the node sends a message in a form that is not known") from error
+
+
+def _reason(end: ServerSentEvent) -> str:
+    return str(end.data.get("message") or f"the node ends the stream: {end.data.get('reason')}")

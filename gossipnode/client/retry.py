@@ -1,0 +1,253 @@
+"""Decides whether to repeat a request that failed, and which error to raise if not. No I/O.
+
+A read may be repeated any number of times. A write is repeated only if it was never sent: if only
+its answer was lost, a second write would overwrite what others wrote in between. A write also goes
+on to another node if a node says that it has written nothing. A message counts as a write.
+A write that lacks copies is made, so it is not repeated either.
+A read that a node in doubt has served is repeated once, if another node is sound.
+"""
+
+import logging
+import random
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final, Self
+
+import httpx
+
+from gossipnode.client.endpoints import Call
+from gossipnode.client.errors import (
+    AnswerLost,
+    BadRequest,
+    ClientError,
+    ConditionFailed,
+    Congested,
+    Unavailable,
+    Unconfirmed,
+    UnexpectedAnswer,
+    Unreachable,
+)
+from gossipnode.client.failover import NodeSelector, Probe
+from gossipnode.client.responses import lost_response_hint
+
+TIMEOUT: Final = 10.0
+"""Seconds without progress after which a request fails: more than the node's own timeouts."""
+CONFIRMING: Final = 5.0
+"""Seconds that a node waits for copies of a write. They are added to the timeout of its answer."""
+HASTE: Final = 2.0
+"""The same while another node can be asked. It allows for one lost packet of a new connection."""
+RETRIES: Final = 2
+"""Rounds after the first: 0.3 s in all, so that a script soon learns that a node is down."""
+MAX_CONCURRENT: Final = 32
+"""Requests of an `AsyncClient` at the same time. The pool of httpx is very slow with many more."""
+PAUSE: Final = 0.1
+"""Seconds before the second attempt; each further one waits twice as long."""
+LONGEST_PAUSE: Final = 5.0
+"""Seconds: about as long as a node needs to restart."""
+STARTUP_PAUSE: Final = 0.5
+"""Seconds between two rounds while a node may be starting."""
+
+FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
+"""What a request may raise. The last two mean that no URL can hold the key."""
+_NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+
+_log = logging.getLogger("gossipnode.client")
+
+
+class Startup:
+    """The time that a stream gives its nodes to start, beyond the usual retries."""
+
+    def __init__(self, seconds: float, clock: Callable[[], float]) -> None:
+        self._seconds = seconds
+        self._clock = clock
+        self._end = clock() + seconds
+        self._has_warned = False
+
+    def retry_delay(self, error: ClientError) -> float:
+        """Return the seconds until the next round. Raises the error once the time is over."""
+        if not self._clock() < self._end:
+            raise error
+        if not self._has_warned:
+            self._has_warned = True
+            _log.warning("%s; waiting up to %g s for the node to start", error, self._seconds)
+        return STARTUP_PAUSE
+
+
+class Attempts:
+    """The attempts of one call: rounds over the nodes, with a pause between two rounds."""
+
+    def __init__(
+        self,
+        nodes: NodeSelector,
+        retries: int,
+        timeout: float,
+        *,
+        is_read: bool,
+        only: int | None = None,
+        waits_for_copies: bool = False,
+        startup: Startup | None = None,
+    ) -> None:
+        """`retries`: how many rounds may follow the first; `only`: no other node may be asked."""
+        self.nodes = nodes
+        self._retries = retries
+        self._timeout = timeout
+        self._for_answer = timeout + CONFIRMING if waits_for_copies else timeout
+        self._is_read = is_read
+        self._only = only
+        self._count = nodes.count if only is None else 1
+        self._node = self._rounds = 0
+        self._errors: dict[int, ClientError] = {}
+        """The nodes that have failed in this round."""
+        self._startup = startup
+        self._may_move = only is None
+        self._next: int | None = None
+        """The node that repeats a read."""
+
+    @classmethod
+    def of(cls, call: Call[Any], nodes: NodeSelector, retries: int, timeout: float) -> Self:
+        """Return the attempts of this call."""
+        waits = call.waits_for_copies
+        return cls(
+            nodes, retries, timeout, is_read=call.is_read, only=call.only, waits_for_copies=waits
+        )
+
+    def probes(self) -> Iterator[Probe]:
+        """Yield the probes to send before the first attempt; then choose the node to begin at."""
+        if self._may_move and self._is_read and self.nodes.take_pin():
+            self._may_move = False
+        if self._may_move:
+            yield from self.nodes.probes(self.nodes.choose())
+            self.nodes.reconsider(is_read=self._is_read)
+
+    def begin(self) -> int:
+        """Return the node for the next attempt."""
+        node, self._next = self._only if self._next is None else self._next, None
+        self._node = self.nodes.choose(self._errors) if node is None else node
+        return self._node
+
+    @property
+    def timeout(self) -> httpx.Timeout:
+        """The timeouts of this attempt: short in the first round, while another node is left."""
+        if self._rounds > 0 or len(self._errors) == self._count - 1:
+            return httpx.Timeout(self._timeout, read=self._for_answer)
+        short = min(self._timeout, HASTE)
+        # A write that was sent cannot go elsewhere, so impatience would only lose its answer.
+        read = short if self._is_read else self._for_answer
+        return httpx.Timeout(self._timeout, connect=short, read=read)
+
+    def retry_delay(self, error: Exception) -> float:
+        """Return the seconds until the next attempt after one of the `FAILURES`.
+
+        Raises `ClientError` if there is none.
+        """
+        meant = to_client_error(error, is_read=self._is_read)
+        if isinstance(meant, Congested):
+            return self._back_off(meant)
+        if is_transient(meant) or isinstance(meant, AnswerLost):
+            self.nodes.avoid(self._node)
+        elif isinstance(meant, ConditionFailed):
+            # The caller reads the key next, and needs the version that this node has.
+            self.nodes.pin(self._node)
+        elif isinstance(meant, Unconfirmed):
+            self.nodes.note_write(self._node)
+        if not is_transient(meant):
+            raise meant
+        self._errors[self._node] = meant
+        if len(self._errors) < self._count:
+            return 0.0
+        errors, self._errors = list(self._errors.values()), {}
+        may_repeat = self._is_read or any(isinstance(each, Unreachable) for each in errors)
+        if self._rounds == self._retries or not may_repeat:
+            if self._startup is None:
+                raise combine_errors(errors)
+            return self._startup.retry_delay(combine_errors(errors))
+        self._rounds += 1
+        return backoff(self._rounds)
+
+    def succeed(self) -> None:
+        """Note that the node has answered."""
+        if not self._is_read:
+            self.nodes.note_write(self._node)
+
+    def probes_after_response(self) -> Iterator[Probe]:
+        """Yield the probes to send after a response; then set `must_repeat`."""
+        if self._may_move and self._is_read and self.nodes.has_marked(self._node):
+            self._may_move = False
+            yield from self.nodes.probes(self._node, listing=True)
+            other = self.nodes.better(self._node, listing=True)
+            if other != self._node and other not in self._errors:
+                self._next = other
+
+    @property
+    def must_repeat(self) -> bool:
+        """Whether to drop the response of a node in doubt, and to make another attempt."""
+        return self._next is not None
+
+    def _back_off(self, refusal: Congested) -> float:
+        """Wait for the same node: another would spread the flood, and mix the order of messages."""
+        if self._rounds == self._retries:
+            raise refusal
+        self._rounds += 1
+        self._only, self._count, self._errors = self._node, 1, {}
+        return min(refusal.retry_after, LONGEST_PAUSE)
+
+
+def combine_errors(errors: Sequence[ClientError]) -> ClientError:
+    """Return one error for the passing errors of all nodes."""
+    if len(errors) == 1:
+        return errors[0]
+    kind = Unreachable if all(isinstance(each, Unreachable) for each in errors) else Unavailable
+    error = kind("; ".join(map(str, errors)))
+    error.__cause__ = errors[-1]
+    return error
+
+
+def backoff(failed: int) -> float:
+    """Return the seconds to wait after `failed` failures: random, to spread the clients."""
+    longest = min(PAUSE * 2.0 ** min(failed - 1, 10), LONGEST_PAUSE)
+    return longest * random.uniform(0.5, 1.0)  # noqa: S311  # no secret
+
+
+def is_transient(error: ClientError) -> bool:
+    """Whether the same request may succeed later."""
+    return isinstance(error, Unreachable | Unavailable)
+
+
+def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
+    """Return the `ClientError` for one of the `FAILURES`, with that as its cause."""
+    if isinstance(error, ClientError):
+        return error
+    meant = _meaning(error, is_read=is_read)
+    meant.__cause__ = error
+    return meant
+
+
+def _meaning(error: Exception, *, is_read: bool) -> ClientError:
+    if not isinstance(error, httpx.HTTPError):
+        return BadRequest(f"this cannot be sent: {error}")
+    match error:
+        case _ if isinstance(error, _NEVER_SENT):
+            return Unreachable(f"cannot reach {_where(error)}: {_cause(error)}")
+        case httpx.LocalProtocolError() | httpx.UnsupportedProtocol():
+            return BadRequest(f"this cannot be sent: {_cause(error)}")
+        case httpx.TransportError():
+            lost = f"no answer from {_where(error)}: {_cause(error)}"
+            if is_read:
+                return Unavailable(lost)
+            return AnswerLost(f"{lost}: {lost_response_hint(error.request)}")
+        case _:
+            return UnexpectedAnswer(f"{_where(error)} sends no answer of a node: {_cause(error)}")
+
+
+def _where(error: httpx.HTTPError) -> str:
+    url = error.request.url
+    return f"{url.scheme}://{url.netloc.decode()}"
+
+
+def _cause(error: BaseException) -> str:
+    """Return the message of the system if there is one, else that of the error."""
+    inner: BaseException | None = error
+    while inner is not None:
+        if isinstance(inner, OSError) and inner.strerror:
+            return inner.strerror
+        inner = inner.__cause__ or inner.__context__
+    return str(error) or type(error).__name__

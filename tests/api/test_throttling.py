@@ -1,0 +1,49 @@
+"""Large requests take turns."""
+
+import asyncio
+
+import httpx
+import pytest
+
+from gossip.api import throttling
+from gossip.services import SendRefused
+
+
+async def test_other_tasks_run_between_large_requests_and_small_ones_do_not_wait() -> None:
+    order: list[str] = []
+
+    async def request(name: str, size: int) -> None:
+        await throttling.throttle(size, SendRefused)
+        order.append(name)
+        asyncio.get_running_loop().call_soon(order.append, f"after {name}")
+
+    large = throttling.SMALL + 1
+    await asyncio.gather(request("a", large), request("b", large), request("c", throttling.SMALL))
+    assert order == ["a", "c", "after a", "after c", "b", "after b"]
+
+
+async def test_a_request_that_gets_no_turn_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)
+    await throttling.throttle(throttling.SMALL + 1, SendRefused)
+    with pytest.raises(SendRefused) as refusal:
+        await throttling.throttle(throttling.SMALL + 1, SendRefused)
+    assert refusal.value.reason == "overloaded"
+
+
+@pytest.mark.parametrize(
+    ("field", "item"), [("writes", {}), ("entries", {"version": 1, "timestamp": 1})]
+)
+async def test_a_large_batch_that_gets_no_turn_writes_nothing(
+    client: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, field: str, item: dict[str, int]
+) -> None:
+    monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)
+
+    async def post(key: str) -> httpx.Response:
+        large = {"key": key, "value": "x" * throttling.SMALL, **item}
+        return await client.post("/gossip/batch", json={field: [large]})
+
+    first, second = await asyncio.gather(post("a"), post("b"))
+    assert (first.status_code, second.status_code) == (200, 503)
+    assert "(overloaded)" in second.json()["message"]
+    assert second.headers["Retry-After"] == "1"
+    assert list((await client.get("/gossip/data")).json()["data"]) == ["a"]

@@ -1,0 +1,90 @@
+"""Django's management commands under their `gossipnode` names, outside a checkout."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from gossip.conf.cluster_key import read_key
+from gossip.stores.location import SQLITE_FILE
+from gossipnode.cli.django_commands import OPERATIONS
+from gossipnode.cli.main import main
+from tests.support.asked_node import url
+from tests.support.command import COMMAND, Script, environment
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+
+
+class Installed(NodeProcess):
+    """A node that `gossipnode run` starts in a directory of its own."""
+
+    def start(self) -> None:
+        self.data_dir.mkdir(exist_ok=True)
+        with self.open_output() as output:
+            self._process = subprocess.Popen(
+                [*COMMAND, "run"],
+                cwd=self.data_dir,
+                env=environment(**self.settings, PORT=str(self.port)),
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+            )
+
+
+def test_a_node_runs_without_a_checkout_is_backed_up_and_exports_its_state(tmp_path: Path) -> None:
+    port = free_port()
+    node = Installed(port, tmp_path / "node", settings={"GOSSIP_URL": f"http://localhost:{port}"})
+    node.start()
+    try:
+        node.wait_ready()
+        here = Script(url(node), node.data_dir, PORT=str(port))
+        assert here("set", "moved", "value").code == 0
+        assert here("backup", str(tmp_path / "backup")).code == 0
+        assert (tmp_path / "backup" / SQLITE_FILE).exists()
+        exported = here("export", "-")
+        assert exported.code == 0
+        assert "exported 1 entries" in exported.errors
+        assert node.stop() == 0
+        # The node does not warn of `GOSSIP_URL`, a variable for clients.
+        assert "GOSSIP_URL" not in node.tail()
+    finally:
+        node.kill()
+    there = Script(url(node), tmp_path, GOSSIP_DATA_DIR=str(tmp_path / "other"))
+    imported = there("import", "-", given=exported.output)
+    assert imported.code == 0
+    assert "imported 1 entries" in imported.errors
+
+
+def test_key_identity_and_simulate_print_their_results(script: Script) -> None:
+    assert read_key(script("key").output.strip()) is not None
+    assert len(script("identity").output.split()) == 2
+    options = ("--nodes", "3", "--writes", "2", "--quiet-seconds", "1", "--kills", "0")
+    simulated = script("simulate", *options)
+    assert simulated.output.startswith("3 nodes, ")
+
+
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_each_command_has_the_help_of_its_management_command(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit) as end:
+        main([name, "--help"])
+    assert end.value.code == 0
+    assert capsys.readouterr().out.startswith(f"usage: gossipnode {name} ")
+
+
+@pytest.mark.parametrize(
+    "arguments", [["run", "--nowhere"], ["export"], ["simulate", "--nodes", "x"]]
+)
+def test_a_wrong_option_prints_one_line(
+    arguments: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(arguments) == 2
+    output, errors = capsys.readouterr()
+    assert output == ""
+    assert len(errors.splitlines()) == 1
+
+
+def test_a_wrong_setting_prints_one_line(script: Script) -> None:
+    wrong = Script("", script.directory, PORT="x")("run")
+    assert (wrong.code, len(wrong.errors.splitlines())) == (1, 1)

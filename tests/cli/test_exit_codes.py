@@ -1,0 +1,34 @@
+"""The exit codes of errors that only a failing server causes."""
+
+import pytest
+
+from gossipnode.cli.connection import node
+from gossipnode.cli.exit_codes import Failure
+from gossipnode.client import (
+    AnswerLost,
+    ClientError,
+    Refused,
+    StateFull,
+    Unavailable,
+    Unconfirmed,
+    UnexpectedAnswer,
+    WaitTimeout,
+)
+
+
+@pytest.mark.parametrize(
+    ("error", "code"),
+    [
+        (UnexpectedAnswer, 1),
+        (Unavailable, 5),
+        (Refused, 6),
+        (StateFull, 6),
+        (AnswerLost, 7),
+        (Unconfirmed, 8),
+        (WaitTimeout, 124),
+    ],
+)
+def test_each_error_of_the_client_has_its_exit_code(error: type[ClientError], code: int) -> None:
+    with pytest.raises(Failure, match="what happened") as failure, node(None, None):
+        raise error("what happened")
+    assert failure.value.code == code

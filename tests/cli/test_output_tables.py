@@ -1,0 +1,52 @@
+"""A table shows every character of its cells, or says that it does not."""
+
+import re
+import sys
+from collections.abc import Callable
+
+import pytest
+
+from gossipnode.cli.output import CELL, Row, show
+
+Draw = Callable[[int, Row, list[Row]], tuple[str, str]]
+
+HEADINGS = ("STATUS", "NAME", "URL", "ID")
+MEMBER = ("active", "東京-prod-01", "http://gossip-01.prod.localhost:28304", "0x" + "4f" * 32)
+
+
+@pytest.fixture
+def draw(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Draw:
+    """Shows rows on a terminal of some width; returns the output and the errors."""
+
+    def draw(width: int, headings: Row, rows: list[Row]) -> tuple[str, str]:
+        monkeypatch.setenv("COLUMNS", str(width))
+        monkeypatch.setenv("TERM", "xterm")
+        monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+        show(headings, rows)
+        shown, told = capsys.readouterr()
+        return re.sub(r"\x1b\[\d*m", "", shown), told
+
+    return draw
+
+
+def test_each_cell_of_a_member_can_be_copied_at_every_width(draw: Draw) -> None:
+    for width in range(1, 140):
+        shown, _ = draw(width, HEADINGS, [MEMBER])
+        assert all(cell in shown for cell in MEMBER), width
+        assert len(shown.splitlines()) == (2 if width >= 127 else 4), width
+
+
+def test_keys_and_values_wrap_and_lose_nothing(draw: Draw) -> None:
+    for width in range(1, 140):
+        shown, told = draw(width, ("KEY", "VALUE"), [("鍵" * 40 + "k", "v" * CELL), ("k", "v")])
+        assert [shown.count(each) for each in "鍵kv"] == [40, 2, CELL + 1], width
+        assert told == ""
+
+
+def test_a_cut_value_is_marked_and_explained(draw: Draw) -> None:
+    shown, told = draw(80, ("KEY", "VALUE"), [("k", "v" * (CELL + 1))])
+    assert (shown.count("v"), "v…" in shown, "--json" in told) == (CELL, True, True)
+
+
+def test_spaces_at_the_ends_of_a_key_are_shown(draw: Draw) -> None:
+    assert r"k\u0020" in draw(80, ("KEY", "VALUE"), [("k ", "v")])[0]

@@ -1,0 +1,88 @@
+"""Control characters from a node have no effect on a terminal."""
+
+import json
+
+import pytest
+
+from gossipnode.cli.exit_codes import Failure
+from gossipnode.cli.output import as_json, in_line, parsed
+from tests.support.asked_node import url
+from tests.support.command import Script, environment, on_terminal
+from tests.support.process import NodeProcess
+
+HOSTILE = "\x1b[31m\x1b]0;title\x07\u009b2J\x7f[bold]b[/bold] :smile: \u202etxt\u2028"
+
+OBEYED = ("\x1b[31m", "\x1b]0;", "\x07", "\u009b", "\x7f", "\u202e")
+
+
+@pytest.mark.parametrize("text", [HOSTILE, "\n\t\r", "\ud800", "\ufeff"])
+def test_control_characters_are_printed_as_escapes(text: str) -> None:
+    assert in_line(text).isprintable()
+    assert as_json({text: text}).isprintable()
+    assert json.loads(as_json(text)) == text
+
+
+def test_other_text_is_printed_unchanged() -> None:
+    assert in_line("[red] ü 𝄞 שלום") == "[red] ü 𝄞 שלום"
+    assert as_json(["ü"]) == '["ü"]'
+
+
+def test_no_command_sends_control_characters_of_keys_or_values_to_a_terminal(
+    node: NodeProcess,
+) -> None:
+    key = f"hostile/{HOSTILE}"
+    node.client.set(key, HOSTILE)
+    asked = environment(GOSSIP_URL=url(node))
+    for arguments in (
+        ["list", "hostile/"],
+        ["list", "hostile/", "--json"],
+        ["get", key],
+        ["get", key, "--json"],
+        ["get", f"{key}?"],
+        ["watch", "hostile/", "--current", "--once"],
+        ["wait", key],
+        ["wait", f"{key}?", "--timeout", "0.1"],
+        ["watch", "--exec", HOSTILE],
+        [HOSTILE],
+    ):
+        shown = on_terminal(asked, *arguments).output
+        assert "[bold]b[/bold]" in shown.replace("\r\n", "").replace(" ", "")
+        assert [control for control in OBEYED if control in shown] == []
+
+
+def test_exports_and_errors_about_files_are_escaped_on_a_terminal_and_exact_in_a_pipe(
+    node, tmp_path
+):
+    node.client.set(f"exported/{HOSTILE}", HOSTILE)
+    local = Script("", tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
+    named = str(tmp_path / HOSTILE.replace("/", ""))
+    for arguments in (
+        ["export", "-"],
+        ["export", "/dev/stdout", "--url", url(node)],
+        ["import", named, "--dry-run"],
+    ):
+        shown = on_terminal(local.environment | {"DJANGO_COLORS": "nocolor"}, *arguments).output
+        assert "\\u009b2J" in shown
+        assert [control for control in OBEYED if control in shown] == []
+    assert "\u009b2J" in local("export", "-").output
+
+
+@pytest.mark.parametrize("command", [["set"], ["send"], ["ask", "--wait", "0.1"]])
+def test_a_command_warns_once_of_each_change_to_a_parsed_value(
+    script: Script, command: list[str]
+) -> None:
+    errors = script(*command, "changed", "--parse", '{"a": 1, "a": 9007199254740993}').errors
+    assert errors.count("9007199254740993 was rounded to 9007199254740992") == 1
+    assert errors.count("The name 'a' is repeated") == 1
+
+
+def test_a_parsed_value_is_what_a_node_would_keep(capsys: pytest.CaptureFixture[str]) -> None:
+    assert parsed('{"a": 1.5, "b": "9007199254740993"}') == {"a": 1.5, "b": "9007199254740993"}
+    assert capsys.readouterr().err == ""
+    assert parsed('{"a": 1, "a": 9007199254740993}') == {"a": 2**53}
+
+
+@pytest.mark.parametrize("text", ['{"a": NaN, "a": 1}', '"\udc80"', "1e999", "9" * 400])
+def test_a_parsed_value_that_no_node_takes_is_an_error(text: str) -> None:
+    with pytest.raises(Failure):
+        parsed(text)

@@ -1,0 +1,60 @@
+"""How `watch --debounce` gathers changes."""
+
+import itertools
+import queue
+from collections.abc import Iterator
+from operator import itemgetter
+
+import pytest
+
+from gossipnode.cli import watch
+from gossipnode.cli.watch import Debouncer
+from gossipnode.client import Refused
+
+
+def test_a_burst_has_the_last_change_of_each_key_and_an_error_follows_it() -> None:
+    def changes() -> Iterator[str]:
+        yield from ("a1", "b1", "a2")
+        raise Refused("no more")
+
+    found = Debouncer(itemgetter(0), 60).of(changes())
+    assert next(found) == ["b1", "a2"]
+    with pytest.raises(Refused):
+        next(found)
+
+
+def test_a_part_of_the_present_values_is_no_burst() -> None:
+    def changes() -> Iterator[str]:
+        yield "a"
+        raise Refused("no more")
+
+    with pytest.raises(Refused):
+        next(Debouncer(str, 60, held=True).of(changes()))
+
+
+def test_changes_that_never_pause_are_reported_too() -> None:
+    seen: list[list[str]] = []
+    changes = itertools.takewhile(lambda _: not seen, itertools.repeat("a"))
+    seen.append(next(Debouncer(str, 0.05).of(changes)))
+    assert seen == [["a"]]
+
+
+def test_a_burst_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watch, "MOST", 2)
+    assert list(Debouncer(str, 60).of("abc")) == [["a", "b"], ["c"]]
+
+
+def test_failed_items_come_again_unless_later_ones_replace_them() -> None:
+    items: queue.Queue[str] = queue.Queue()
+    gathering = Debouncer(itemgetter(0), 0.01, held=True)
+    found = gathering.of(iter(items.get, "end"))
+    gathering.release(even_empty=True)
+    assert next(found) == []
+    gathering.repeat(["a1", "b1"], 0.01)
+    assert next(found) == ["a1", "b1"]
+    # A new item does not wait for the pause.
+    gathering.repeat(["a1", "b1"], 3600)
+    items.put("a2")
+    assert next(found) == ["b1", "a2"]
+    items.put("end")
+    assert list(found) == []

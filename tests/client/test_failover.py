@@ -1,0 +1,127 @@
+"""Which node gets a request while nodes are in doubt, fail and come back."""
+
+from collections.abc import Mapping
+
+import pytest
+
+from gossipnode.client import ConditionFailed
+from gossipnode.client.failover import PROBES, NodeSelector
+from gossipnode.client.retry import Attempts
+from tests.client.virtual import SILENT, Clock, respond
+
+
+class Caller:
+    """Makes calls as a client does."""
+
+    def __init__(self, count: int = 3) -> None:
+        self.clock = Clock()
+        self.nodes = NodeSelector(count, self.clock)
+        self.probed: list[int] = []
+
+    def call(
+        self, marks: Mapping[int, str], *, is_read: bool = True, only: int | None = None
+    ) -> int:
+        """Return the node whose response counts."""
+        attempts = Attempts(self.nodes, 0, 10.0, is_read=is_read, only=only)
+        self.probed += respond(attempts.probes(), marks)
+        while True:
+            node = attempts.begin()
+            self.nodes.note(node, marks.get(node, ""))
+            attempts.succeed()
+            self.probed += respond(attempts.probes_after_response(), marks)
+            if not attempts.must_repeat:
+                return node
+
+    def seconds_to_return(self, *, is_read: bool = True, step: float = 1.0) -> float:
+        began = self.clock.now
+        while self.call({}, is_read=is_read) != 0:
+            self.clock.now += step
+            assert self.clock.now - began < 100
+        return self.clock.now - began
+
+
+@pytest.mark.parametrize("mark", ["minority", "worker", "behind", "provisional", "unheard-of"])
+def test_a_call_leaves_a_node_in_doubt_for_a_sound_one(mark: str) -> None:
+    marks, writer = {0: mark, 1: mark}, Caller()
+    assert Caller().call(marks) == 2
+    assert [writer.call(marks, is_read=False) for _ in range(2)] == [0, 2]
+
+
+def test_a_client_stays_if_no_node_is_sound_and_probes_seldom() -> None:
+    caller = Caller()
+    for _ in range(100):
+        assert caller.call({0: "minority", 1: "minority", 2: SILENT}) == 0
+        caller.clock.now += 0.09
+    assert (caller.probed.count(1), caller.probed.count(2)) == (5, 1)
+
+
+def test_many_silent_nodes_are_probed_a_few_at_a_time() -> None:
+    caller, marks = Caller(64), dict.fromkeys(range(1, 63), SILENT) | {0: "minority"}
+    caller.call(marks)
+    assert len(caller.probed) == PROBES
+    assert [caller.call(marks) for _ in range(15)][-1] == 63
+
+
+@pytest.mark.parametrize("is_read", [True, False])
+def test_a_sound_first_node_and_a_single_url_need_no_probe(is_read: bool) -> None:
+    several, single = Caller(), Caller(1)
+    for _ in range(2):
+        assert several.call({}, is_read=is_read) == 0
+        assert single.call({0: "minority"}, is_read=is_read) == 0
+        several.clock.now = single.clock.now = several.clock.now + 60
+    assert several.probed == single.probed == []
+
+
+def test_a_partial_listing_is_read_elsewhere_but_moves_nothing_else() -> None:
+    caller = Caller()
+    assert caller.call({0: "partial"}) == 1
+    assert caller.call({}, is_read=False) == 0
+
+
+@pytest.mark.parametrize("is_read", [True, False])
+def test_conditions_tags_and_replies_stay_at_a_node_in_doubt(is_read: bool) -> None:
+    caller = Caller()
+    assert caller.call({0: "minority"}) == 1
+    assert caller.call({0: "minority"}, is_read=is_read, only=0) == 0
+    assert caller.call({0: "minority"}) == 1
+
+
+def test_the_read_after_a_failed_condition_gets_the_version_of_that_node() -> None:
+    caller = Caller()
+    attempts = Attempts(caller.nodes, 0, 10.0, is_read=False, only=0)
+    attempts.begin()
+    with pytest.raises(ConditionFailed):
+        attempts.retry_delay(ConditionFailed())
+    assert [caller.call({0: "minority"}) for _ in range(2)] == [0, 1]
+
+
+def test_a_client_returns_later_after_each_relapse_and_forgets_old_ones() -> None:
+    caller, waits = Caller(), []
+    for calm in (0, 0, 0, 0, 0, 0, 200):
+        caller.clock.now += calm
+        assert caller.call({0: "minority"}) != 0
+        waits.append(caller.seconds_to_return())
+    assert waits == [8, 12, 22, 42, 62, 62, 8]
+
+
+def test_a_steady_writer_returns_late_because_the_first_node_may_lack_its_last_write() -> None:
+    caller = Caller()
+    caller.call({0: "minority"})
+    assert 60 < caller.seconds_to_return(is_read=False, step=0.5) < 65
+
+
+def test_a_read_goes_where_the_write_before_it_went_while_a_client_returns() -> None:
+    caller = Caller()
+    caller.call({0: "minority"})
+    for _ in range(200):
+        written_at = caller.call({}, is_read=False)
+        caller.clock.now += 0.5
+        assert caller.call({}) == written_at
+    assert written_at == 0
+
+
+def test_calls_at_the_same_time_share_one_probe() -> None:
+    nodes = NodeSelector(2, Clock())
+    nodes.note(0, "minority")
+    pending = [list(Attempts(nodes, 0, 10.0, is_read=False).probes()) for _ in range(3)]
+    assert [len(probes) for probes in pending] == [1, 0, 0]

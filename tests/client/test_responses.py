@@ -1,0 +1,66 @@
+"""The result or exception that each HTTP answer becomes."""
+
+import httpx
+import pytest
+
+from gossip.core.errors import WriteUnanswered
+from gossipnode.client import (
+    AnswerLost,
+    BadRequest,
+    ClientError,
+    ConditionFailed,
+    KeyMissing,
+    Refused,
+    StateFull,
+    Unavailable,
+    UnexpectedAnswer,
+)
+from gossipnode.client.responses import fields
+from tests.client.answers import answer, refused
+
+
+def test_a_successful_answer_returns_its_fields() -> None:
+    assert fields(answer(201, {"success": True, "version": 5}))["version"] == 5
+
+
+@pytest.mark.parametrize(
+    ("response", "error"),
+    [
+        (refused(400, "`ttl` must be a number"), BadRequest),
+        (refused(413, "The value is larger"), BadRequest),
+        (refused(401, "Writing needs a token"), Refused),
+        (refused(403, "Only this machine may write"), Refused),
+        (refused(404, "Key 'k' not found"), KeyMissing),
+        (refused(200, "Key 'k' not found"), KeyMissing),
+        (refused(404, "Cannot GET /x/gossip/data/k"), UnexpectedAnswer),
+        (refused(409, "'k' does not have the expected version"), ConditionFailed),
+        (refused(412, "'k' does not have the expected version"), ConditionFailed),
+        (refused(503, "The node is stopping"), Unavailable),
+        (refused(503, "The write was refused (journal)", "POST"), Unavailable),
+        (refused(503, str(WriteUnanswered("no answer")), "POST"), AnswerLost),
+        (refused(500, "Internal error", "POST"), AnswerLost),
+        (answer(502, b"<html>Bad gateway"), Unavailable),
+        (answer(502, b"<html>Bad gateway", "POST"), AnswerLost),
+        (answer(503, b"<html>Unavailable", "POST"), AnswerLost),
+        (refused(507, "The write was refused (quota)", "POST"), StateFull),
+        (answer(507, b"<html>Insufficient storage", "POST"), AnswerLost),
+        (refused(503, "The write was refused (behind)", "POST"), Unavailable),
+        (answer(401, b"<html>Log in"), Refused),
+        (answer(200, b"<html>Welcome"), UnexpectedAnswer),
+        (answer(200, [1]), UnexpectedAnswer),
+        (answer(404, b"<html>Not found"), UnexpectedAnswer),
+    ],
+    ids=lambda value: value.__name__ if isinstance(value, type) else str(value.status_code),
+)
+def test_each_failed_answer_raises_its_own_exception(
+    response: httpx.Response, error: type[ClientError]
+) -> None:
+    with pytest.raises(ClientError) as raised:
+        fields(response)
+    assert type(raised.value) is error
+
+
+def test_the_exception_for_a_redirect_names_its_target() -> None:
+    moved = answer(308, b"", Location="https://node.example/gossip/data/k")
+    with pytest.raises(UnexpectedAnswer, match=r"leads to https://node\.example/"):
+        fields(moved)

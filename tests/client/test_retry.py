@@ -1,0 +1,68 @@
+"""Which requests a client repeats after an error."""
+
+import httpx
+import pytest
+
+from gossipnode.client import (
+    AnswerLost,
+    BadRequest,
+    ClientError,
+    ConditionFailed,
+    Refused,
+    Unavailable,
+    UnexpectedAnswer,
+    Unreachable,
+)
+from gossipnode.client.failover import NodeSelector
+from gossipnode.client.retry import LONGEST_PAUSE, Attempts, backoff
+from tests.client.answers import URL
+
+REQUEST = httpx.Request("GET", URL)
+NEVER_SENT = httpx.ConnectError("refused", request=REQUEST)
+LOST = httpx.ReadTimeout("timed out", request=REQUEST)
+
+
+@pytest.mark.parametrize("error", [NEVER_SENT, LOST, Unavailable("later")])
+def test_a_read_is_repeated_up_to_the_number_of_retries(
+    error: httpx.HTTPError | ClientError,
+) -> None:
+    attempts = Attempts(NodeSelector(1), 2, 10.0, is_read=True)
+    assert 0 < attempts.retry_delay(error) <= 0.1
+    assert 0.1 <= attempts.retry_delay(error) <= 0.2
+    with pytest.raises(ClientError):
+        attempts.retry_delay(error)
+
+
+def test_a_write_is_repeated_only_if_it_was_never_sent() -> None:
+    assert Attempts(NodeSelector(1), 1, 10.0, is_read=False).retry_delay(NEVER_SENT) > 0
+    for error in (LOST, Unavailable("later")):
+        with pytest.raises((AnswerLost, Unavailable)):
+            Attempts(NodeSelector(1), 1, 10.0, is_read=False).retry_delay(error)
+
+
+@pytest.mark.parametrize("error", [Refused(""), ConditionFailed(""), BadRequest("")])
+def test_a_request_with_a_permanent_error_is_not_repeated(error: ClientError) -> None:
+    with pytest.raises(type(error)) as raised:
+        Attempts(NodeSelector(1), 5, 10.0, is_read=True).retry_delay(error)
+    assert raised.value is error
+
+
+@pytest.mark.parametrize(
+    ("error", "meant", "text"),
+    [
+        (NEVER_SENT, Unreachable, "cannot reach http://node.example:3001: refused"),
+        (LOST, AnswerLost, "no answer from .*: timed out: the write may have happened"),
+        (httpx.LocalProtocolError("no", request=REQUEST), BadRequest, "cannot be sent: no"),
+        (httpx.DecodingError("zip", request=REQUEST), UnexpectedAnswer, "zip"),
+    ],
+)
+def test_a_transport_error_becomes_an_exception_that_says_what_happened(
+    error: httpx.HTTPError, meant: type[ClientError], text: str
+) -> None:
+    with pytest.raises(meant, match=text) as raised:
+        Attempts(NodeSelector(1), 0, 10.0, is_read=False).retry_delay(error)
+    assert raised.value.__cause__ is error
+
+
+def test_the_pause_between_attempts_is_bounded() -> None:
+    assert backoff(1_000_000) <= LONGEST_PAUSE

@@ -1,0 +1,296 @@
+"""A watch without a network: its requests, and the changes it reports after a lost connection."""
+
+import json
+import logging
+import time
+from itertools import chain, repeat
+from typing import Any
+
+import httpx
+import pytest
+
+from gossipnode.client import (
+    Change,
+    Refused,
+    Unavailable,
+    UnexpectedAnswer,
+    WaitTimeout,
+)
+from gossipnode.client.endpoints import KeyPage
+from gossipnode.client.failover import NodeSelector
+from gossipnode.client.watch import IDLE_TIMEOUT, Watcher, check_stream
+from gossipnode.client.watch_targets import KeysTarget
+from tests.client.answers import URL, answer, refused, state
+
+
+def follow(
+    prefix: str, *, current: bool, exact: bool = False, nodes: int = 1, **options: Any
+) -> Watcher[Change]:
+    clock = options.pop("clock", time.monotonic)
+    keys = KeysTarget(prefix, current=current, exact=exact, clock=clock)
+    return Watcher(keys, NodeSelector(nodes, clock), **options)
+
+
+def event(kind: str, number: int | None = None, **data: Any) -> bytes:
+    named = "" if number is None else f"id: e-{number}\n"
+    return f"{named}event: {kind}\ndata: {json.dumps(data)}\n\n".encode()
+
+
+def written(key: str, value: object, version: int, number: int) -> bytes:
+    return event("data_set", number, key=key, value=value, version=version)
+
+
+def connect(following: Watcher[Change], *, resumed: bool = False, number: int = 0) -> str | None:
+    """Connect, and return the id after which the node is asked to resume."""
+    last: str | None = following.request()["headers"].get("Last-Event-ID")
+    assert list(following.receive(event("hello", number, resumed=resumed))) == []
+    return last
+
+
+def read(following: Watcher[Change], *pages: httpx.Response) -> list[Change]:
+    """Answer the reads that the watch asks for with these pages; return the changes."""
+    told: list[Change] = []
+    for page in pages:
+        assert following.to_read is not None
+        told += following.take(following.to_read.parse_response(page))
+    assert following.to_read is None
+    return told
+
+
+@pytest.fixture
+def following() -> Watcher[Change]:
+    """A watch that has begun and knows `p/a` and `p/b`."""
+    made = follow("p/", current=False, retries=1)
+    assert connect(made) is None
+    assert read(made, state("p/", a=1, b=1, gone=None)) == []
+    return made
+
+
+def test_a_watch_with_current_begins_with_the_present_values() -> None:
+    following = follow("p/", current=True, retries=0)
+    connect(following)
+    assert read(following, state("p/", a=1, gone=None)) == [Change("p/a", 1, 1)]
+
+
+def test_a_resumed_watch_continues_after_its_last_event(following: Watcher[Change]) -> None:
+    assert list(following.receive(written("p/a", 2, 2, 7))) == [Change("p/a", 2, 2)]
+    assert connect(following, resumed=True, number=7) == "e-7"
+    assert following.to_read is None
+
+
+def test_a_watch_that_missed_events_compares_all_keys(following: Watcher[Change]) -> None:
+    connect(following)
+    changed = read(following, state("p/", a=1, b=None, c=1, gone=None))
+    assert changed == [Change("p/b", version=1, deleted=True), Change("p/c", 1, 1)]
+
+
+def test_an_outdated_answer_does_not_revert_reported_changes(following: Watcher[Change]) -> None:
+    """The process that answers may be behind the one that sent the events."""
+    for key in ("p/a", "p/c"):
+        assert list(following.receive(written(key, 2, 2, 1))) == [Change(key, 2, 2)]
+    connect(following)
+    assert read(following, state("p/", a=1, b=1)) == []
+    assert list(following.receive(b":\n\n")) == []
+    assert read(following, state("p/", a=1, b=2)) == [Change("p/b", 2, 1)]
+
+
+def test_a_marked_listing_deletes_no_key(following: Watcher[Change]) -> None:
+    marked = state("p/")
+    marked.headers["Gossip-Stale"] = "provisional"
+    for _ in range(3):
+        connect(following)
+        assert read(following, marked) == []
+
+
+def test_keys_on_several_pages_are_not_read_again_in_silence(following: Watcher[Change]) -> None:
+    connect(following)
+    first, last = (KeyPage((), None), KeyPage((), None))
+    assert following.to_read is not None
+    assert list(following.take(first._replace(next=following.to_read))) == []
+    assert list(following.take(last)) == []
+    assert list(following.receive(b":\n\n")) == []
+    assert following.to_read is None
+
+
+def test_an_event_is_reported_even_if_the_first_read_contained_it(
+    following: Watcher[Change],
+) -> None:
+    """The write came after the watch began, and before the keys were read."""
+    assert list(following.receive(written("p/a", 1, 1, 1))) == [Change("p/a", 1, 1)]
+    assert list(following.receive(written("p/a", 1, 1, 1))) == []
+
+
+def test_an_event_is_not_reported_again_after_a_later_read_reported_it(
+    following: Watcher[Change],
+) -> None:
+    connect(following)
+    assert read(following, state("p/", a=2, b=1)) == [Change("p/a", 2, 1)]
+    assert list(following.receive(written("p/a", 2, 1, 1))) == []
+
+
+def test_two_values_with_equal_versions_are_both_reported(following: Watcher[Change]) -> None:
+    assert list(following.receive(written("p/a", 3, 1, 1))) == [Change("p/a", 3, 1)]
+    assert list(following.receive(written("p/a", 2, 1, 2))) == [Change("p/a", 2, 1)]
+
+
+def test_an_interrupted_read_starts_again_with_the_next_connection(
+    following: Watcher[Change],
+) -> None:
+    connect(following, number=3)
+    assert following.to_read is not None
+    assert following.retry_delay(Unavailable("broken")) > 0
+    # Resuming from an id would skip the changes that the interrupted read has not reported.
+    assert connect(following, number=4) is None
+    assert read(following, state("p/", a=1, b=2)) == [Change("p/b", 2, 1)]
+    assert connect(following, resumed=True) == "e-4"
+
+
+def test_a_watch_compares_all_keys_after_a_lost_worker(following: Watcher[Change]) -> None:
+    assert list(following.receive(event("end", reason="lost", message=""))) == []
+    assert connect(following) is None
+
+
+def test_a_watch_gives_up_before_its_first_connection_but_never_afterwards(
+    following: Watcher[Change], caplog: pytest.LogCaptureFixture
+) -> None:
+    first = follow("", current=False, retries=1)
+    first.retry_delay(Unavailable("full"))
+    with pytest.raises(Unavailable, match="full"):
+        first.retry_delay(Unavailable("full"))
+    with caplog.at_level(logging.WARNING, "gossipnode.client"):
+        pauses = [following.retry_delay(Unavailable("restarting")) for _ in range(50)]
+    assert 0 < max(pauses) <= 5
+    assert caplog.messages == ["restarting; trying again"]
+    with pytest.raises(Refused):
+        following.retry_delay(Refused("no more"))
+
+
+def test_a_stream_that_ends_at_once_counts_as_a_failed_attempt() -> None:
+    following = follow("", current=False, retries=0)
+    following.request()
+    with pytest.raises(Unavailable, match="at once"):
+        following.retry_delay(None)
+
+
+def test_a_wait_ends_soon_after_its_timeout() -> None:
+    now = 0.0
+    following = follow("k", current=True, exact=True, retries=0, within=60, clock=lambda: now)
+    assert following.request()["timeout"].read == IDLE_TIMEOUT
+    connect(following)
+    now = 15.0
+    assert not following.should_reconnect()
+    now = 30.0
+    assert following.should_reconnect()
+    assert following.request()["timeout"].read == 30
+    now = 58.0
+    assert following.request()["timeout"].connect == 2
+    now = 60.0
+    with pytest.raises(WaitTimeout, match="'k'"):
+        following.retry_delay(None)
+
+
+def test_a_wait_with_a_timeout_of_zero_reads_once() -> None:
+    following = follow("k", current=True, exact=True, retries=9, within=0)
+    with pytest.raises(Unavailable):
+        following.retry_delay(Unavailable("full"))
+    connect(following)
+    assert read(following, state("", k=1)) == [Change("k", 1, 1)]
+    with pytest.raises(WaitTimeout):
+        following.retry_delay(None)
+
+
+def test_a_pause_is_not_negative_if_the_timeout_ends_meanwhile() -> None:
+    times = chain((0.0, 0.0, 0.0, 0.98), repeat(1.02))
+    following = follow(
+        "k", current=True, exact=True, retries=9, within=1, clock=lambda: next(times)
+    )
+    assert following.retry_delay(Unavailable("full")) >= 0
+
+
+def test_an_answer_that_is_no_event_stream_raises_its_reason() -> None:
+    check_stream(answer(200, b"", **{"Content-Type": "text/event-stream"}))
+    with pytest.raises(Refused):
+        check_stream(refused(401, "Reading needs a token"))
+    with pytest.raises(UnexpectedAnswer):
+        check_stream(answer(200, b"<html>"))
+
+
+def listing(**entries: tuple[int, object]) -> httpx.Response:
+    """Return a page with a version and a value for each key; None stands for a delete."""
+    data = {
+        key: {"version": version} | ({} if value is None else {"value": value})
+        for key, (version, value) in entries.items()
+    }
+    return answer(200, {"success": True, "state": {"data": data}})
+
+
+@pytest.fixture
+def moved() -> Watcher[Change]:
+    """A watch that knew `a`, `b` and the delete of `c` when its first node failed."""
+    made = follow("", current=True, nodes=2, retries=0)
+    connect(made)
+    read(made, listing(a=(5, "new"), b=(5, "new"), c=(5, None)))
+    assert (made.retry_delay(Unavailable("gone")), made.node) == (0, 1)
+    assert connect(made) is None
+    return made
+
+
+def test_a_node_that_lags_brings_no_older_version_and_no_delete(moved: Watcher[Change]) -> None:
+    behind = listing(a=(3, "old"), c=(3, "old"))
+    assert read(moved, behind) == []
+    connect(moved)
+    assert read(moved, behind) == []
+    catching_up = (
+        event("data_deleted", 1, key="a", version=4),
+        *(written(key, "old", 4, 2) for key in "bc"),
+        *(written(key, "new", 5, 3) for key in "abc"),
+        event("data_deleted", 4, key="c", version=5),
+    )
+    assert list(moved.receive(b"".join(catching_up))) == []
+    assert list(moved.receive(written("c", "back", 6, 5))) == [Change("c", "back", 6)]
+
+
+def test_a_silent_node_gets_one_more_connection(moved: Watcher[Change]) -> None:
+    read(moved, listing())
+    silence = httpx.ReadTimeout("timed out", request=httpx.Request("GET", URL))
+    assert (moved.retry_delay(silence), moved.node) == (0, 1)
+    assert moved.request()["headers"] == {"Last-Event-ID": "e-0"}
+    assert (moved.retry_delay(silence), moved.node) == (0, 0)
+
+
+def test_frequent_heartbeats_do_not_bring_frequent_readings(moved: Watcher[Change]) -> None:
+    read(moved, listing())
+    assert list(moved.receive(b":\n\n")) == []
+    assert moved.to_read is None
+
+
+def test_a_delete_is_reported_even_if_the_first_read_contained_it() -> None:
+    following = follow("", current=False, nodes=2, retries=0)
+    connect(following)
+    assert read(following, listing(a=(5, None))) == []
+    deleted = event("data_deleted", 1, key="a", version=5)
+    assert list(following.receive(deleted * 2)) == [Change("a", version=5, deleted=True)]
+
+
+@pytest.mark.parametrize("now", [{"nodeId": "new"}, {"startedAt": "later"}])
+def test_a_replaced_or_restarted_node_that_lacks_a_key_brings_no_delete(
+    now: dict[str, str],
+) -> None:
+    following = follow("p/", current=False, nodes=2, retries=0)
+    before = {"nodeId": "old", "startedAt": "early"}
+    for node, keys in ((before, {"a": 1}), (before | now, {}), (before | now, {})):
+        following.request()
+        assert list(following.receive(event("hello", 0, resumed=False, **node))) == []
+        assert read(following, state("p/", **keys)) == []
+
+
+@pytest.mark.parametrize("keys", [{}, {"a": 1}])
+def test_a_watch_says_once_that_it_has_reported_the_present_values(keys: dict[str, int]) -> None:
+    seen: list[object] = []
+    following = follow("p/", current=True, retries=0, on_synced=lambda: seen.append("synced"))
+    for _ in range(2):
+        connect(following)
+        assert following.to_read is not None
+        for change in following.take(following.to_read.parse_response(state("p/", **keys))):
+            seen += [change.value]
+    assert seen == [*keys.values(), "synced"]

@@ -1,0 +1,196 @@
+"""Requests to legacy nodes over HTTP, their answers, and what is pushed to them."""
+
+import json
+
+import pytest
+
+from gossip.core.effects import Fetch
+from gossip.core.events import LinkBlocked, LinkId, LinkWritable
+from gossip.core.legacy.state_sync import TURN
+from gossip.core.limits import Limits
+from tests.support.core import BOOTSTRAP, ME, Subject, bootstrapped, pushed, sent
+from tests.support.frames import join, message, plain_join
+from tests.support.plain import STATE, alive, answer, fetches, keys, state
+
+NAMES = "http://boot.example:3001/gossip/peers"
+
+# Where to fetch
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "url"),
+    [
+        ("ws://p.example:3001/ws", STATE),
+        ("wss://p.example/behind/ws", "https://p.example/behind/gossip/state"),
+    ],
+)
+def test_a_state_is_read_beside_the_gossip_endpoint(endpoint: str, url: str) -> None:
+    subject = Subject()
+    subject.accept(1)
+    subject.receive(1, plain_join("p", gossipEndpoint=endpoint))
+    assert fetches(subject.wait(2.0)) == [url]
+
+
+@pytest.mark.parametrize("loopback", [False, True])
+def test_a_fetch_may_use_loopback_only_for_a_loopback_peer(loopback: bool) -> None:
+    subject = Subject()
+    subject.accept(1, loopback=loopback)
+    subject.receive(1, plain_join("p"))
+    [fetch] = [effect for effect in subject.wait(2.0) if isinstance(effect, Fetch)]
+    assert fetch.loopback_allowed == loopback
+    assert fetch.most == subject.config.limits.body
+
+
+# Bad answers
+
+
+@pytest.mark.parametrize(
+    ("body", "reason"),
+    [
+        (None, "fetch"),
+        (b"", "plain-state"),
+        (b"\xff", "plain-state"),
+        (b"[]", "plain-state"),
+        (b'{"state":{"nodeId":"p","data":[]}}', "plain-state"),
+        (b"[" * 100_000, "plain-state"),
+        (state(*keys(1), node_id="q"), "plain-state"),
+        (state(*keys(1), node_id=None), "plain-state"),
+        (state(*keys(1), node_id="p" * 257), "plain-state"),
+    ],
+    ids=["none", "empty", "binary", "array", "data", "deep", "other", "no id", "long id"],
+)
+def test_a_bad_answer_is_counted_and_the_state_is_read_again_a_turn_later(
+    body: bytes | None, reason: str
+) -> None:
+    subject = Subject()
+    subject.plain(1, "p")
+    assert fetches(subject.wait(2.0)) == [STATE]
+    answer(subject, body)
+    assert subject.refused[reason] == 1
+    assert list(subject.node.entries()) == []
+    assert fetches(alive(subject, TURN - 3, 1)) == []
+    assert fetches(alive(subject, 5, 1)) == [STATE]
+
+
+def test_an_answer_without_a_request_is_ignored() -> None:
+    subject = Subject()
+    subject.plain(1, "p")
+    assert answer(subject, state(*keys(1))) == []
+    assert list(subject.node.entries()) == []
+
+
+# The whole state
+
+
+def test_a_legacy_node_gets_the_state_as_fast_as_its_link_drains() -> None:
+    subject = Subject(limits=Limits(slice_entries=10))
+    subject.hold(*keys(25))
+    subject.accept(1)
+    subject.handle(LinkBlocked(LinkId(1)))
+    assert pushed(subject.receive(1, plain_join("p")), 1) == []
+    effects = subject.handle(LinkWritable(LinkId(1)))
+    assert len(pushed(effects, 1)) == 25
+    assert [len(frame["data"]) for frame in sent(effects, 1)] == [10, 10, 5]
+
+
+def test_a_legacy_node_gets_the_rest_of_the_state_on_another_link() -> None:
+    subject = Subject()
+    subject.hold(*keys(3))
+    subject.accept(1)
+    subject.handle(LinkBlocked(LinkId(1)))
+    assert pushed(subject.receive(1, plain_join("p")), 1) == []
+    assert pushed(subject.plain(2, "p"), 2) == ["k0", "k1", "k2"]
+
+
+def test_a_restarted_legacy_node_gets_the_state_and_its_own_is_fetched() -> None:
+    subject = Subject()
+    subject.hold(*keys(3))
+    subject.plain(1, "p")
+    subject.wait(2.0)
+    answer(subject, state(*keys(4), count=4))
+    alive(subject, 40, 4)
+    subject.lose(1)
+    assert pushed(subject.plain(2, "p"), 2) == ["k0", "k1", "k2", "k3"]
+    assert fetches(alive(subject, 5, 0, link=2)) == [STATE]
+
+
+# The id of a dialed peer
+
+
+def names(*node_ids: object) -> bytes:
+    """The answer to `GET /gossip/peers`."""
+    peers = [{"nodeId": node_id, "status": "active"} for node_id in node_ids]
+    return json.dumps({"success": True, "peers": peers}).encode()
+
+
+def test_a_silent_dialed_peer_is_asked_for_its_id_over_http() -> None:
+    subject = bootstrapped()
+    effects = subject.reach(1, BOOTSTRAP)
+    assert fetches(effects + subject.wait(0.9)) == []
+    assert fetches(subject.wait(1.1)) == [NAMES]
+    answer(subject, names("p", "q"), url=NAMES)
+    assert subject.statuses() == {"p": "active"}
+    [member] = subject.node.members()
+    assert member.record.gossip_endpoint == BOOTSTRAP
+
+
+def test_a_peer_that_has_named_itself_is_not_asked_for_its_id() -> None:
+    subject = Subject()
+    subject.reach(2, "ws://a.example:3001/ws")
+    subject.receive(2, join("a"))
+    subject.accept(3)
+    assert [url for url in fetches(subject.wait(5.0)) if url.endswith("/peers")] == []
+
+
+@pytest.mark.parametrize(
+    ("body", "reason"),
+    [
+        (None, "fetch"),
+        (b"{", "plain-peers"),
+        (b'{"peers":{}}', "plain-peers"),
+        (names(), "plain-peers"),
+        (names(7), "plain-peers"),
+        (names("p" * 257), "plain-peers"),
+    ],
+)
+def test_an_answer_without_a_valid_id_is_counted(body: bytes | None, reason: str) -> None:
+    subject = bootstrapped()
+    subject.reach(1, BOOTSTRAP)
+    subject.wait(2.0)
+    answer(subject, body, url=NAMES)
+    assert subject.statuses() == {}
+    assert subject.refused[reason] == 1
+
+
+def test_a_peer_that_answers_with_our_own_id_is_not_listed() -> None:
+    subject = bootstrapped()
+    subject.reach(1, BOOTSTRAP)
+    subject.wait(2.0)
+    answer(subject, names(ME), url=NAMES)
+    assert subject.statuses() == {}
+
+
+def test_a_native_node_that_joins_late_is_not_taken_for_a_legacy_one() -> None:
+    """On a slow network its list over HTTP may arrive before its `join`."""
+    subject = bootstrapped()
+    subject.joined(9, "a")
+    subject.reach(1, BOOTSTRAP)
+    subject.wait(2.0)
+    told = {"nodeId": "a", "capabilities": ["gx2"], "gossipEndpoint": BOOTSTRAP}
+    effects = answer(subject, json.dumps({"peers": [told]}).encode(), url=NAMES)
+    assert sent(effects, 9) == []
+    subject.receive(1, join("a"))
+    subject.lose(9)
+    assert subject.record("a").native
+    assert subject.statuses() == {"a": "active"}
+    assert pushed(subject.write("k", b"1"), 1) == ["k"]
+
+
+def test_an_announcement_does_not_identify_the_peer_that_sends_it() -> None:
+    subject = bootstrapped()
+    subject.reach(1, BOOTSTRAP)
+    peer = {"id": "x", "gossipEndpoint": "ws://x.example:3001/ws"}
+    # It has one hop when it starts, and none after it was passed on.
+    for ttl in (0, 1):
+        subject.receive(1, message("join", "q", {"type": "peer_announcement", "peer": peer}, ttl))
+    assert subject.statuses() == {}

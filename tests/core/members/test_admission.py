@@ -1,0 +1,393 @@
+"""Admission: which nodes may join, and which may not."""
+
+import pytest
+
+from gossip.core.context import CloseCode
+from gossip.core.effects import Notice, NoticeKind
+from gossip.core.events import Fetched, RulesChanged
+from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.replica.entries import Entry
+from gossip.core.wire.fields import to_json
+from tests.support.core import closed, dials, kinds, notices, sent, strict_json
+from tests.support.frames import endpoint, exchange, join, plain_join, sync
+from tests.support.meeting import (
+    ACCEPTOR,
+    DIALER,
+    KEY,
+    LINK,
+    OTHER_KEY,
+    URL,
+    Meeting,
+    key_of,
+    node,
+    rules,
+)
+
+OFF, ACCEPT, REQUIRE = Admission.OFF, Admission.ACCEPT, Admission.REQUIRE
+NOBODY = Rules()
+
+
+# Admitted nodes
+
+
+@pytest.mark.parametrize("dialing", [ACCEPT, REQUIRE])
+@pytest.mark.parametrize("accepting", [ACCEPT, REQUIRE])
+def test_nodes_with_the_same_cluster_key_join(dialing: Admission, accepting: Admission) -> None:
+    meeting = Meeting(rules(dialing), rules(accepting))
+    assert meeting.together
+    said = [kind for _, frame in meeting.frames for kind in [frame[:80]]]
+    assert any(b'"challenge"' in kind for kind in said)
+    assert meeting.acceptor.node.overview(meeting.acceptor.now).reasons == ()
+
+
+@pytest.mark.parametrize("modes", [(ACCEPT, OFF), (OFF, ACCEPT), (OFF, OFF)])
+def test_nodes_without_keys_join_where_no_proof_is_required(
+    modes: tuple[Admission, Admission],
+) -> None:
+    dialing, accepting = (NOBODY if mode is OFF else rules(mode) for mode in modes)
+    assert Meeting(dialing, accepting).together
+
+
+def test_health_names_members_that_proved_nothing() -> None:
+    meeting = Meeting(NOBODY, rules(ACCEPT))
+    [reason] = meeting.acceptor.node.overview(meeting.acceptor.now).reasons
+    assert reason == "admission: 1 peers proved nothing: dialer"
+
+
+def test_any_cluster_key_that_both_nodes_hold_admits_them() -> None:
+    assert Meeting(rules(REQUIRE, KEY, OTHER_KEY), rules(REQUIRE, OTHER_KEY)).together
+    assert Meeting(rules(REQUIRE, OTHER_KEY), rules(REQUIRE, KEY, OTHER_KEY)).together
+
+
+def test_a_members_file_admits_nodes_without_a_cluster_key() -> None:
+    listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
+    both = Rules(mode=REQUIRE, members=listed)
+    assert Meeting(both, both).together
+
+
+# Strangers
+
+
+def test_a_stranger_learns_nothing_and_changes_nothing() -> None:
+    subject = node(ACCEPTOR, rules())
+    subject.accept(LINK)
+    for frame in (
+        exchange("x", "ping"),
+        exchange("x", "sketch-req"),
+        sync("x", Entry("k", 1, b"1")),
+    ):
+        assert sent(subject.receive(LINK, frame)) == []
+    effects = subject.receive(LINK, join("x"))
+    assert sent(effects) == []
+    assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
+    assert (subject.statuses(), subject.value("k")) == ({}, None)
+
+
+def test_a_legacy_node_is_not_admitted_where_a_proof_is_required() -> None:
+    subject = node(ACCEPTOR, rules())
+    effects = subject.plain(LINK, "x")
+    assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
+    assert subject.statuses() == {}
+    subject.reach(2, endpoint("x"))
+    assert closed(subject.receive(2, plain_join("x"))) == {2: CloseCode.NOT_ADMITTED}
+
+
+def test_a_stranger_has_five_seconds_to_prove_itself() -> None:
+    subject = node(ACCEPTOR, rules())
+    subject.accept(LINK)
+    assert closed(subject.wait(4.0)) == {}
+    assert closed(subject.wait(2.5)) == {LINK: CloseCode.NOT_ADMITTED}
+
+
+def test_a_stranger_that_sends_a_long_frame_is_disconnected() -> None:
+    subject = node(ACCEPTOR, rules())
+    subject.accept(LINK)
+    long = join("x", public_key="k" * subject.config.limits.frame_of_stranger)
+    assert closed(subject.receive(LINK, long)) == {LINK: CloseCode.NOT_ADMITTED}
+
+
+def test_refused_strangers_are_logged_only_now_and_then() -> None:
+    subject = node(ACCEPTOR, rules())
+    told = []
+    for link in range(1, 100):
+        told += notices(subject.accept(link) + subject.receive(link, join(f"x{link}")))
+    assert told == [(NoticeKind.NOT_ADMITTED, "x1")]
+    assert subject.refused["admission"] == 99
+
+
+@pytest.mark.parametrize(
+    ("dialing", "accepting"),
+    [
+        (rules(REQUIRE, OTHER_KEY), rules()),
+        (NOBODY, rules()),
+        (rules(), NOBODY),
+        (rules(), rules(ACCEPT, OTHER_KEY)),
+        (rules(cluster="a"), rules(cluster="b")),
+        (rules(), rules(cluster="b")),
+        (rules(ACCEPT, cluster="a"), rules(ACCEPT, cluster="b")),
+        (Rules(cluster="a"), Rules(cluster="b")),
+        (rules(), rules(members=frozenset())),
+        (rules(members=frozenset()), rules()),
+    ],
+    ids=str,
+)
+def test_nodes_whose_keys_or_clusters_differ_stay_apart(dialing: Rules, accepting: Rules) -> None:
+    meeting = Meeting(dialing, accepting)
+    assert (meeting.dialer.statuses(), meeting.acceptor.statuses()) == ({}, {})
+    assert set(meeting.codes.values()) == {CloseCode.NOT_ADMITTED}
+
+
+def test_both_ends_tell_their_operators_that_they_stay_apart() -> None:
+    meeting = Meeting(rules(REQUIRE, OTHER_KEY), rules())
+    told = [
+        *(effect for effect in meeting.effects[DIALER] if isinstance(effect, Notice)),
+        *meeting.acceptor.lose(LINK, CloseCode.NOT_ADMITTED),
+    ]
+    assert [(notice.subject, notice.detail) for notice in told if isinstance(notice, Notice)] == [
+        (ACCEPTOR, "it has no cluster key that this node accepts"),
+        (DIALER, "it does not let this node in; its log says why (ws://dialer.example:3001/ws)"),
+    ]
+
+
+def test_a_cluster_can_get_a_name_one_node_at_a_time() -> None:
+    assert Meeting(Rules(cluster="a"), NOBODY).together
+    assert Meeting(NOBODY, Rules(cluster="a")).together
+
+
+# Attacks
+
+
+def test_a_replayed_session_is_not_admitted() -> None:
+    meeting = Meeting(rules(), rules())
+    hello, _, proof, *_ = [frame for _, frame in meeting.frames]
+    subject = meeting.acceptor
+    subject.accept(2)
+    assert sent(subject.receive(2, hello)) == []
+    # With another message id it is answered, but by a new challenge.
+    assert kinds(subject.receive(2, strict_json(hello) | {"messageId": "new"}), 2) == ["challenge"]
+    assert closed(subject.receive(2, proof)) == {2: CloseCode.NOT_ADMITTED}
+
+
+def test_a_proof_sent_back_to_its_maker_is_refused() -> None:
+    meeting = Meeting(rules(), rules())
+    hello, _, proof, *_ = [frame for _, frame in meeting.frames]
+    subject = node(DIALER, rules())
+    effects = subject.reach(LINK, "ws://acceptor.example:3001/ws")
+    [ours] = [effect.frame for effect in effects if hasattr(effect, "frame")]
+    assert ours.startswith(hello[:20])
+    challenge = next(frame for sender, frame in meeting.frames if b'"challenge"' in frame)
+    subject.receive(LINK, challenge)
+    assert closed(subject.receive(LINK, proof)) == {LINK: CloseCode.NOT_ADMITTED}
+
+
+def test_no_proof_is_sent_to_a_node_at_the_address_of_another() -> None:
+    """It could pass the proof on to the member whose challenge it shows."""
+    meeting = Meeting(rules(), rules(), url="ws://old.example:3001/ws")
+    assert not any(b'"proof"' in frame for _, frame in meeting.frames)
+    assert meeting.codes == {DIALER: CloseCode.ELSEWHERE}
+    effects = meeting.dialer.lose(LINK, CloseCode.ELSEWHERE)
+    assert dials(effects) == ["ws://acceptor.example:3001/ws"]
+
+
+def test_a_node_that_proved_one_id_cannot_join_with_another() -> None:
+    dialer, subject = node(DIALER, rules()), node(ACCEPTOR, rules())
+    subject.accept(LINK)
+    [hello] = sent(dialer.reach(LINK, URL))
+    [challenge] = sent(subject.receive(LINK, hello))
+    [proof] = sent(dialer.receive(LINK, challenge))
+    assert kinds(subject.receive(LINK, proof)) == ["proof"]
+    assert closed(subject.receive(LINK, join("x"))) == {LINK: CloseCode.NOT_ADMITTED}
+
+
+def test_a_node_that_proved_one_id_cannot_join_as_a_legacy_node_with_another() -> None:
+    dialer, subject = node(DIALER, rules()), node(ACCEPTOR, rules())
+    subject.accept(LINK)
+    [hello] = sent(dialer.reach(LINK, URL))
+    [challenge] = sent(subject.receive(LINK, hello))
+    [proof] = sent(dialer.receive(LINK, challenge))
+    subject.receive(LINK, proof)
+    assert closed(subject.receive(LINK, plain_join("x"))) == {LINK: CloseCode.NOT_ADMITTED}
+    assert subject.statuses() == {}
+
+
+def test_a_node_proves_nothing_to_a_dialer_that_proves_nothing() -> None:
+    """A node at the address of another could pass the proof on to the dialer."""
+    dialer, subject = node(DIALER, rules(ACCEPT)), node(ACCEPTOR, rules(ACCEPT))
+    subject.accept(LINK)
+    [hello] = sent(dialer.reach(LINK, "ws://old.example:3001/ws"))
+    [challenge] = sent(subject.receive(LINK, hello))
+    dialer.receive(LINK, challenge)
+    answers = sent(subject.receive(LINK, exchange("x", "proof", key=KEY.name)))
+    assert answers[0]["data"] == {"x": "proof"}
+    for answer in answers:
+        dialer.receive(LINK, answer)
+    assert [view.proof for view in dialer.node.members()] == [None]
+
+
+def test_a_node_that_proves_nothing_cannot_take_a_proven_id() -> None:
+    meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
+    effects = meeting.acceptor.joined(2, DIALER)
+    assert closed(effects) == {2: CloseCode.NOT_ADMITTED}
+    assert meeting.together
+
+
+def test_a_row_of_a_node_missing_from_the_members_file_is_refused() -> None:
+    listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
+    meeting = Meeting(rules(members=listed), rules(members=listed))
+    row = join("x")["data"]["row"]
+    meeting.acceptor.receive(LINK, exchange(DIALER, "rows", entries=[row]))
+    assert meeting.together
+    assert meeting.acceptor.refused["not-listed"] == 1
+
+
+def test_a_legacy_node_cannot_take_a_proven_id() -> None:
+    meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
+    assert closed(meeting.acceptor.plain(2, DIALER)) == {2: CloseCode.NOT_ADMITTED}
+    meeting.acceptor.reach(3, endpoint("x"))
+    meeting.acceptor.wait(2.0)
+    said = to_json({"peers": [{"nodeId": DIALER}]})
+    answer = Fetched("http://x.example:3001/gossip/peers", said)
+    assert closed(meeting.acceptor.handle(answer)) == {3: CloseCode.NOT_ADMITTED}
+    assert meeting.together
+
+
+@pytest.mark.parametrize("signature", ["0", "00", "zz", "", None])
+def test_a_malformed_signature_proves_nothing(signature: str | None) -> None:
+    subject = node(ACCEPTOR, rules(ACCEPT))
+    subject.accept(LINK)
+    greeting = {"nodeKey": "0" * 64, "nonce": "1" * 64}
+    frame = join("x")
+    frame["data"] |= greeting
+    assert kinds(subject.receive(LINK, frame)) == ["challenge"]
+    subject.receive(LINK, exchange("x", "proof", signature=signature))
+    assert not any(view.proof for view in subject.node.members())
+
+
+def test_a_node_that_was_challenged_cannot_join_without_a_proof() -> None:
+    subject = node(ACCEPTOR, rules(ACCEPT))
+    subject.accept(LINK)
+    frame = join("x")
+    frame["data"] |= {"nodeKey": "0" * 64, "nonce": "1" * 64}
+    subject.receive(LINK, frame)
+    assert sent(subject.receive(LINK, join("y"))) == []
+    assert subject.statuses() == {}
+
+
+def test_strangers_cannot_displace_a_member_at_the_link_limit() -> None:
+    meeting = Meeting(rules(), rules())
+    subject = meeting.acceptor
+    for link in range(2, subject.config.limits.links + 100):
+        subject.accept(link)
+    assert LINK in subject.open
+    assert len(subject.open) == subject.config.limits.links
+
+
+# Addresses
+
+
+def test_with_optional_proofs_a_node_found_at_another_address_is_joined() -> None:
+    meeting = Meeting(rules(ACCEPT), rules(ACCEPT), url="ws://service.example:3001/ws")
+    assert meeting.together
+    assert "ws://acceptor.example:3001/ws" in dials(meeting.effects[DIALER])
+
+
+def test_a_redirect_to_another_address_is_followed_only_once() -> None:
+    meeting = Meeting(rules(), rules(), url="ws://old.example:3001/ws")
+    subject = meeting.dialer
+    subject.lose(LINK, CloseCode.ELSEWHERE)
+    subject.reach(2, "ws://acceptor.example:3001/ws")
+    challenge = exchange(
+        "y", "challenge", id="y", nodeKey="00", nonce="AA==", urls=[endpoint("y")], keys=[KEY.name]
+    )
+    assert closed(subject.receive(2, challenge)) == {2: CloseCode.ELSEWHERE}
+    assert endpoint("y") not in dials(subject.lose(2, CloseCode.ELSEWHERE) + subject.wait(60.0))
+
+
+def test_a_member_is_suspected_if_another_node_answers_at_its_address() -> None:
+    subject = node(DIALER, rules(ACCEPT))
+    subject.joined(1, "x")
+    subject.handle(RulesChanged(rules()))
+    subject.lose(1)
+    subject.reach(2, endpoint("x"))
+    challenge = exchange(
+        "y", "challenge", id="y", nodeKey="00", nonce="AA==", urls=[endpoint("y")], keys=[]
+    )
+    challenge["data"]["keys"] = [KEY.name]
+    subject.receive(2, challenge)
+    subject.lose(2, CloseCode.ELSEWHERE)
+    assert subject.statuses() == {"x": "suspected"}
+
+
+def test_a_member_that_does_not_admit_us_is_redialed_with_growing_delays() -> None:
+    subject = node(DIALER, rules(ACCEPT))
+    subject.joined(1, "x")
+    subject.lose(1, CloseCode.NOT_ADMITTED)
+    tried, link = 0, 2
+    for _ in range(600):
+        for url in dials(subject.wait(1.0)):
+            assert url == endpoint("x")
+            tried += 1
+            subject.reach(link, url)
+            subject.lose(link, CloseCode.NOT_ADMITTED)
+            link += 1
+    assert 3 <= tried <= 30
+    assert subject.statuses() == {"x": "active"}
+    [reason] = subject.node.overview(subject.now).reasons
+    assert reason.startswith("unreachable: ws://x.example")
+
+
+# Changes of the rules while a node runs
+
+
+@pytest.mark.parametrize("first", [DIALER, ACCEPTOR])
+def test_links_survive_a_change_of_cluster_keys(first: str) -> None:
+    meeting = Meeting(rules(REQUIRE, KEY), rules(REQUIRE, KEY))
+    for keys in (KEY, OTHER_KEY), (OTHER_KEY, KEY), (OTHER_KEY,):
+        for name in sorted((DIALER, ACCEPTOR), key=lambda name: name != first):
+            meeting.carry(meeting.node(name).handle(RulesChanged(rules(REQUIRE, *keys))), name)
+            meeting.wait(2.2)
+    assert (meeting.together, meeting.codes) == (True, {})
+    assert [view.proof for view in meeting.acceptor.node.members()] == [OTHER_KEY.name]
+
+
+def test_a_member_without_the_new_key_is_disconnected_at_once() -> None:
+    meeting = Meeting(rules(REQUIRE, KEY), rules(REQUIRE, KEY, OTHER_KEY))
+    subject = meeting.acceptor
+    effects = subject.handle(RulesChanged(rules(REQUIRE, OTHER_KEY)))
+    assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
+    subject.lose(LINK, CloseCode.NOT_ADMITTED)
+    assert "ws://dialer.example:3001/ws" in dials(subject.wait(0.2))
+    assert subject.statuses() == {DIALER: "active"}
+
+
+def test_a_member_that_does_not_prove_the_new_key_is_soon_disconnected() -> None:
+    both = rules(REQUIRE, KEY, OTHER_KEY)
+    subject = Meeting(both, both).acceptor
+    subject.handle(RulesChanged(rules(REQUIRE, OTHER_KEY)))
+    assert closed(subject.wait(3.1)) == {}
+    assert closed(subject.wait(3.1)) == {LINK: CloseCode.NOT_ADMITTED}
+
+
+def test_a_member_removed_from_the_members_file_is_disconnected() -> None:
+    listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
+    meeting = Meeting(rules(members=listed), rules(members=listed))
+    effects = meeting.acceptor.handle(RulesChanged(rules(members=frozenset())))
+    assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
+
+
+def test_with_optional_proofs_health_names_nodes_missing_from_the_members_file() -> None:
+    listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
+    wanted = Rules(mode=ACCEPT, members=listed)
+    meeting = Meeting(wanted, Rules(mode=ACCEPT, members=frozenset()))
+    assert meeting.together
+    [reason] = meeting.acceptor.node.overview(meeting.acceptor.now).reasons
+    assert reason == "admission: 1 peers proved nothing: dialer"
+    assert Meeting(wanted, wanted).acceptor.node.overview(meeting.acceptor.now).reasons == ()
+
+
+def test_a_challenge_from_another_id_closes_a_joined_link() -> None:
+    meeting = Meeting(rules(), rules())
+    challenge = next(frame for _, frame in meeting.frames if b'"challenge"' in frame)
+    another = strict_json(challenge)
+    another["data"] |= {"id": "somebody", "share": ""}
+    assert closed(meeting.dialer.receive(LINK, another)) == {LINK: CloseCode.NOT_ADMITTED}

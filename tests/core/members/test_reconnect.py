@@ -1,0 +1,331 @@
+"""Which members a node dials, and how many links it keeps."""
+
+from collections import Counter
+from typing import Any
+
+import pytest
+
+from gossip.core.context import CloseCode
+from gossip.core.effects import Effect, NoticeKind, StorePeer
+from gossip.core.events import DialFailed, Started
+from gossip.core.members.overlay import ALL, FEW, SLACK
+from tests.support import frames
+from tests.support.core import (
+    BOOTSTRAP,
+    Subject,
+    bootstrapped,
+    closed,
+    dials,
+    forgotten,
+    notices,
+    remembered,
+)
+from tests.support.frames import MOVED, WALL, endpoint, join, record, row
+from tests.support.members import GONE, TELLER, death, later, listening, quiet, tell
+
+STARTED = {"incarnation": WALL}
+
+
+def names(count: int) -> list[str]:
+    return [f"n{number}" for number in range(count)]
+
+
+def among(count: int, **changes: Any) -> tuple[Subject, list[Effect]]:
+    """A node that heard of `count` members from its first peer, and the effects of that."""
+    subject = listening(**changes)
+    return subject, tell(subject, *map(row, names(count))) + subject.wait(1.0)
+
+
+def crowded(count: int, **changes: Any) -> Subject:
+    """A node that `count` members are linked to."""
+    subject = quiet(**changes)
+    for link, name in enumerate(names(count), 1):
+        subject.joined(link, name)
+    return subject
+
+
+# How many links
+
+
+@pytest.mark.parametrize("others", [1, 5, ALL - 1])
+def test_a_newcomer_dials_every_member_of_a_cluster_of_some_thirty(others: int) -> None:
+    _, effects = among(others)
+    assert sorted(dials(effects)) == sorted(map(endpoint, names(others)))
+
+
+def test_a_newcomer_dials_a_dozen_random_members_of_a_larger_cluster() -> None:
+    chosen = []
+    for seed in (1, 2):
+        subject, effects = among(ALL + 20, seed=seed)
+        chosen.append(set(dials(effects + subject.wait(8.0))))
+        # The link to its first peer completes the dozen. One or two more are dialed by chance.
+        assert FEW - 1 <= len(chosen[-1]) <= FEW + 1
+    assert chosen[0] != chosen[1]
+
+
+def test_a_node_with_too_many_links_closes_some_and_does_not_redial_them() -> None:
+    subject = crowded(ALL + SLACK + 11)
+    effects = subject.wait(20.0)
+    assert set(closed(effects).values()) == {4430}
+    assert FEW <= len(subject.open) <= FEW + SLACK
+    [first, *_] = closed(effects)
+    effects = subject.lose(first, 4430) + subject.wait(5.0)
+    assert dials(effects) == []
+    assert set(subject.statuses().values()) == {"active"}
+
+
+def test_a_node_at_its_link_limit_closes_no_link() -> None:
+    assert closed(crowded(ALL + SLACK).wait(25.0)) == {}
+
+
+# Redials
+
+
+def test_a_link_that_keeps_breaking_is_redialed_with_growing_delays() -> None:
+    subject, waits = listening(), []
+    subject.joined(2, "x")
+    for link in range(3, 20):
+        lost, began = subject.lose(link - 1), subject.monotonic
+        while endpoint("x") not in dials(lost):
+            lost = subject.wait(0.05)
+        waits.append(subject.monotonic - began)
+        subject.reach(link, endpoint("x"))
+        subject.receive(link, join("x"))
+    assert waits[0] <= 0.1
+    assert max(waits[-8:]) >= 1.0
+
+
+def test_a_broken_link_is_not_redialed_if_a_second_one_is_open() -> None:
+    subject = listening()
+    for link in (2, 3):
+        subject.joined(link, "x")
+    assert dials(subject.lose(2) + subject.wait(5.0)) == []
+
+
+def test_a_newcomer_dials_its_only_peer_again_that_soon_made_room_for_others() -> None:
+    subject = quiet()
+    subject.joined(1, "x")
+    assert dials(subject.lose(1, CloseCode.ENOUGH) + subject.wait(1.1)) == [endpoint("x")]
+
+
+def test_a_silent_member_is_dialed_again_and_again() -> None:
+    subject = listening()
+    subject.joined(2, "x")
+    subject.lose(2)
+    effects = subject.wait(0.1)
+    tries = 0
+    for _ in range(600):
+        if endpoint("x") in dials(effects):
+            tries += 1
+            subject.handle(DialFailed(endpoint("x"), refused=True))
+        effects = subject.wait(0.1)
+    # One of the two other members dials it each second.
+    assert 15 < tries < 60
+
+
+def test_a_member_is_redialed_at_its_latest_address() -> None:
+    subject = listening()
+    subject.joined(2, "x")
+    tell(subject, row(later("x", gossip_endpoint=MOVED)))
+    assert dials(subject.lose(2) + subject.wait(0.1)) == [MOVED]
+
+
+def test_a_loopback_address_is_dialed_only_if_a_loopback_peer_named_it() -> None:
+    local = record("x", gossip_endpoint="ws://localhost:3002/ws")
+    effects = tell(listening(), row(local))
+    assert dials(effects) == []
+    # The next start would dial it.
+    assert not any(isinstance(effect, StorePeer) for effect in effects)
+    subject = quiet()
+    subject.accept(TELLER, loopback=True)
+    subject.receive(TELLER, join("teller"))
+    assert dials(tell(subject, row(local)) + subject.wait(1.0)) == ["ws://localhost:3002/ws"]
+
+
+def test_an_active_but_unreachable_member_is_dialed_every_ten_seconds() -> None:
+    subject = listening()
+    subject.joined(2, "x")
+    subject.lose(2)
+    subject.wait(0.1)
+    subject.handle(DialFailed(endpoint("x"), refused=True))
+    # Others reach it, so that it could refute the suspicion.
+    tell(subject, row(later("x")))
+    tries = 0
+    for _ in range(600):
+        if endpoint("x") in dials(subject.wait(1.0)):
+            tries += 1
+            subject.handle(DialFailed(endpoint("x"), refused=True))
+    assert 40 <= tries <= 90
+    assert subject.statuses()["x"] == "active"
+
+
+def test_ten_unreachable_members_are_dialed_every_ten_seconds() -> None:
+    subject, effects = among(10)
+    for refutation in range(2):
+        # It refutes the suspicion that follows, so others reach it.
+        for url in dials(effects):
+            subject.handle(DialFailed(url, refused=True))
+        effects = tell(subject, *(row(later(name, 1 + refutation)) for name in names(10)))
+        effects += subject.wait(1.5)
+    tries: Counter[str] = Counter()
+    for _ in range(600):
+        for url in dials(effects):
+            tries[url] += 1
+            subject.handle(DialFailed(url, refused=True))
+        effects = subject.wait(1.0)
+    assert set(subject.statuses().values()) == {"active"}
+    assert len(tries) == 10
+    assert 40 <= tries.total() / 10 <= 90
+
+
+def test_health_names_the_address_of_an_active_but_unreachable_member() -> None:
+    subject = listening()
+    subject.joined(2, "x")
+    subject.lose(2)
+    subject.wait(0.1)
+    subject.handle(DialFailed(endpoint("x"), refused=True))
+    assert subject.reasons() == ()
+    # It refutes the suspicion, so others reach it.
+    tell(subject, row(later("x")))
+    assert subject.reasons() == (f"unreachable: {endpoint('x')}: members that others see",)
+
+
+# Random dials
+
+
+def test_members_without_a_link_to_this_node_are_dialed_now_and_then() -> None:
+    """So every member is watched, however large the cluster."""
+    subject = crowded(FEW)
+    tell(subject, *(row(f"far{number}") for number in range(ALL)), link=1)
+    subject.wait(5.0)
+    dialed = dials(subject.wait(600.0))
+    # One about every half minute.
+    assert 10 <= len(dialed) <= 41
+
+
+def test_a_member_that_refuses_a_random_dial_is_suspected() -> None:
+    subject = crowded(FEW)
+    tell(subject, *(row(record(f"far{number}")) for number in range(ALL)), link=1)
+    effects: list[Effect] = []
+    while not dials(effects):
+        effects = subject.wait(1.0)
+    [url] = dials(effects)
+    subject.handle(DialFailed(url, refused=True))
+    [suspected] = [name for name, status in subject.statuses().items() if status == "suspected"]
+    assert endpoint(suspected) == url
+
+
+# Lost members
+
+
+def test_the_whole_cluster_together_dials_a_lost_member_once_a_second() -> None:
+    subject = crowded(9)
+    tell(subject, *(death(f"lost{number}") for number in range(5)), link=1)
+    effects: list[Effect] = []
+    for _ in range(300):
+        now = subject.wait(1.0)
+        for url in dials(now):
+            subject.handle(DialFailed(url, refused=True))
+        effects += now
+    # This node is one of ten.
+    assert 15 <= len(dials(effects)) <= 50
+    assert set(dials(effects)) == {endpoint(f"lost{number}") for number in range(5)}
+
+
+def test_a_lost_member_that_answers_is_active_again() -> None:
+    subject = listening()
+    tell(subject, death("x"))
+    effects: list[Effect] = []
+    while not dials(effects):
+        effects = subject.wait(1.0)
+    subject.reach(5, endpoint("x"))
+    effects = subject.receive(5, join("x"))
+    assert (NoticeKind.PEER_JOINED, "x") in notices(effects)
+    assert subject.statuses()["x"] == "active"
+
+
+# Bootstrap
+
+
+def test_bootstrap_peers_are_dialed_for_ever() -> None:
+    subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
+    effects = subject.handle(Started(**STARTED))
+    for _ in range(20):
+        assert dials(effects) == [BOOTSTRAP]
+        effects = subject.handle(DialFailed(BOOTSTRAP, refused=True))
+        assert dials(effects) == []
+        # Alone, it never waits longer than five seconds.
+        waited = subject.monotonic
+        while not dials(effects):
+            effects = subject.wait(0.25)
+        assert subject.monotonic - waited <= 5.25
+
+
+def test_health_and_the_log_say_why_a_bootstrap_peer_cannot_be_joined() -> None:
+    subject = bootstrapped()
+    failure = DialFailed(BOOTSTRAP, refused=True, detail="connection refused")
+    assert notices(subject.handle(failure)) == [(NoticeKind.BOOTSTRAP_SILENT, BOOTSTRAP)]
+    [reason] = subject.node.overview(subject.now).reasons
+    assert reason == f"bootstrap: nobody to join at {BOOTSTRAP} (connection refused)"
+    subject.wait(5.0)
+    # The log names each cause once.
+    assert notices(subject.handle(failure)) == []
+    subject.joined(1, "a")
+    assert subject.node.overview(subject.now).reasons == ()
+
+
+def test_a_bootstrap_name_of_several_nodes_is_dialed_again_for_the_others() -> None:
+    """A headless service, or a balancer: each dial may lead to another node."""
+    subject = bootstrapped(heartbeat_interval=1e6, suspicion_timeout=1e6)
+    subject.reach(1, BOOTSTRAP)
+    subject.receive(1, join("a"))
+    effects = subject.wait(5.0)
+    assert BOOTSTRAP in dials(effects)
+    subject.reach(2, BOOTSTRAP)
+    subject.receive(2, join("b"))
+    assert subject.statuses() == {"a": "active", "b": "active"}
+
+
+def test_a_bootstrap_peer_is_not_dialed_while_it_is_linked() -> None:
+    subject = bootstrapped(heartbeat_interval=1e6, suspicion_timeout=1e6)
+    subject.reach(1, BOOTSTRAP)
+    subject.receive(1, join("boot", gossip_endpoint=BOOTSTRAP))
+    assert dials(subject.wait(600.0)) == []
+    assert BOOTSTRAP in dials(subject.lose(1) + subject.wait(0.1))
+
+
+# After a restart
+
+
+def test_a_restarted_node_dials_the_stored_addresses_of_members() -> None:
+    subject = Subject(started=False)
+    effects = subject.handle(Started(**STARTED, peers=(record("a"), record("b"))))
+    assert sorted(dials(effects)) == [endpoint("a"), endpoint("b")]
+    assert subject.statuses() == {"a": "lost", "b": "lost"}
+
+
+def test_many_stored_addresses_do_not_delay_those_that_a_peer_names() -> None:
+    subject = Subject(started=False)
+    subject.handle(Started(**STARTED, peers=tuple(map(record, names(200)))))
+    subject.plain(1, "p")
+    assert dials(subject.receive(1, frames.names("p", ["x"]))) == [endpoint("x")]
+
+
+def test_a_member_is_stored_when_it_joins_and_forgotten_after_it_left() -> None:
+    subject = quiet()
+    assert "x" in remembered(subject.joined(1, "x"))
+    effects = tell(subject, row(later("x", left=WALL + GONE)))
+    subject.lose(1, 1000)
+    assert forgotten(effects + subject.wait(70.0)) == ["x"]
+
+
+@pytest.mark.parametrize(("is_set", "status"), [(True, "suspected"), (False, "active")])
+def test_a_set_timeout_does_not_wait_for_dials_to_a_silent_legacy_node(
+    is_set: bool, status: str
+) -> None:
+    subject = Subject(suspicion_timeout_is_set=is_set)
+    subject.plain(1, "p")
+    subject.wait(29.9)
+    assert subject.statuses() == {"p": "active"}
+    subject.wait(2.1)
+    assert subject.statuses() == {"p": status}

@@ -1,0 +1,493 @@
+"""Comparing roots and pulling what differs, so that nodes end equal whatever their peers do."""
+
+from base64 import b64decode
+from collections.abc import Iterable
+from functools import cache
+from hashlib import sha256
+from itertools import count, islice
+from typing import Any
+
+import pytest
+
+from gossip.core.effects import ScheduleResume
+from gossip.core.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
+from gossip.core.limits import Limits
+from gossip.core.replica.digests import CELLS, PARTS, element_of, part_of
+from gossip.core.replica.entries import MOST_AHEAD, Entry
+from gossip.core.replica.state import StateMap
+from gossip.core.wire.fields import RANGE, to_json, unpack
+from gossip.core.wire.messages import MOST_NAMED
+from tests.support.core import Subject, kinds, pushed, sent, stored
+from tests.support.frames import WALL, Frame, exchange, join, packed, page, parts, root
+from tests.support.pair import LINK, Pair
+
+COMMON = [Entry(f"key {number:05}", 1, b"1") for number in range(3_000)]
+ENTRIES = tuple(sorted(COMMON[:5], key=element_of))
+"""In the order of pages."""
+
+
+LAST = packed([2**64 - 1])
+
+
+def entries(keys: Iterable[int], version: int) -> list[Entry]:
+    return [Entry(f"key {number:05}", version, b"1") for number in keys]
+
+
+def state_of(*entries: Entry) -> StateMap:
+    state = StateMap()
+    for entry in entries:
+        state.merge(entry)
+    return state
+
+
+def root_of(*entries: Entry) -> Frame:
+    told = state_of(*entries).root
+    return root(told.n, int(told.sum, 16))
+
+
+def sketch(peer: str, *entries: Entry, theirs: Frame | None = None) -> Frame:
+    """The sketch of a peer that holds these entries."""
+    cells = packed(state_of(*entries).summary.sketch())
+    return exchange(peer, "sketch", cells=cells, root=theirs or root_of(*entries))
+
+
+@cache
+def common_sketch() -> Frame:
+    """The sketch of `a`, which holds `COMMON`."""
+    return sketch("a", *COMMON)
+
+
+def joining(peer: str, **roots: Frame) -> Frame:
+    """A `join` with these roots."""
+    frame = join(peer)
+    frame["data"] |= roots
+    return frame
+
+
+def told(peer: str, theirs: Frame) -> Frame:
+    """The root of a peer that leaves the next pull to us."""
+    return exchange(peer, "root", root=theirs, answer=True)
+
+
+def pulling(**changes: Any) -> Subject:
+    """A node that asked `a`, on link 1, for its sketch."""
+    subject = Subject(**changes)
+    subject.joined(1, "a")
+    assert kinds(subject.receive(1, exchange("a", "root", root=root(90))), 1) == ["sketch-req"]
+    return subject
+
+
+def paging(**changes: Any) -> Subject:
+    """A node that asked `a`, on link 1, for its first page: `a` has entries in every part."""
+    subject = pulling(**changes)
+    assert requests(subject.receive(1, common_sketch())) == [None]
+    return subject
+
+
+def requests(effects: Any, link: int = 1) -> list[str | None]:
+    """The first elements of the requested pages; None is the beginning."""
+    exchanges = [frame["data"] for frame in sent(effects, link)]
+    return [
+        data.get("start")
+        for data in exchanges
+        if isinstance(data, dict) and data.get("x") == "page-req"
+    ]
+
+
+def at(entry: Entry) -> str:
+    return packed([element_of(entry)])
+
+
+# Roots
+
+
+def test_equal_roots_end_the_comparison() -> None:
+    subject = Subject()
+    subject.hold(*ENTRIES)
+    subject.joined(1, "a")
+    same = root_of(*ENTRIES)
+    for frame in (exchange("a", "round", root=same), exchange("a", "root", root=same)):
+        assert sent(subject.receive(1, frame)) == []
+
+
+def test_after_a_join_the_dialing_end_pulls_if_the_roots_differ() -> None:
+    subject = Subject()
+    subject.reach(1, "ws://a.example/ws")
+    assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["sketch-req"]
+
+
+def test_after_a_join_the_accepting_end_waits() -> None:
+    subject = Subject()
+    subject.accept(1)
+    assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["join"]
+
+
+def test_the_member_table_is_compared_in_the_same_way() -> None:
+    subject = Subject()
+    subject.reach(1, "ws://a.example/ws")
+    [asked] = sent(subject.receive(1, joining("a", mroot=root(3))), 1)
+    assert (asked["data"]["x"], asked["data"]["set"]) == ("sketch-req", "members")
+
+
+def test_the_node_with_fewer_entries_pulls_first() -> None:
+    subject = Subject()
+    subject.hold(*ENTRIES)
+    subject.joined(1, "a")
+    [answer] = sent(subject.receive(1, exchange("a", "root", root=root(2))), 1)
+    ours = root_of(*ENTRIES) | {"contact": subject.wall}
+    assert answer["data"] == {"x": "root", "root": ours, "answer": True}
+
+
+def test_a_node_pulls_in_its_turn_even_if_it_has_more_entries() -> None:
+    subject = Subject()
+    subject.hold(*ENTRIES)
+    subject.joined(1, "a")
+    assert sent(subject.receive(1, told("a", root_of(*ENTRIES)))) == []
+    assert kinds(subject.receive(1, told("a", root(2)))) == ["sketch-req"]
+
+
+def test_a_node_pulls_from_the_same_peer_at_most_once_an_interval() -> None:
+    subject = paging()
+    subject.receive(1, page("a"))
+    assert kinds(subject.receive(1, told("a", root(90))), 1) == []
+    subject.wait(5.0)
+    assert kinds(subject.receive(1, told("a", root(90))), 1) == ["sketch-req"]
+
+
+def test_no_root_is_sent_to_a_peer_during_a_pull_from_it() -> None:
+    subject = pulling(pull_timeout=60.0)
+    assert "root" not in kinds(subject.wait(5.0), 1)
+
+
+# Two nodes from beginning to end
+
+
+def test_equal_nodes_exchange_only_rounds() -> None:
+    pair = Pair(*COMMON[:10])
+    pair.frames.clear()
+    pair.round()
+    assert {data["x"] for data in exchanges(pair)} == {"round"}
+
+
+def test_only_entries_that_differ_are_sent_and_each_once() -> None:
+    pair = Pair(*COMMON)
+    ours, theirs = entries([4_000], version=2), entries([5_000, 5_001], version=2)
+    pair.differ(ours, theirs)
+    pair.round()
+    assert pair.equal
+    assert sorted(pair.travelled) == sorted((e.key, e.version) for e in [*ours, *theirs])
+
+
+def test_if_all_parts_differ_one_request_names_all_entries() -> None:
+    pair = Pair(*COMMON)
+    pair.differ(entries(range(1_500), version=2), entries(range(1_500, 3_000), version=2))
+    pair.round()
+    assert pair.equal
+    named = [len(unpack(b64decode(data["held"]))) for data in exchanges(pair, "page-req")]
+    assert len(COMMON) <= max(named) < len(COMMON) + 100
+
+
+@pytest.mark.parametrize("swapped", [False, True])
+def test_nodes_with_equal_versions_end_with_the_same_value(swapped: bool) -> None:
+    pair = Pair()
+    sides = [[Entry("key", 5, b"1")], [Entry("key", 5, b"2")]]
+    pair.differ(*(reversed(sides) if swapped else sides))
+    pair.round(pair.ours)
+    assert pair.equal
+
+
+@pytest.mark.parametrize("swapped", [False, True])
+def test_a_newcomer_gets_each_entry_once(swapped: bool) -> None:
+    pair = Pair()
+    sides = [[], COMMON[:1_200]]
+    pair.differ(*(reversed(sides) if swapped else sides))
+    pair.round(pair.ours)
+    assert pair.equal
+    assert len(pair.travelled) == 1_200
+
+
+# Pulls
+
+
+def test_only_the_parts_that_differ_are_requested() -> None:
+    subject = Subject()
+    subject.hold(*COMMON[:3])
+    subject.joined(1, "a")
+    subject.receive(1, told("a", root(90)))
+    changed = Entry(COMMON[0].key, 2, b"1")
+    [asked] = sent(subject.receive(1, sketch("a", changed, COMMON[1])), 1)
+    [number] = unpack(b64decode(asked["data"]["ranges"]), RANGE)
+    assert number == part_of(element_of(changed)) << 8
+    assert element_of(COMMON[0]) in unpack(b64decode(asked["data"]["held"]))
+
+
+def test_pages_are_pulled_one_after_another() -> None:
+    subject = paging()
+    effects = subject.receive(1, page("a", *ENTRIES[:2], next=at(ENTRIES[2])))
+    assert requests(effects) == [at(ENTRIES[2])]
+    assert stored(effects) == list(ENTRIES[:2])
+    assert requests(subject.receive(1, page("a", *ENTRIES[2:]))) == []
+    assert set(subject.node.entries()) == set(ENTRIES)
+
+
+def test_a_page_is_applied_before_the_next_is_requested() -> None:
+    subject = paging(limits=Limits(slice_entries=2))
+    effects = subject.receive(1, page("a", *ENTRIES, next=LAST))
+    assert requests(effects) == [LAST]
+    assert len(stored(effects)) == 5
+
+
+def test_a_page_of_the_usual_length_leaves_no_work() -> None:
+    """Else the driver would not read the next answer until all other work is done."""
+    subject = paging(limits=Limits(slice_entries=len(ENTRIES)))
+    frame = to_json(page("a", *ENTRIES, next=LAST))
+    effects = subject.step(FrameReceived(LinkId(1), frame))
+    assert requests(effects) == [LAST]
+    assert ScheduleResume() not in effects
+
+
+def test_a_page_that_does_not_advance_ends_the_pull() -> None:
+    subject = paging()
+    here = at(ENTRIES[2])
+    assert requests(subject.receive(1, page("a", *ENTRIES[:2], next=here))) == [here]
+    assert requests(subject.receive(1, page("a", ENTRIES[2], next=here))) == []
+    assert subject.refused["pull-endless"] == 1
+
+
+def test_an_endless_pull_gives_way_to_the_next_peer() -> None:
+    subject = paging(pull_longest=3.0)
+    subject.joined(2, "b")
+    subject.receive(2, told("b", root(90)))
+    assert requests(subject.receive(1, page("a", ENTRIES[0], next=packed([1])))) == [packed([1])]
+    subject.wait(2.9)
+    assert requests(subject.receive(1, page("a", ENTRIES[1], next=packed([2])))) == [packed([2])]
+    subject.wait(0.1)
+    effects = subject.receive(1, page("a", ENTRIES[2], next=packed([3])))
+    assert (requests(effects), kinds(effects, 2)) == ([], ["sketch-req"])
+
+
+def test_a_pull_from_a_silent_peer_is_given_up() -> None:
+    subject = pulling()
+    subject.joined(2, "b")
+    subject.receive(2, told("b", root(80)))
+    assert "sketch-req" not in kinds(subject.wait(4.0), 2)
+    assert "sketch-req" in kinds(subject.wait(2.0), 2)
+    assert subject.refused["pull-timeout"] == 1
+
+
+def test_each_page_extends_the_timeout_of_a_pull() -> None:
+    subject = paging()
+    for number in range(1, 4):
+        subject.wait(4.0)
+        answer = page("a", ENTRIES[number], next=packed([number]))
+        assert requests(subject.receive(1, answer)) == [packed([number])]
+    assert subject.refused["pull-timeout"] == 0
+
+
+def test_the_next_peer_is_pulled_from_only_if_its_root_still_differs() -> None:
+    subject = paging()
+    for link, peer, theirs in ((2, "b", root_of(*ENTRIES)), (3, "c", root(70))):
+        subject.joined(link, peer)
+        assert kinds(subject.receive(link, told(peer, theirs)), link) == []
+    effects = subject.receive(1, page("a", *ENTRIES))
+    assert "sketch-req" not in kinds(effects, 2)
+    assert "sketch-req" in kinds(effects, 3)
+
+
+def test_when_a_link_closes_the_node_pulls_from_the_next_peer() -> None:
+    subject = pulling()
+    subject.joined(2, "b")
+    subject.receive(2, told("b", root(80)))
+    assert kinds(subject.lose(1), 2) == ["sketch-req"]
+
+
+def test_a_page_or_sketch_that_was_not_requested_is_dropped() -> None:
+    subject = pulling()
+    subject.joined(2, "b")
+    odd = (1, page("a", *ENTRIES)), (2, page("b", *ENTRIES)), (2, sketch("b", *ENTRIES))
+    for link, frame in odd:
+        effects = subject.receive(link, frame)
+        assert (stored(effects), sent(effects)) == ([], [])
+    assert subject.refused["answer-late"] == 3
+
+
+@pytest.mark.parametrize(
+    ("count", "more", "passed_on"), [(50, {}, 50), (51, {}, 0), (1, {"next": packed([1])}, 0)]
+)
+def test_one_short_page_is_passed_on_and_more_is_only_announced(
+    count: int, more: Frame, passed_on: int
+) -> None:
+    subject = paging()
+    subject.joined(2, "b")
+    effects = subject.receive(1, page("a", *COMMON[:count], **more)) + subject.wait(1.0)
+    assert len(pushed(effects, 2)) == passed_on
+    assert passed_on or "root" in kinds(effects, 2)
+
+
+def test_a_page_that_comes_after_its_time_out_is_taken_and_the_next_gets_longer() -> None:
+    subject = paging()
+    subject.wait(8.0)
+    assert subject.refused["pull-timeout"] == 1
+    effects = subject.receive(1, page("a", *COMMON[:500], next=packed([1])))
+    assert len(stored(effects)) == 500
+    subject.receive(1, told("a", root(3_000)))
+    assert requests(subject.receive(1, common_sketch())) == [None]
+    subject.wait(12.0)
+    assert subject.refused["pull-timeout"] == 1
+
+
+@pytest.mark.parametrize(("room", "count"), [(1, 1), (2_500, 3), (0, 112), (2**50, 112)])
+def test_a_page_ends_with_the_entry_that_fills_its_room(room: int, count: int) -> None:
+    subject = Subject()
+    subject.hold(*(Entry(f"key {number:03}", 1, to_json("x" * 1_000)) for number in range(300)))
+    subject.joined(1, "a")
+    [answer] = sent(subject.receive(1, exchange("a", "page-req", ranges=parts(), room=room)))
+    assert len(answer["data"]["entries"]) == count
+
+
+def test_a_large_part_is_narrowed_down_by_its_own_sketch() -> None:
+    names = (f"key {number}" for number in count())
+    common = [Entry(name, 1, b"1") for name in islice(filter(in_first_part, names), 301)]
+    pair = Pair(*common[1:])
+    pair.differ(common[:1], [])
+    pair.round()
+    assert pair.equal
+    assert pair.travelled == [(common[0].key, 1)]
+    asked = exchanges(pair, "sketch-req")
+    assert [data.get("parts") for data in asked] == [None, "AA=="]
+    [named] = [len(unpack(b64decode(data["held"]))) for data in exchanges(pair, "page-req")]
+    assert named < 30
+
+
+def in_first_part(key: str) -> bool:
+    return sha256(key.encode()).digest()[0] == 0
+
+
+@pytest.mark.parametrize("number", [PARTS - 1, PARTS + 1])
+def test_a_sketch_of_the_wrong_size_is_ignored(number: int) -> None:
+    subject = pulling()
+    odd = exchange("a", "sketch", cells=packed([1] * number), root=root(90))
+    assert sent(subject.receive(1, odd)) == []
+    assert subject.refused["answer-late"] == 1
+
+
+# Answers
+
+
+def asked(*held: Entry, **fields: Any) -> Frame:
+    """A request for all entries but these."""
+    said = {"ranges": parts(), "held": packed(map(element_of, held))}
+    return exchange("a", "page-req", **(said | fields))
+
+
+def serving(*held: Entry, **changes: Any) -> Subject:
+    subject = Subject(**changes)
+    subject.hold(*held)
+    subject.joined(1, "a")
+    return subject
+
+
+def served(subject: Subject, request: Frame) -> tuple[list[str], str | None]:
+    [frame] = sent(subject.receive(1, request), 1)
+    return [entry["key"] for entry in frame["data"]["entries"]], frame["data"].get("next")
+
+
+def test_pages_cover_the_requested_parts_and_leave_no_state_behind() -> None:
+    subject = serving(*ENTRIES, limits=Limits(slice_entries=2))
+    keys, places = [entry.key for entry in ENTRIES], [at(entry) for entry in ENTRIES]
+    assert served(subject, asked()) == (keys[:2], places[2])
+    assert served(subject, asked(start=places[4])) == (keys[4:], None)
+    assert served(subject, asked(start=places[2])) == (keys[2:4], places[4])
+    assert served(subject, asked(start=LAST)) == ([], None)
+    assert subject.node.stats.pages_served == 4
+
+
+def test_entries_that_the_peer_holds_are_not_sent() -> None:
+    subject = serving(*ENTRIES)
+    assert served(subject, asked(*ENTRIES[1:])) == ([ENTRIES[0].key], None)
+    only = part_of(element_of(ENTRIES[3]))
+    assert ENTRIES[3].key in served(subject, asked(ranges=parts(only, only)))[0]
+
+
+def test_a_page_ends_where_its_frame_is_full() -> None:
+    subject = serving(*(Entry(f"{n}", 1, b'"%b"' % (b"x" * 100_000)) for n in range(5)))
+    keys, following = served(subject, asked())
+    assert 1 <= len(keys) < 5
+    assert following is not None
+
+
+@pytest.mark.parametrize("request_", [exchange("a", "sketch-req"), asked()])
+def test_a_request_on_a_blocked_link_is_not_answered(request_: Frame) -> None:
+    subject = serving(*ENTRIES)
+    subject.handle(LinkBlocked(LinkId(1)))
+    assert sent(subject.receive(1, request_)) == []
+    assert subject.refused["answer-blocked"] == 1
+    subject.handle(LinkWritable(LinkId(1)))
+    assert len(sent(subject.receive(1, request_), 1)) == 1
+
+
+@pytest.mark.parametrize(
+    ("x", "fields"),
+    [
+        ("root", {}),
+        ("sketch", {"cells": "*", "root": root(1)}),
+        ("sketch", {"cells": packed([1] * PARTS)}),
+        ("page-req", {}),
+        ("page-req", {"ranges": 5}),
+        ("page-req", {"ranges": parts(*[1] * (PARTS * CELLS + 1))}),
+        ("page-req", {"ranges": parts(), "held": packed([1] * (MOST_NAMED + 1))}),
+        ("page-req", {"ranges": parts(), "start": "AAAA"}),
+        ("page", {}),
+        ("page", {"entries": [], "next": 5}),
+        ("page", {"entries": [0] * 501}),
+    ],
+)
+def test_a_malformed_exchange_is_a_fault(x: str, fields: Frame) -> None:
+    subject = serving(*ENTRIES)
+    assert sent(subject.receive(1, exchange("a", x, **fields))) == []
+    assert subject.refused["data"] == 1
+
+
+def test_nodes_end_equal_once_a_blocked_link_drains() -> None:
+    pair = Pair(*COMMON[:10])
+    pair.differ(COMMON[10:15], [])
+    pair.ours.step(LinkBlocked(LinkId(LINK)))
+    pair.round(pair.theirs)
+    assert not pair.equal
+    pair.ours.step(LinkWritable(LinkId(LINK)))
+    pair.round()
+    pair.round()
+    assert pair.equal
+
+
+# Refused entries
+
+
+def refusing(count: int = 1) -> Pair:
+    """`theirs` holds entries whose versions are too far ahead for `ours`."""
+    pair = Pair(*COMMON[:10])
+    pair.differ([], [Entry(f"far {n}", WALL + MOST_AHEAD + 3_600_000, b"1") for n in range(count)])
+    pair.round(pair.ours)
+    return pair
+
+
+def test_a_refused_entry_is_asked_for_again_in_the_next_round() -> None:
+    pair = refusing()
+    assert not pair.equal
+    pair.ours.skew = 3_600_000
+    pair.round()
+    assert pair.equal
+
+
+def test_many_refused_entries_are_not_sent_again_in_each_round() -> None:
+    pair = refusing(3_000)
+    pair.frames.clear()
+    for _ in range(14):
+        pair.round()
+    assert len(pair.travelled) == 3_000
+
+
+def exchanges(pair: Pair, x: str | None = None) -> list[Frame]:
+    """The data of all exchanges, or of those of one kind."""
+    said = [frame["data"] for frame in pair.frames if frame["type"] == "sync"]
+    return [data for data in said if x is None or data["x"] == x]

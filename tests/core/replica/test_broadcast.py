@@ -1,0 +1,58 @@
+"""The outbox of entries that wait to be pushed."""
+
+import json
+
+from gossip.core.events import LinkId
+from gossip.core.limits import Limits
+from gossip.core.replica.broadcast import BroadcastQueue, PushBatch
+from tests.support.frames import entry
+
+ONE, TWO, THREE = LinkId(1), LinkId(2), LinkId(3)
+
+
+def taken(outbox: BroadcastQueue, *links: LinkId) -> list[tuple[tuple[int, ...], int, list[str]]]:
+    return [(batch.links, batch.hops, keys(batch)) for batch in outbox.take(links)]
+
+
+def keys(batch: PushBatch) -> list[str]:
+    return [f"{item['key']} {item['version']}" for item in map(json.loads, batch.entries)]
+
+
+def test_links_that_wait_for_the_same_entries_share_a_batch() -> None:
+    waiting = BroadcastQueue(Limits())
+    waiting.add(entry("a"), 0, [TWO, ONE])
+    waiting.add(entry("b"), 0, [ONE, TWO])
+    waiting.add(entry("c"), 0, [THREE])
+    assert taken(waiting, TWO, THREE, ONE) == [((1, 2), 0, ["a 1", "b 1"]), ((3,), 0, ["c 1"])]
+
+
+def test_entries_with_different_hops_go_in_different_batches() -> None:
+    waiting = BroadcastQueue(Limits())
+    for key, hops in (("a", 3), ("b", 2), ("c", 3)):
+        waiting.add(entry(key), hops, [ONE])
+    assert taken(waiting, ONE) == [
+        ((1,), 3, ["a 1", "c 1"]),
+        ((1,), 2, ["b 1"]),
+    ]
+
+
+def test_a_newer_version_replaces_the_waiting_one() -> None:
+    waiting = BroadcastQueue(Limits())
+    for key, version in (("a", 1), ("b", 1), ("a", 2)):
+        waiting.add(entry(key, version), 0, [ONE])
+    assert taken(waiting, ONE) == [((1,), 0, ["b 1", "a 2"])]
+
+
+def test_entries_for_a_blocked_link_stay_in_the_outbox() -> None:
+    waiting = BroadcastQueue(Limits())
+    waiting.add(entry("a"), 0, [ONE, TWO])
+    assert taken(waiting, TWO) == [((2,), 0, ["a 1"])]
+    assert taken(waiting, ONE, TWO) == [((1,), 0, ["a 1"])]
+
+
+def test_entries_for_a_closed_link_are_dropped() -> None:
+    waiting = BroadcastQueue(Limits())
+    waiting.add(entry("a"), 0, [ONE])
+    waiting.drop(ONE)
+    waiting.drop(TWO)
+    assert taken(waiting, ONE) == []

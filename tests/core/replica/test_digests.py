@@ -1,0 +1,85 @@
+"""The summary of a set stays correct as the set changes."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from gossip.core.replica.digests import Summary, element_of, part_of, ranges_of
+from gossip.core.replica.entries import Entry
+
+ALL = ranges_of(b"")
+ENTRIES = [Entry(f"key {number}", 1, b"1") for number in range(300)]
+
+
+def summary(*entries: Entry) -> Summary:
+    counted = Summary()
+    counted.add(entries)
+    return counted
+
+
+@given(st.lists(st.tuples(st.sampled_from("abcde"), st.integers(1, 9)), max_size=30))
+def test_a_summary_after_many_writes_equals_a_fresh_one(writes: list[tuple[str, int]]) -> None:
+    held: dict[str, Entry] = {}
+    counted = Summary()
+    for key, version in writes:
+        entry = Entry(key, version, b"1")
+        if entry.supersedes(held.get(key)):
+            counted.remove([held[key]] if key in held else [])
+            counted.add([entry])
+            held[key] = entry
+    fresh = summary(*held.values())
+    assert counted.count == len(held)
+    assert counted.total == sum(entry.hash for entry in held.values())
+    assert counted.sketch() == fresh.sketch()
+    assert dict(counted.elements(ALL)) == {element_of(e): e.key for e in held.values()}
+
+
+def test_all_versions_of_a_key_share_a_part() -> None:
+    one, other = element_of(Entry("key", 1, b"1")), element_of(Entry("key", 2, None))
+    assert one != other
+    assert part_of(one) == part_of(other)
+    assert part_of(one) != part_of(element_of(Entry("yek", 1, b"1")))
+
+
+def test_a_sketch_shows_which_parts_differ() -> None:
+    counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
+    before = counted.sketch()
+    counted.remove([ENTRIES[7]])
+    counted.add([changed])
+    cells = enumerate(zip(before, counted.sketch(), strict=True))
+    assert [part for part, (one, two) in cells if one != two] == [part_of(element_of(changed))]
+
+
+def test_the_sketch_of_a_part_shows_which_range_differs() -> None:
+    counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
+    part = bytes([part_of(element_of(changed))])
+    before = counted.sketch(part)
+    counted.remove([ENTRIES[7]])
+    counted.add([changed])
+    differing = [
+        number
+        for number, one, two in zip(ranges_of(part), before, counted.sketch(part), strict=True)
+        if one != two
+    ]
+    assert len(differing) == 1
+    assert element_of(changed) in dict(counted.elements(differing))
+
+
+def test_elements_come_in_order_from_any_start() -> None:
+    counted = summary(*ENTRIES)
+    everything = [element for element, _ in counted.elements(ALL)]
+    assert everything == sorted(map(element_of, ENTRIES))
+    behind = [element for element, _ in counted.elements(ALL, everything[100])]
+    assert behind == everything[100:]
+    some = [element for element, _ in counted.elements([9 << 8, 3 << 8, 9 << 8])]
+    assert some == [element for element in everything if part_of(element) in {3, 9}]
+
+
+def test_an_element_is_told_from_the_same_bytes_of_other_keys() -> None:
+    def having(key: str, element: bytes) -> Entry:
+        return Entry(key, 1, b"1", _hashes=element[:2] + bytes(2) + element[2:])
+
+    others = having("ends", b"a000aaaa"), having("begins", b"aaaa0000"), having("twin", b"a" * 8)
+    removed = having("removed", b"a" * 8)
+    counted = summary(*others, removed)
+    counted.remove([removed])
+    assert list(counted.elements(ALL)) == list(summary(*others).elements(ALL))

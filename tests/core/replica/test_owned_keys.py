@@ -1,0 +1,115 @@
+"""Keys that belong to a node."""
+
+import pytest
+from msgspec.structs import replace
+
+from gossip.core.effects import Reply
+from gossip.core.members.admission_rules import Admission
+from gossip.core.members.record import bound_id
+from gossip.core.replica.entries import SIGNATURE, Entry
+from tests.support.core import Subject
+from tests.support.frames import WALL, sync
+from tests.support.meeting import DIALER, LINK, Meeting, key_of, rules
+
+KEY = f"@{bound_id(bytes.fromhex(key_of(DIALER).public))}/status"
+"""A key that belongs to the dialing node."""
+
+
+@pytest.fixture
+def meeting() -> Meeting:
+    return Meeting(rules(), rules())
+
+
+def write(meeting: Meeting, value: bytes | None, lifetime: int | None = None) -> Entry:
+    """Let the owner write, and deliver the frames that follow."""
+    request, _ = meeting.dialer.begin(KEY, value, lifetime=lifetime)
+    meeting.carry(meeting.dialer.commit(request), DIALER)
+    meeting.wait(0.2)
+    entry = meeting.dialer.node.get(KEY)
+    assert entry is not None
+    return entry
+
+
+def refusal(subject: Subject, key: str) -> str | None:
+    """Why this node does not write a key."""
+    _, effects = subject.begin(key, b"1")
+    return next((each.refused for each in effects if isinstance(each, Reply)), None)
+
+
+def test_a_node_can_write_and_delete_its_own_key(meeting: Meeting) -> None:
+    write(meeting, b"1")
+    assert meeting.acceptor.value(KEY) == b"1"
+    write(meeting, None)
+    assert meeting.acceptor.value(KEY) is None
+    assert meeting.acceptor.node.get(KEY) == meeting.dialer.node.get(KEY)
+
+
+def test_a_node_cannot_write_the_key_of_another(meeting: Meeting) -> None:
+    assert refusal(meeting.acceptor, KEY) == "owner"
+    assert refusal(meeting.dialer, KEY) is None
+    assert refusal(meeting.acceptor, KEY[1:]) is None
+
+
+def test_a_member_cannot_forge_an_entry_of_another_node(meeting: Meeting) -> None:
+    told = write(meeting, b"1")
+    other = f"{KEY}2"
+    forged = [
+        Entry(other, WALL, b"2"),
+        Entry(other, WALL, b"2", signature=told.signature),
+        Entry(KEY, told.version + 1, b"2", signature=told.signature),
+        Entry(KEY, told.version, b"2", signature=told.signature),
+        Entry(KEY, told.version + 1, None, signature=told.signature),
+        Entry(KEY, told.version + 1, None),
+        Entry(KEY, told.version + 1, b"2", signature=told.signature[::-1]),
+        Entry(KEY, WALL + 10**9, b"2"),
+    ]
+    for entry in forged:
+        meeting.acceptor.receive(LINK, sync(DIALER, entry))
+    meeting.acceptor.wait(5)
+    assert (meeting.acceptor.value(KEY), meeting.acceptor.value(other)) == (b"1", None)
+    assert meeting.acceptor.refused["owner"] == len(forged)
+
+
+def test_an_owned_key_expires_even_without_its_owner(meeting: Meeting) -> None:
+    entry = write(meeting, b"1", lifetime=10_000)
+    meeting.acceptor.wait(100)
+    end = meeting.acceptor.node.get(KEY)
+    assert end == entry.ended()
+    newcomer = Meeting(rules(), rules()).acceptor
+    newcomer.wait(12)
+    newcomer.receive(LINK, sync(DIALER, end))
+    assert newcomer.node.get(KEY) == end
+
+
+def test_a_tombstone_signed_in_advance_counts_only_after_the_expiry(meeting: Meeting) -> None:
+    entry = write(meeting, b"1", lifetime=3_600_000)
+    for forged in entry.ended(), replace(entry.ended(), timestamp=WALL):
+        meeting.acceptor.receive(LINK, sync(DIALER, forged))
+    assert meeting.acceptor.value(KEY) == b"1"
+
+
+def test_an_owned_entry_that_expires_needs_a_signed_tombstone(meeting: Meeting) -> None:
+    entry = write(meeting, b"1", lifetime=3_600_000)
+    newcomer = Meeting(rules(), rules()).acceptor
+    assert entry.signature is not None
+    newcomer.receive(LINK, sync(DIALER, replace(entry, signature=entry.signature[:SIGNATURE])))
+    assert newcomer.value(KEY) is None
+    newcomer.receive(LINK, sync(DIALER, entry))
+    assert newcomer.value(KEY) == b"1"
+
+
+@pytest.mark.parametrize("lifetime", [None, 600_000])
+def test_a_delete_by_an_owner_with_a_fast_clock_counts_at_once(
+    meeting: Meeting, lifetime: int | None
+) -> None:
+    meeting.dialer.skew = 15_000
+    write(meeting, b"1", lifetime)
+    write(meeting, None)
+    assert meeting.acceptor.value(KEY) is None
+
+
+def test_any_node_can_write_an_owned_key_where_no_proofs_are_required() -> None:
+    meeting = Meeting(rules(Admission.OFF), rules(Admission.ACCEPT))
+    meeting.acceptor.write(KEY, b"1")
+    meeting.acceptor.receive(LINK, sync(DIALER, Entry(KEY, WALL + 9, b"2")))
+    assert meeting.acceptor.value(KEY) == b"2"

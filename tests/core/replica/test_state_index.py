@@ -1,0 +1,53 @@
+"""The sorted keys, and cursors over them."""
+
+from itertools import islice
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from gossip.core.replica.state import PAGE, KeyIndex
+
+LETTERS = "\0ab\ud7ff\ue000\U0010ffff"
+texts = st.text(LETTERS, max_size=3)
+
+
+def holding(keys: list[str]) -> KeyIndex:
+    index = KeyIndex()
+    for key in keys:
+        index.add(key)
+    return index
+
+
+@given(st.lists(texts.filter(bool), unique=True), texts, texts)
+def test_a_range_has_the_keys_that_a_scan_finds(keys: list[str], prefix: str, after: str) -> None:
+    wanted = [key for key in sorted(keys) if key.startswith(prefix) and key > after]
+    assert list(holding(keys).keys(prefix, after)) == wanted
+
+
+def test_a_cursor_survives_changes_and_ends_although_keys_are_appended() -> None:
+    keys = [f"k{number:05}" for number in range(5 * PAGE)]
+    index = holding([*keys, "z"])
+    seen = []
+    for key in islice(index.keys("k"), 2 * len(keys)):
+        seen.append(key)
+        index.remove(key)
+        index.add(f"k9{key}")
+    assert seen == keys
+
+
+def test_a_late_range_compares_few_keys() -> None:
+    compared = 0
+
+    class Counted(str):
+        __slots__ = ()
+
+        def __lt__(self, other: str) -> bool:
+            nonlocal compared
+            compared += 1
+            return str.__lt__(self, other)
+
+    index = holding([Counted(f"k{number:05}") for number in range(20_000)])
+    compared = 0
+    index.add(Counted("a"))
+    assert len(list(index.keys("k1999"))) == 10
+    assert 0 < compared < 100

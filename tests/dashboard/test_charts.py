@@ -1,0 +1,51 @@
+import msgspec
+
+from gossip.core.members.record import PeerRecord
+from gossip.core.stats import MemberView
+from gossip.dashboard.charts import picture
+
+ME = PeerRecord(node_id="me")
+
+
+def member(node_id: str, *neighbours: str, status: str = "active") -> MemberView:
+    return MemberView(
+        record=PeerRecord(node_id=node_id),
+        status=status,
+        heartbeat_count=0,
+        linked="me" in neighbours,
+        neighbours=neighbours,
+    )
+
+
+def test_a_missing_link_between_two_members_is_drawn() -> None:
+    drawn = picture(ME, [member("a", "me"), member("b", "me")])
+    assert drawn is not None
+    assert (len(drawn.dots), drawn.gaps) == (3, ["a and b"])
+    assert [line.missing for line in drawn.lines].count(True) == 1
+
+
+def test_no_link_is_missing_for_members_that_report_none() -> None:
+    """Such a member is lost, or a TypeScript node."""
+    legacy = msgspec.structs.replace(member("c"), linked=True)
+    drawn = picture(ME, [member("a", "me"), member("b", status="lost"), legacy])
+    assert drawn is not None
+    assert (len(drawn.lines), drawn.gaps) == (2, [])
+
+
+def test_a_silent_member_has_neither_links_nor_missing_ones() -> None:
+    silent = member("c", "me", "a", status="suspected")
+    drawn = picture(ME, [member("a", "me", "b", "c"), member("b", "me", "a"), silent])
+    assert drawn is not None
+    assert (len(drawn.dots), len(drawn.lines), drawn.gaps) == (4, 3, [])
+
+
+def test_in_a_large_cluster_no_link_counts_as_missing() -> None:
+    drawn = picture(ME, [member(f"{number}", "me") for number in range(40)])
+    assert drawn is not None
+    assert (len(drawn.lines), drawn.gaps, drawn.labelled) == (40, [], False)
+
+
+def test_a_node_alone_and_a_very_large_cluster_are_not_drawn() -> None:
+    assert picture(ME, []) is None
+    assert picture(ME, [member("a", status="inactive")]) is None
+    assert picture(ME, [member(f"{number}") for number in range(50)]) is None

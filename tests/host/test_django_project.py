@@ -1,0 +1,195 @@
+"""How a host project configures its node, and which settings stay its own."""
+
+import os
+import sys
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.core.signals import setting_changed
+
+from gossip.host import django_project
+from gossip.host.django_project import ALIAS, OwnDatabase, configure
+from gossip.models import EntryRow
+from tests.support.process import clean_environment
+
+
+@pytest.fixture(autouse=True)
+def environment(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]:
+    """An environment without variables of a node."""
+    monkeypatch.setattr("os.environ", clean_environment())
+    # Another test may have loaded it.
+    monkeypatch.delitem(sys.modules, "daphne.cli", raising=False)
+    yield monkeypatch
+    # `configure` connects it for the life of the process.
+    setting_changed.disconnect(django_project._follow)
+
+
+def project(**given: Any) -> Any:
+    database = {"ENGINE": "django.db.backends.sqlite3", "NAME": "site.sqlite3"}
+    made = {"DATABASES": {"default": database}, "DATABASE_ROUTERS": ["theirs"], "BASE_DIR": "/site"}
+    return SimpleNamespace(**made | given)
+
+
+def test_a_project_without_node_settings_gets_a_node_with_its_own_database() -> None:
+    settings = project()
+    configure(settings)
+    assert settings.GOSSIP.data_dir == Path("/site/data/8000")
+    assert settings.GOSSIP.database_alias == ALIAS
+    assert settings.DATABASES[ALIAS]["NAME"] == Path("/site/data/8000/gossip.sqlite3")
+    assert settings.DATABASES["default"]["NAME"] == "site.sqlite3"
+    assert settings.DATABASE_ROUTERS == ["gossip.host.django_project.OwnDatabase", "theirs"]
+
+
+def test_settings_in_python_override_the_environment(environment: pytest.MonkeyPatch) -> None:
+    environment.setenv("GOSSIP_FANOUT", "4")
+    environment.setenv("GOSSIP_INTERVAL", "100")
+    given = {
+        "GOSSIP_FANOUT": 5,
+        "GOSSIP_BOOTSTRAP_PEERS": ["ws://a.example/ws", "ws://b.example/ws"],
+        "GOSSIP_COMPAT_MISSING_200": True,
+        "GOSSIP_DATA_DIR": Path("/data"),
+        "GOSSIP_REGION": None,
+    }
+    settings = project(GOSSIP=given)
+    configure(settings)
+    node = settings.GOSSIP
+    assert (node.fanout, node.interval, node.region) == (5, 100, "local")
+    assert node.bootstrap_peers == ("ws://a.example/ws", "ws://b.example/ws")
+    assert node.compat_missing_200
+    assert node.data_dir == Path("/data")
+
+
+def test_the_node_ignores_environment_variables_of_the_project(
+    environment: pytest.MonkeyPatch,
+) -> None:
+    environment.setenv("DATABASE_URL", "postgres://db.example/site")
+    environment.setenv("DJANGO_SUPERUSER_USERNAME", "ada")
+    settings = project()
+    configure(settings)
+    assert (settings.GOSSIP.database, settings.GOSSIP.superuser) == (None, None)
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("PUBLIC_URL", "/static"),
+        ("HOST", "https://shop.example"),
+        ("HOST", "shop.example:8000"),
+        ("PORT", "tcp://10.0.0.7:80"),
+        ("NODE_ID", "n" * 300),
+        ("P2P_BOOTSTRAP_PEERS", "/dns4/peer.example/tcp/4001"),
+    ],
+)
+def test_an_everyday_name_with_another_meaning_is_left_to_the_project(
+    environment: pytest.MonkeyPatch, name: str, text: str
+) -> None:
+    plain, settings = project(), project()
+    configure(plain)
+    environment.setenv(name, text)
+    configure(settings)
+    assert replace(plain.GOSSIP, ignored=(name,)) == settings.GOSSIP
+    assert os.environ[name] == text
+
+
+def test_valid_everyday_names_apply_beside_one_that_is_ignored(
+    environment: pytest.MonkeyPatch,
+) -> None:
+    environment.setenv("PUBLIC_URL", "https://shop.example/cluster")
+    environment.setenv("PORT", "8001")
+    environment.setenv("HOST", "shop.example:8000")
+    settings = project()
+    configure(settings)
+    node = settings.GOSSIP
+    assert (node.public_url, node.port) == ("https://shop.example/cluster", 8001)
+
+
+@pytest.mark.parametrize(("given", "loopback"), [({}, False), ({"HOST": "127.0.0.1"}, True)])
+def test_a_host_with_another_meaning_is_not_loopback(
+    environment: pytest.MonkeyPatch, given: dict[str, str], loopback: bool
+) -> None:
+    environment.setenv("HOST", "https://shop.example")
+    environment.setattr("sys.argv", ["manage.py", "rungossip"])
+    settings = project(GOSSIP=given)
+    configure(settings)
+    assert settings.GOSSIP.bound_to_loopback is loopback
+
+
+@pytest.mark.parametrize(("typed", "port"), [("8001", 8001), ("0", 8000)])
+def test_the_port_of_the_command_applies_unless_the_system_chooses_it(
+    environment: pytest.MonkeyPatch, typed: str, port: int
+) -> None:
+    environment.setattr("sys.argv", ["manage.py", "runserver", typed])
+    settings = project(GOSSIP={"PORT": 9000})
+    configure(settings)
+    assert settings.GOSSIP.port == port
+
+
+def test_a_wrong_variable_with_our_prefix_is_refused(environment: pytest.MonkeyPatch) -> None:
+    environment.setenv("GOSSIP_PUBLIC_URL", "/static")
+    with pytest.raises(ImproperlyConfigured, match="GOSSIP_PUBLIC_URL='/static' must be"):
+        configure(project())
+
+
+@pytest.mark.parametrize(
+    ("given", "told"),
+    [
+        ({"GOSSIP_FANUOT": 5}, "'GOSSIP_FANUOT' is not a variable of a node: did you mean GOSSIP_"),
+        ({"FANOUT": 5}, "'FANOUT' is not a variable of a node: did you mean GOSSIP_FANOUT?"),
+        ({"GOSSIP_FANOUT": "many"}, "GOSSIP_FANOUT='many' must be an integer from 1 to 64"),
+        ({"PUBLIC_URL": "/static"}, "PUBLIC_URL='/static' must be a URL"),
+        ({"DATABASE_URL": "postgres://db/x"}, "DATABASE_URL is for a node of its own"),
+        (["GOSSIP_FANOUT"], "GOSSIP must be a dict"),
+    ],
+)
+def test_a_wrong_setting_is_refused_by_name(given: Any, told: str) -> None:
+    with pytest.raises(ImproperlyConfigured) as refusal:
+        configure(project(GOSSIP=given))
+    assert told in str(refusal.value)
+
+
+def test_a_setting_outside_the_dict_gives_a_warning() -> None:
+    settings = project(GOSSIP_BOOTSTRAP_PEERS=["ws://a.example/ws"])
+    configure(settings)
+    assert [line.split()[0] for line in settings.GOSSIP.warnings] == ["GOSSIP_BOOTSTRAP_PEERS"]
+
+
+@pytest.mark.parametrize(
+    ("command", "loopback"),
+    [("runserver", True), ("rungossip", True), ("anything", False)],
+)
+def test_only_a_command_that_listens_itself_counts_as_bound_to_loopback(
+    environment: pytest.MonkeyPatch, command: str, loopback: bool
+) -> None:
+    """Other servers may have a local proxy, so that all clients seem to be on this machine."""
+    environment.setenv("HOST", "127.0.0.1")
+    environment.setattr("sys.argv", ["manage.py", command])
+    settings = project()
+    configure(settings)
+    assert settings.GOSSIP.bound_to_loopback is loopback
+
+
+def test_a_test_of_the_project_may_override_the_setting(settings: Any) -> None:
+    configure(project())
+    settings.GOSSIP = {"GOSSIP_FANOUT": 7}
+    assert settings.GOSSIP.fanout == 7
+
+
+def test_a_node_uses_the_database_that_the_project_chose() -> None:
+    databases = project().DATABASES | {ALIAS: {"ENGINE": "django.db.backends.postgresql"}}
+    settings = project(DATABASES=databases)
+    configure(settings)
+    assert settings.DATABASES[ALIAS]["ENGINE"] == "django.db.backends.postgresql"
+
+
+def test_the_router_keeps_each_table_in_one_database() -> None:
+    router = OwnDatabase()
+    assert router.db_for_read(EntryRow) == router.db_for_write(EntryRow) == ALIAS
+    assert router.allow_migrate(ALIAS, "gossip", model=EntryRow, model_name="entryrow") is True
+    assert router.allow_migrate("default", "gossip") is False
+    assert router.allow_migrate(ALIAS, "auth") is False
+    assert router.allow_migrate("default", "auth") is None

@@ -1,0 +1,215 @@
+"""A site behaves the same with and without a node, under every server."""
+
+import asyncio
+import json
+import sys
+from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+from django.test import override_settings
+from structlog.testing import capture_logs
+from websockets.exceptions import ConnectionClosed
+from websockets.sync.client import connect
+
+from gossip.host import embedded
+from gossip.host.django_project import is_tested
+from gossip.runtime import registry
+from tests.support.marks import mostly_full
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.serving import ROOT, get, opened, read_to_end, request, running
+from tests.support.waiting import eventually
+
+APPLICATION = "tests.host.site.asgi:application"
+SERVERS = {
+    "daphne": f"daphne -p {{port}} --websocket-max-message-size 2000 {APPLICATION}",
+    "runserver": "django runserver --noreload {port}",
+    "uvicorn": f"uvicorn --port {{port}} --ws-max-size 2000 {APPLICATION}",
+    "gunicorn": f"gunicorn -b 127.0.0.1:{{port}} -k asgi --no-control-socket {APPLICATION}",
+}
+
+
+@pytest.fixture(scope="module")
+def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+    with NodeProcess(free_port(), tmp_path_factory.mktemp("peer") / "node") as node:
+        yield node
+
+
+def answer(port: int, path: str, body: bytes | None = None) -> tuple[int, bytes] | None:
+    try:
+        return request(port, "POST" if body else "GET", path, body=body)
+    except OSError:
+        return None
+
+
+def chat(port: int) -> list[str]:
+    heard = []
+    with connect(f"ws://localhost:{port}/chat", proxy=None) as link:
+        try:
+            for size in 1_000, 3_000:
+                link.send("x" * size)
+                heard.append(link.recv(20))
+        except ConnectionClosed:
+            heard.append("closed")
+    return heard
+
+
+def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str, object]:
+    """Run the site, with a node that joins this peer or without one; return what users saw."""
+    directory.mkdir()
+    port = free_port()
+    env = {
+        "PYTHONPATH": str(ROOT),
+        "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
+        "PUBLIC_URL": "/static",
+        "PORT": str(port),
+    }
+    if peer is not None:
+        env |= {"WITH_NODE": "1", "NODE_ID": server, "GOSSIP_BOOTSTRAP_PEERS": peer.url}
+    command = [sys.executable, "-m", *SERVERS[server].format(port=port).split()]
+    with running(command, env, directory, warm=True) as process, ThreadPoolExecutor() as pool:
+        seen: dict[str, object] = {"home": eventually(lambda: answer(port, "/"), within=60)}
+        seen["upload"] = answer(port, "/upload", b"x" * 3_000_000)
+        seen["process"] = json.loads(request(port, "GET", "/process")[1])
+        seen["chat"] = chat(port)
+        if peer is not None:
+            eventually(lambda: peer.client.statuses().get(server) == "active")
+        # Daphne cuts the requests off that are under way at its stop.
+        if server in {"uvicorn", "gunicorn"}:
+            last = pool.submit(answer, port, "/slow")
+            process.wait_for("site: under way")
+            process.child.terminate()
+            process.wait_for("Shutting down" if server == "uvicorn" else "Handling signal: term")
+            (directory / "go").touch()
+            seen["last request"] = last.result()
+        else:
+            process.child.terminate()
+        seen["exit"] = process.ended()
+    seen["log"] = [line for line in process.lines if line.startswith(("site: ", "Traceback"))]
+    return seen
+
+
+@pytest.mark.parametrize("server", mostly_full(SERVERS))
+def test_a_site_behaves_the_same_with_and_without_a_node(
+    server: str, tmp_path: Path, peer: NodeProcess
+) -> None:
+    alone = observe(server, tmp_path / "alone", None)
+    assert (alone["home"], alone["upload"]) == ((200, b"home"), (200, b"3000000"))
+    assert observe(server, tmp_path / "guest", peer) == alone
+    # The node has left in order, although the server closed its WebSockets first.
+    eventually(lambda: peer.client.statuses()[server] == "inactive")
+
+
+@pytest.mark.parametrize(
+    ("server", "drain_time"), [("uvicorn", "0"), ("uvicorn", "100"), ("gunicorn", "0")]
+)
+@pytest.mark.full
+def test_a_stream_of_events_does_not_hold_up_the_stop_of_a_site(
+    server: str, drain_time: str, tmp_path: Path
+) -> None:
+    port = free_port()
+    env = {
+        "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
+        "WITH_NODE": "1",
+        "PORT": str(port),
+        "GOSSIP_DRAIN_TIME": drain_time,
+    }
+    command = [sys.executable, "-m", *SERVERS[server].format(port=port).split()]
+    with running(command, env, tmp_path, warm=True) as process:
+        eventually(lambda: answer(port, "/"), within=60)
+        with opened(port, get(b"/cluster/gossip/events", b"Connection: close")) as sock:
+            assert sock.recv(12) == b"HTTP/1.1 200"
+            process.child.terminate()
+            sock.settimeout(10)
+            assert b'"reason":"stopping"' in read_to_end(sock)
+        process.ended()
+    assert "site: pool closed" in process.text
+
+
+# The lifespan of a site
+
+
+async def served(site, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Run the lifespan of this site with a guest; return what happened, in order."""
+    happened: list[str] = []
+    asked: asyncio.Queue = asyncio.Queue()
+    asked.put_nowait({"type": "lifespan.startup"})
+
+    @asynccontextmanager
+    async def node(_guest) -> AsyncIterator[None]:
+        happened.append("node starts")
+        yield
+        happened.append("node stops")
+
+    async def send(message) -> None:
+        happened.append(message["type"].removeprefix("lifespan."))
+        asked.put_nowait({"type": "lifespan.shutdown"})
+
+    monkeypatch.setattr(embedded, "is_tested", lambda: False)
+    monkeypatch.setattr(embedded.EmbeddedApplication, "_node", node)
+    await embedded.EmbeddedApplication(site)({"type": "lifespan"}, asked.get, send)
+    return happened
+
+
+async def refuses(scope, receive, send) -> None:
+    raise ValueError("as Django's handler does")
+
+
+async def ignores(scope, receive, send) -> None:
+    await receive()
+
+
+async def only_starts(scope, receive, send) -> None:
+    await receive()
+    await send({"type": "lifespan.startup.complete"})
+
+
+async def fails(scope, receive, send) -> None:
+    await receive()
+    await send({"type": "lifespan.startup.failed"})
+
+
+@pytest.mark.parametrize("site", [refuses, ignores, only_starts])
+async def test_the_node_lives_as_long_as_a_site_without_a_whole_lifespan(
+    site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    order = ["node starts", "startup.complete", "node stops", "shutdown.complete"]
+    assert await served(site, monkeypatch) == order
+
+
+async def test_a_site_that_fails_to_start_takes_its_node_with_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert await served(fails, monkeypatch) == ["node starts", "node stops", "startup.failed"]
+
+
+async def test_an_exception_in_the_startup_of_a_site_is_logged(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def breaks(scope, receive, send) -> None:
+        await receive()
+        raise ConnectionRefusedError
+
+    with capture_logs() as logs:
+        await served(refuses, monkeypatch)
+        assert "startup.complete" in await served(breaks, monkeypatch)
+    assert [entry["event"] for entry in logs] == ["site_startup_failed"]
+
+
+async def test_no_node_starts_while_django_tests_the_project(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(registry, "_runs_itself", False)
+    with pytest.raises(ValueError, match="as Django's handler does"):
+        await embedded.EmbeddedApplication(refuses)(
+            {"type": "lifespan"}, asyncio.Queue().get, print
+        )
+    assert not registry.has_own_node()
+
+
+def test_a_test_that_overrides_the_allowed_hosts_is_still_a_test() -> None:
+    with override_settings(ALLOWED_HOSTS=["shop.example"]):
+        assert is_tested()

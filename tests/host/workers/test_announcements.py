@@ -1,0 +1,117 @@
+"""Announcements of workers, over a real Redis."""
+
+import asyncio
+import gc
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+from structlog.testing import capture_logs
+
+from gossip.conf import load
+from gossip.host.workers import announcements
+from gossip.host.workers.redis_backends import open_layer
+from gossip.runtime.tasks import cancel
+from tests.support.runtime import until
+from tests.support.valkey import Valkey, replicated
+
+
+class Ears:
+    """A process that listens."""
+
+    def __init__(self) -> None:
+        self.heard = 0
+
+    def hear(self) -> None:
+        self.heard += 1
+
+
+def layer_at(url: str) -> AbstractAsyncContextManager[Any]:
+    return open_layer(load({"GOSSIP_REDIS_URL": url}, Path("/")))
+
+
+@pytest.fixture
+async def layer(server: Valkey) -> AsyncIterator[Any]:
+    async with layer_at(server.url) as opened:
+        yield opened
+
+
+@asynccontextmanager
+async def listening(url: str) -> AsyncIterator[Ears]:
+    ears = Ears()
+    async with layer_at(url) as layer:
+        task = asyncio.create_task(announcements.listen(layer, ears.hear))
+        yield ears
+        await cancel(task)
+
+
+async def tell_until_heard(layer: Any, *listeners: Ears) -> None:
+    before = [each.heard for each in listeners]
+    async with asyncio.timeout(30):
+        while any(each.heard == was for each, was in zip(listeners, before, strict=True)):
+            await announcements.announce(layer)
+            await asyncio.sleep(0.05)
+
+
+async def test_all_processes_hear_an_announcement(layer: Any, server: Valkey) -> None:
+    async with listening(server.url) as one, listening(server.url) as other:
+        await tell_until_heard(layer, one, other)
+
+
+async def test_a_listener_survives_a_restart_of_redis(layer: Any, server: Valkey) -> None:
+    async with listening(server.url) as ears:
+        await tell_until_heard(layer, ears)
+        server.restart()
+        await tell_until_heard(layer, ears)
+
+
+async def test_a_listener_waits_for_redis_and_logs_that_once(server: Valkey) -> None:
+    with capture_logs() as logs:
+        server.kill()
+        async with layer_at(server.url) as layer, listening(server.url) as ears:
+            await until(lambda: logs != [])
+            # Nobody waits for it.
+            await announcements.announce(layer)
+            await asyncio.sleep(2 * announcements.RETRY)
+            server.start()
+            await tell_until_heard(layer, ears)
+    assert [each["event"] for each in logs] == ["layer_failing", "layer_recovered"]
+
+
+@pytest.fixture
+def collected(caplog: pytest.LogCaptureFixture) -> Iterator[None]:
+    """channels-redis leaves its connections to Sentinels to the garbage collector."""
+    # As in a node. Captured tracebacks would keep the connections alive.
+    caplog.set_level("CRITICAL", "channels_redis.pubsub")
+    yield
+    gc.collect()
+
+
+@pytest.mark.usefixtures("collected")
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+async def test_a_listener_follows_sentinels_to_another_server(tmp_path: Path) -> None:
+    with replicated(tmp_path, "secret") as (master, _, sentinel):
+        url = f"redis+sentinel://:secret@127.0.0.1:{sentinel.port}/{sentinel.SERVICE}"
+        async with layer_at(url) as layer, listening(url) as ears:
+            await tell_until_heard(layer, ears)
+            master.kill()
+            await tell_until_heard(layer, ears)
+
+
+async def test_a_listener_survives_what_is_no_message(layer: Any, server: Valkey) -> None:
+    async with listening(server.url) as ears:
+        await tell_until_heard(layer, ears)
+        assert server.call("PUBLISH", f"gossip__group__{announcements.GROUP}", b"\xc1") == 1
+        await tell_until_heard(layer, ears)
+
+
+async def test_others_keep_their_groups_when_a_listener_ends(layer: Any) -> None:
+    channel, ears = await layer.new_channel(), Ears()
+    await layer.group_add("other", channel)
+    task = asyncio.create_task(announcements.listen(layer, ears.hear))
+    await tell_until_heard(layer, ears)
+    await cancel(task)
+    await layer.group_send("other", {"type": "still"})
+    assert await asyncio.wait_for(layer.receive(channel), 10) == {"type": "still"}

@@ -1,0 +1,130 @@
+"""An active worker: a real node, and its lease in a real Redis."""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import msgspec
+import pytest
+from redis.asyncio import Redis
+
+from gossip.conf import NodeSettings, load
+from gossip.core.config import Config
+from gossip.core.effects import Dial
+from gossip.core.node import Node
+from gossip.host.workers import lease_election
+from gossip.host.workers.lease import Lease, worker_address
+from gossip.host.workers.lease_election import LeaseElection
+from gossip.host.workers.redis_backends import open_layer
+from gossip.rpc.client import RpcClient
+from gossip.rpc.protocol import RemotePort
+from gossip.rpc.server import Address
+from gossip.runtime.engine import Engine, EngineComponents
+from gossip.runtime.ports import DialRefused, Hub, TakenOver, Unavailable
+from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
+from tests.support.valkey import Valkey
+
+EPOCH = 1
+
+
+async def nobody(dial: Dial, hub: Hub) -> None:
+    raise DialRefused("nothing listens")
+
+
+class World:
+    """A worker that has the lease."""
+
+    def __init__(self, redis: Redis, layer: Any, settings: NodeSettings) -> None:
+        config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
+        self.node = Node(config, Random(1))
+        self.engine = Engine(
+            EngineComponents(
+                config=config,
+                node=self.node,
+                stored_state=EmptyPast(),
+                journal=MemoryJournal(),
+                dialer=nobody,
+                fetcher=no_fetcher,
+            )
+        )
+        self.redis = redis
+        self.epoch_holds = True
+        self.election = LeaseElection(settings, redis, layer, "me")
+
+    async def start(self) -> None:
+        """Run the node, and let other processes reach it."""
+        assert await self.election.campaign()
+        await self.engine.prepare()
+        self.served = self.election.lead(self.engine, EPOCH)
+        await self.served.__aenter__()
+        await self.engine.begin()
+        async with asyncio.timeout(5):
+            while await self.find() is None:
+                await asyncio.sleep(0.01)
+
+    async def finish(self) -> None:
+        await self.engine.finish()
+        await self.served.__aexit__(None, None, None)
+
+    async def ask_database(self, *_: object) -> bool:
+        return self.epoch_holds
+
+    async def find(self) -> Address | None:
+        found = await worker_address(self.redis, "p")
+        return None if found is None else msgspec.msgpack.decode(found, type=Address)
+
+
+@pytest.fixture
+async def world(
+    server: Valkey, redis: Redis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[World]:
+    variables = {"GOSSIP_REDIS_PREFIX": "p", "GOSSIP_LEASE_TERM": "1000", "GOSSIP_DATA_DIR": "."}
+    settings = load(variables | {"GOSSIP_REDIS_URL": server.url}, tmp_path)
+    async with open_layer(settings) as layer:
+        made = World(redis, layer, settings)
+        monkeypatch.setattr(lease_election, "_epoch_holds", made.ask_database)
+        await made.start()
+        yield made
+        await made.finish()
+
+
+async def test_other_processes_find_the_worker_and_learn_about_it(world: World) -> None:
+    upstream = RpcClient(world.find)
+    await upstream.begin()
+    vitals = upstream.last(RemotePort.vitals)
+    assert vitals.worker.endswith(f":{os.getpid()}")
+    assert (vitals.ready, vitals.standby_since, vitals.web_processes) == (True, None, 1)
+    await world.finish()
+    await until(lambda: not upstream.connected)
+    await upstream.close()
+
+
+@pytest.mark.parametrize("how", ["lease", "epoch"])
+async def test_a_worker_that_was_taken_over_ends_without_leaving_the_cluster(
+    world: World, how: str
+) -> None:
+    if how == "lease":
+        await world.redis.set("{p}:lease", "another")
+    else:
+        await world.redis.set("{p}:epoch", EPOCH + 1)
+    with pytest.raises(TakenOver):
+        await asyncio.wait_for(world.engine.wait_failed(), 5)
+
+
+async def test_a_worker_that_another_one_replaced_answers_no_reads(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await world.engine.port.write("k", b"1")
+    upstream = RpcClient(world.find)
+    await upstream.begin()
+    assert await upstream.call(RemotePort.get, "k")
+    # It has not noticed yet.
+    monkeypatch.setattr(Lease, "held", False)
+    monkeypatch.setattr(Lease, "renew", lambda *_: asyncio.Event().wait())
+    world.epoch_holds = False
+    with pytest.raises(Unavailable, match="taken over"):
+        await upstream.call(RemotePort.get, "k")
+    await upstream.close()

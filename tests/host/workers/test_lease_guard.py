@@ -1,0 +1,172 @@
+"""How a worker guards its right to run the node, with a real lease and a clock of the tests."""
+
+import asyncio
+
+import pytest
+from redis.asyncio import Redis
+from structlog.testing import capture_logs
+
+from gossip.host.workers.lease import Lease
+from gossip.host.workers.lease_guard import TRUSTED, LeaseGuard
+from gossip.runtime.ports import TakenOver
+from gossip.utils.log import Outage
+from tests.support.runtime import until
+from tests.support.valkey import Valkey
+
+EPOCH = 7
+TERM = 30.0
+"""Long, because the clock of Redis runs on while that of the tests stands still."""
+
+
+class World:
+    """A worker that has the lease, with its clock and its database."""
+
+    def __init__(self, redis: Redis, term: float = TERM) -> None:
+        self.now = 100.0
+        self.epoch_holds = True
+        self.asked = 0
+        self.database = asyncio.Event()
+        """The database answers while it is set."""
+        self.database.set()
+        self.lease = Lease(redis, "p", "active", node_id="0x1", term=term, clock=lambda: self.now)
+        self.other = Lease(redis, "p", "other", node_id="0x1", term=term)
+        self.duty = LeaseGuard(
+            self.lease,
+            EPOCH,
+            outage=Outage("lease"),
+            epoch_holds=self._look,
+            tell=self._tell,
+            clock=lambda: self.now,
+        )
+        self.duty.place = b"place"
+        self.told: list[bytes | None] = []
+        """What the lease said when the other processes were told to look at it."""
+        self._redis = redis
+
+    async def _tell(self) -> None:
+        self.told.append(await self._redis.get("{p}:place"))
+
+    async def _look(self) -> bool:
+        self.asked += 1
+        await self.database.wait()
+        return self.epoch_holds
+
+
+@pytest.fixture
+async def world(redis: Redis) -> World:
+    made = World(redis)
+    assert await made.lease.acquire()
+    return made
+
+
+async def test_a_check_is_due_after_a_third_of_the_lease_term(world: World) -> None:
+    late = []
+    for passed in (0, TERM / TRUSTED, 0.1):
+        world.now += passed
+        late.append(world.duty.late)
+    await world.duty.check()
+    assert [*late, world.duty.late] == [False, False, True, False]
+
+
+async def test_the_lease_answers_a_check_while_the_database_hangs(
+    world: World, redis: Redis
+) -> None:
+    world.database.clear()
+    world.now += TERM / 2
+    await world.duty.check()
+    assert world.lease.age == 0
+    assert await redis.get("{p}:place") == b"place"
+
+
+async def test_the_database_answers_a_check_while_redis_hangs(world: World, server: Valkey) -> None:
+    with server.paused():
+        for _ in range(20):
+            world.now += TERM
+            async with asyncio.timeout(0.5):
+                await world.duty.check()
+            assert not world.duty.late
+
+
+async def test_concurrent_checks_share_their_questions(world: World) -> None:
+    world.now += TERM
+    await asyncio.gather(*(world.duty.check() for _ in range(5)))
+    assert world.asked == 1
+
+
+async def test_a_cancelled_check_does_not_stop_a_concurrent_one(world: World) -> None:
+    world.now += TERM
+    impatient, patient = (asyncio.create_task(world.duty.check()) for _ in range(2))
+    await asyncio.sleep(0)
+    impatient.cancel()
+    await patient
+    assert impatient.cancelled()
+
+
+async def test_an_answer_from_before_a_pause_does_not_count(world: World) -> None:
+    world.database.clear()
+    world.now += TERM
+    first = asyncio.create_task(world.duty.check())
+    await until(lambda: world.asked)
+    world.now += TERM
+    await world.duty.check()
+    assert not world.duty.late
+    await first
+
+
+async def test_a_worker_that_lost_the_lease_never_takes_it_again(
+    world: World, redis: Redis
+) -> None:
+    world.database.clear()
+    await world.lease.release()
+    assert await world.other.acquire()
+    world.now += TERM
+    with pytest.raises(TakenOver):
+        await world.duty.check()
+    # That holds even if the lease is free again.
+    await redis.flushdb()
+    assert world.duty.late
+    with pytest.raises(TakenOver):
+        await world.duty.check()
+    assert await redis.keys() == []
+
+
+async def test_a_worker_with_an_old_epoch_stops(world: World, redis: Redis) -> None:
+    await redis.set("{p}:epoch", EPOCH + 1)
+    with pytest.raises(TakenOver):
+        await world.duty.run()
+
+
+async def test_the_database_decides_while_redis_is_down(world: World, server: Valkey) -> None:
+    server.kill()
+    try:
+        with capture_logs() as logs:
+            running = asyncio.create_task(world.duty.run())
+            await until(lambda: world.asked)
+            world.now += TERM
+            await world.duty.check()
+            assert not world.duty.late
+            world.epoch_holds = False
+            world.now += TERM
+            with pytest.raises(TakenOver):
+                await world.duty.check()
+            running.cancel()
+        assert [line["event"] for line in logs] == ["lease_failing"]
+    finally:
+        server.start()
+
+
+async def test_the_worker_renews_the_lease_until_another_takes_over(redis: Redis) -> None:
+    world = World(redis, term=0.3)
+    assert await world.lease.acquire()
+    running = asyncio.create_task(world.duty.run())
+    await until(lambda: world.told)
+    for _ in range(3):
+        await redis.delete("{p}:place")
+        async with asyncio.timeout(5):
+            while not await redis.exists("{p}:place"):
+                await asyncio.sleep(0.01)
+    assert not running.done()
+    assert world.told == [b"place"]
+    await redis.set("{p}:lease", "another")
+    with pytest.raises(TakenOver):
+        await asyncio.wait_for(running, 5)

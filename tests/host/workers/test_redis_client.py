@@ -1,0 +1,161 @@
+"""Clients for every kind of URL, and their errors when Redis does not serve."""
+
+import asyncio
+import ssl
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+import pytest
+from redis.asyncio import Redis
+
+from gossip.host.workers.redis_client import RedisUnavailable, open_redis, redis_timeout
+from tests.support.certificate import certified
+from tests.support.ports import free_port
+from tests.support.valkey import Valkey, replicated, valkey
+
+GENEROUS = 20
+"""Seconds to wait for a call that ends within two."""
+
+
+@pytest.fixture(scope="module")
+def server() -> Iterator[Valkey]:
+    with valkey(password="pass:word") as running:
+        yield running
+
+
+def with_password(url: str) -> str:
+    """The URL of a server, with the password that it wants."""
+    return url.replace("://", "://:pass%3Aword@", 1)
+
+
+async def ping(url: str) -> bool:
+    async with open_redis(url) as redis, redis_timeout():
+        return await redis.ping()
+
+
+async def complaint(url: str) -> str:
+    with pytest.raises(RedisUnavailable) as caught:
+        await ping(url)
+    return str(caught.value)
+
+
+@asynccontextmanager
+async def tls_before(port: int, certificate: Path) -> AsyncIterator[int]:
+    """Run a proxy that speaks TLS in front of this port. Yields its port.
+
+    The Valkey of the wheel is built without TLS.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate)
+
+    async def pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while data := await reader.read(65_536):
+            writer.write(data)
+        writer.close()
+
+    async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        inner_reader, inner_writer = await asyncio.open_connection("127.0.0.1", port)
+        with suppress(OSError):
+            await asyncio.gather(pump(reader, inner_writer), pump(inner_reader, writer))
+
+    async with await asyncio.start_server(accept, "127.0.0.1", 0, ssl=context) as front:
+        yield front.sockets[0].getsockname()[1]
+
+
+async def test_a_client_connects_by_socket_file_and_by_tcp(server: Valkey) -> None:
+    assert await ping(with_password(server.url))
+    assert await ping(with_password(server.tcp_url))
+    assert await ping(f"{server.url}?password=pass%3Aword")
+
+
+async def test_a_client_uses_the_database_number_of_its_url(server: Valkey) -> None:
+    for url in (with_password(server.url) + "?db=3", with_password(server.tcp_url) + "/3"):
+        async with open_redis(url) as redis:
+            assert (await redis.client_info())["db"] == 3
+
+
+async def test_a_wrong_password_is_reported_without_repeating_it(server: Valkey) -> None:
+    line = await complaint(server.tcp_url.replace("://", "://:wrong@", 1))
+    assert "invalid username-password pair" in line
+    assert "wrong" not in line.replace("WRONGPASS", "")
+
+
+async def test_tls_requires_a_trusted_certificate(server: Valkey, tmp_path: Path) -> None:
+    certificate = certified("localhost", tmp_path)
+    async with tls_before(server.port, certificate) as port:
+        url = f"rediss://:pass%3Aword@localhost:{port}"
+        assert "CERTIFICATE_VERIFY_FAILED" in await complaint(url)
+        assert await ping(f"{url}?ssl_ca_certs={certificate}")
+        assert await ping(f"{url}?ssl_cert_reqs=none")
+
+
+async def test_tls_requires_a_certificate_for_the_host_of_the_url(
+    server: Valkey, tmp_path: Path
+) -> None:
+    certificate = certified("other.invalid", tmp_path)
+    async with tls_before(server.port, certificate) as port:
+        url = f"rediss://:pass%3Aword@localhost:{port}?ssl_ca_certs={certificate}"
+        assert "Hostname mismatch" in await complaint(url)
+        assert await ping(f"{url}&ssl_check_hostname=false")
+
+
+async def test_a_server_that_is_not_there_is_reported_with_its_address() -> None:
+    port = free_port()
+    assert f"127.0.0.1:{port}" in await complaint(f"redis://127.0.0.1:{port}")
+    assert "/no/such.sock" in await complaint("unix:///no/such.sock")
+
+
+async def test_a_call_to_a_hanging_server_times_out(server: Valkey) -> None:
+    async with open_redis(with_password(server.tcp_url)) as redis:
+        async with redis_timeout():
+            await redis.ping()
+        with server.paused():
+            # First over the open connection, then over a new one.
+            for _ in range(2):
+                with pytest.raises(RedisUnavailable, match="Timeout"):
+                    async with asyncio.timeout(GENEROUS), redis_timeout():
+                        await redis.ping()
+        async with redis_timeout():
+            assert await redis.ping()
+
+
+async def test_a_call_that_takes_more_than_two_seconds_in_all_fails() -> None:
+    with pytest.raises(RedisUnavailable, match="did not answer within 2 seconds"):
+        async with asyncio.timeout(GENEROUS), redis_timeout():
+            await asyncio.Event().wait()
+
+
+async def test_a_client_reconnects_to_a_restarted_server() -> None:
+    with valkey() as server:
+        async with open_redis(server.url) as redis:
+            async with redis_timeout():
+                await redis.ping()
+            server.kill()
+            with pytest.raises(RedisUnavailable):
+                async with redis_timeout():
+                    await redis.ping()
+            server.start()
+            async with redis_timeout():
+                assert await redis.ping()
+
+
+async def test_sentinels_lead_a_client_to_the_server_and_to_its_successor(tmp_path: Path) -> None:
+    nobody = free_port()
+    with replicated(tmp_path, "secret") as (master, replica, sentinel):
+        url = f"redis+sentinel://:secret@127.0.0.1:{nobody},127.0.0.1:{sentinel.port}/main/2"
+        async with open_redis(url) as redis:
+            assert await port_of(redis) == master.port
+            master.kill()
+            assert await port_of(redis) is None
+            async with asyncio.timeout(GENEROUS):
+                while await port_of(redis) != replica.port:
+                    await asyncio.sleep(0.05)
+
+
+async def port_of(redis: Redis) -> int | None:
+    """Return the port of the server that a client reaches, or None."""
+    with suppress(RedisUnavailable):
+        async with redis_timeout():
+            return int((await redis.config_get("port"))["port"] or 0)
+    return None

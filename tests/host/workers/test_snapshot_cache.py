@@ -1,0 +1,101 @@
+"""When a real engine writes its view to the cache."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from random import Random
+
+import pytest
+from django.conf import settings
+from django.core.cache import caches
+
+from gossip.core.config import Config
+from gossip.core.members.record import PeerRecord
+from gossip.core.node import Node
+from gossip.host.workers import snapshot_cache
+from gossip.runtime.engine import Engine, EngineComponents
+from tests.host.workers.test_lease_election import nobody
+from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
+
+
+class Past(EmptyPast):
+    def peers(self) -> tuple[PeerRecord, ...]:
+        return (PeerRecord(node_id="other", gossip_endpoint="ws://localhost:1/ws"),)
+
+
+@pytest.fixture
+async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
+    monkeypatch.setattr(snapshot_cache, "POLL_INTERVAL", 0.001)
+    monkeypatch.setattr(snapshot_cache, "REFRESH", 3600.0)
+    caches["node"].delete("view")
+    config = Config(
+        node_id="me", public_key="", gossip_endpoint=None, api_endpoint="", interval=3600.0
+    )
+    node = Node(config, Random(1))
+    journal = MemoryJournal()
+    made = Engine(
+        EngineComponents(
+            config=config,
+            node=node,
+            stored_state=Past(),
+            journal=journal,
+            dialer=nobody,
+            fetcher=no_fetcher,
+        )
+    )
+    await made.prepare()
+    await made.begin()
+    yield made
+    await made.finish()
+
+
+class Looks:
+    """Counts the looks of the task that keeps the view."""
+
+    def __init__(self, *, in_doubt: bool = False) -> None:
+        self.count = 0
+        self.in_doubt = in_doubt
+
+    def __call__(self) -> bool:
+        self.count += 1
+        return self.in_doubt
+
+    async def some(self) -> None:
+        enough = self.count + 10
+        await until(lambda: self.count > enough)
+
+
+async def test_a_change_of_a_member_is_written_before_the_next_round(engine: Engine) -> None:
+    async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine):
+        await until(lambda: caches["node"].get("view", {}).get("members"))
+        await engine.port.forget("other")
+        await until(lambda: caches["node"].get("view")["members"] == [])
+
+
+async def test_an_unchanged_view_is_written_only_now_and_then(
+    engine: Engine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, looks := Looks()):
+        await looks.some()
+        assert caches["node"].delete("view")
+        await engine.port.write("key", b"1")
+        await looks.some()
+        assert caches["node"].get("view") is None
+    monkeypatch.setattr(snapshot_cache, "REFRESH", 0.01)
+    async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine):
+        for _ in range(2):
+            await until(lambda: caches["node"].delete("view"))
+
+
+async def test_a_worker_that_may_have_been_replaced_writes_nothing(engine: Engine) -> None:
+    async with snapshot_cache.publish_snapshots(
+        settings.GOSSIP, engine, looks := Looks(in_doubt=True)
+    ):
+        await looks.some()
+    assert caches["node"].get("view") is None
+
+
+async def test_a_site_without_redis_keeps_no_view(engine: Engine) -> None:
+    before = asyncio.all_tasks()
+    async with snapshot_cache.publish_snapshots(replace(settings.GOSSIP, embedded=True), engine):
+        assert asyncio.all_tasks() == before

@@ -1,0 +1,125 @@
+"""Senders wait while the node is congested, in order and within bounds."""
+
+import asyncio
+
+import pytest
+
+from gossip.core.posts import Outgoing
+from gossip.runtime import backpressure
+from gossip.runtime.backpressure import Senders, SendRefused
+from tests.support.runtime import until
+
+
+class Node:
+    """A node whose state the test sets, and its senders."""
+
+    def __init__(self) -> None:
+        self.congested = False
+        self.free: set[str] = set()
+        """The destinations that congestion does not hold up."""
+        self.gone: set[str] = set()
+        self.announced: list[None] = []
+        self.senders = Senders(self, lambda: self.announced.append(None))
+
+    def unreachable(self, to: str) -> str | None:
+        return "gone" if to in self.gone else None
+
+    def must_wait(self, to: str) -> bool:
+        return to not in self.free
+
+    async def waiting(self, topic: str, to: str = "", value: bytes = b"1") -> asyncio.Task[None]:
+        """Start a sender, and return once it waits."""
+        before = len(self.senders)
+        task = asyncio.create_task(self.senders.send([Outgoing(topic, value, to)]))
+        await until(lambda: len(self.senders) > before)
+        return task
+
+    def taken(self) -> list[str]:
+        self.senders.admit()
+        return [message.topic for message in self.senders.take().messages]
+
+
+async def refusal(sending: asyncio.Task[None]) -> str:
+    with pytest.raises(SendRefused) as refused:
+        await sending
+    return refused.value.reason
+
+
+async def test_messages_of_one_turn_are_one_event_of_bounded_size() -> None:
+    node = Node()
+    await node.senders.send([Outgoing("a", b"1")])
+    await node.senders.send([Outgoing("b", b"1" * backpressure.BATCH_BYTES)])
+    later = await node.waiting("c")
+    assert len(node.announced) == 1
+    assert [node.taken(), node.taken()] == [["a", "b"], ["c"]]
+    await later
+
+
+async def test_senders_wait_in_order_and_only_those_that_succeed_send() -> None:
+    node = Node()
+    node.congested = True
+    first, cancelled = await node.waiting("first"), await node.waiting("cancelled")
+    too_late = await node.waiting("too late", "b")
+    assert node.taken() == []
+    node.congested, node.gone = False, {"b"}
+    last = await node.waiting("last")
+    cancelled.cancel()
+    assert node.taken() == ["first", "last"]
+    await asyncio.gather(first, last)
+    assert await refusal(too_late) == "unreachable"
+
+
+async def test_senders_wait_only_for_their_own_destinations() -> None:
+    node = Node()
+    node.congested, node.free = True, {"b"}
+    slow = await node.waiting("slow", "c", b"1" * (backpressure.WAITING - 2_000))
+    both = asyncio.create_task(node.senders.send([Outgoing("both", b"1", to) for to in "bc"]))
+    await until(lambda: len(node.senders) == 2)
+    await node.senders.send([Outgoing("long", b"1" * backpressure.BATCH_BYTES, "b")])
+    short = await node.waiting("short", "b", b"1" * 5_000)
+    assert [node.taken(), node.taken(), node.taken()] == [["long"], ["short"], []]
+    node.congested = False
+    assert [node.taken(), node.taken()] == [["slow"], ["both", "both"]]
+    await asyncio.gather(slow, both, short)
+
+
+async def test_destinations_take_turns() -> None:
+    node = Node()
+    node.congested = True
+    waiting = [await node.waiting(to, to, b"1" * backpressure.BATCH_BYTES) for to in "bbbc"]
+    node.congested = False
+    assert [node.taken() for _ in waiting] == [["b"], ["c"], ["b"], ["b"]]
+    await asyncio.gather(*waiting)
+
+
+async def test_the_senders_for_all_destinations_are_bounded_together() -> None:
+    node = Node()
+    node.congested = True
+    third = b"1" * (backpressure.ALL_WAITING // 3)
+    waiting = [await node.waiting("t", to, third) for to in "ab"]
+    with pytest.raises(SendRefused, match="too many messages wait"):
+        await node.senders.send([Outgoing("t", third, "c")])
+    node.senders.close()
+    assert [await refusal(each) for each in waiting] == ["stopping"] * 2
+
+
+async def test_a_sender_that_waits_too_long_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(backpressure, "SEND_TIMEOUT", 0.01)
+    node = Node()
+    node.congested = True
+    sending = asyncio.create_task(node.senders.send([Outgoing("a", b"1")]))
+    assert await refusal(sending) == "overloaded"
+    node.congested = False
+    assert (node.taken(), len(node.senders), node.senders.refused) == ([], 0, 1)
+
+
+async def test_too_many_senders_are_refused_at_once_and_the_rest_at_a_stop() -> None:
+    node = Node()
+    node.congested = True
+    half = b"1" * (backpressure.WAITING // 2)
+    waiting = await node.waiting("a", value=half)
+    with pytest.raises(SendRefused, match="too many messages wait"):
+        await node.senders.send([Outgoing("b", half)])
+    node.senders.close()
+    assert await refusal(waiting) == "stopping"
+    assert await refusal(asyncio.create_task(node.senders.send([]))) == "stopping"

@@ -1,0 +1,107 @@
+"""Large batches take turns, and wait for congested links."""
+
+import asyncio
+
+import pytest
+
+from gossip.core.effects import Reply
+from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.core.events import KeyWrite, WriteRequested
+from gossip.runtime import backpressure
+from gossip.runtime.backpressure import LARGE_WAITING, SMALL_KEYS, Writers
+from tests.support.runtime import until
+
+LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
+
+
+async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> None:
+    asked: list[WriteRequested] = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    batches = [*[LARGE] * LARGE_WAITING, LARGE[:SMALL_KEYS]]
+    tasks = [asyncio.create_task(writers.write(batch)) for batch in batches]
+    await until(lambda: asked)
+    assert [list(each.writes) for each in asked] == [LARGE, LARGE[:SMALL_KEYS]]
+    with pytest.raises(WriteRefused, match="too many"):
+        await writers.write(LARGE)
+    writers.reply(Reply(asked[0].request))
+    await until(lambda: len(asked) == 3)
+    writers.dismiss()
+    done, *others = await asyncio.gather(*tasks, return_exceptions=True)
+    assert (done.result, {error.reason for error in others}) == ((), {"stopping"})
+
+
+@pytest.mark.parametrize("drains", [True, False])
+async def test_a_large_batch_waits_for_a_congested_link_but_not_for_ever(
+    drains: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(backpressure, "PAUSE", 600 if drains else 0.05)
+    asked: list[WriteRequested] = []
+    looks: list[int] = []
+
+    def congested() -> bool:
+        looks.append(len(asked))
+        return not drains or len(looks) < 3
+
+    writers = Writers(asked.append, lambda _: None, congested, 10)
+    writing = asyncio.create_task(writers.write(LARGE))
+    await until(lambda: asked)
+    assert set(looks) == {0}
+    writers.reply(Reply(asked[0].request))
+    await writing
+
+
+async def test_a_batch_takes_room_by_its_size() -> None:
+    def answer(asked: WriteRequested) -> None:
+        asyncio.get_running_loop().call_soon(writers.reply, Reply(asked.request))
+
+    writers = Writers(answer, lambda _: None, lambda: False, 10)
+    crowd = [writers.write(LARGE[: SMALL_KEYS + 1]) for _ in range(2 * LARGE_WAITING)]
+    assert {each.result for each in await asyncio.gather(*crowd)} == {()}
+
+
+async def test_large_batches_wait_for_their_copies_side_by_side() -> None:
+    asked: list[WriteRequested] = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    first, second = (asyncio.create_task(writers.write(LARGE, 3)) for _ in range(2))
+    await until(lambda: asked)
+    assert len(asked) == 1
+    writers.committed([asked[0].request])
+    await until(lambda: len(asked) == 2)
+    writers.reply(Reply(asked[0].request, copies=3))
+    writers.reply(Reply(asked[1].request, copies=2, confirmed=False))
+    assert (await first).copies == 3
+    with pytest.raises(WriteUnconfirmed) as late:
+        await second
+    assert late.value.copies == 2
+
+
+async def test_a_stop_tells_each_writer_how_far_its_write_got() -> None:
+    asked: list[WriteRequested] = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10, copies="all")
+    tasks = [asyncio.create_task(writers.write(LARGE[:1])) for _ in range(3)]
+    await until(lambda: len(asked) == 3)
+    assert {each.copies for each in asked} == {"all"}
+    writers.committing.update(each.request for each in asked[:2])
+    writers.committed([asked[0].request])
+    writers.dismiss()
+    errors = await asyncio.gather(*tasks, return_exceptions=True)
+    assert list(map(type, errors)) == [WriteUnconfirmed, WriteUnanswered, WriteRefused]
+
+
+async def test_single_writes_are_bounded_in_bytes_even_if_their_writers_leave(monkeypatch):
+    monkeypatch.setattr(backpressure, "SUBMITTED", 2_000)
+    asked = []
+    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    write = [KeyWrite("k", b"1" * 1_000)]
+    tasks = [asyncio.create_task(writers.write(write)) for _ in range(2)]
+    await until(lambda: len(asked) == 2)
+    tasks[0].cancel()
+    await asyncio.wait(tasks[:1])
+    with pytest.raises(WriteRefused, match="too many"):
+        await asyncio.wait_for(writers.write(write), 5)
+    writers.reply(Reply(asked[0].request))
+    tasks.append(asyncio.create_task(writers.write(write)))
+    await until(lambda: len(asked) == 3)
+    for each in asked[1:]:
+        writers.reply(Reply(each.request))
+    await asyncio.gather(*tasks[1:])

@@ -1,0 +1,100 @@
+import asyncio
+
+import pytest
+import pytest_asyncio
+
+from gossip.core.events import Event, FrameReceived, LinkClosed, LinkId, LinkOpened
+from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnection
+from gossip.runtime.inbox import Inbox
+from tests.support.runtime import MemoryWire, until
+
+ID = LinkId(7)
+
+
+@pytest.fixture
+def inbox() -> Inbox:
+    return Inbox()
+
+
+@pytest_asyncio.fixture
+async def link(inbox: Inbox) -> LinkConnection:
+    return LinkConnection(LinkOpened(ID), MemoryWire(), inbox)
+
+
+def drain(inbox: Inbox) -> list[Event]:
+    events = []
+    while (event := inbox.next()) is not None:
+        events.append(event)
+    return events
+
+
+async def test_the_events_of_a_link_keep_their_order(inbox: Inbox, link: LinkConnection) -> None:
+    link.received("a")
+    link.received(b"b")
+    link.closed(1001)
+    assert drain(inbox) == [
+        LinkOpened(ID),
+        FrameReceived(ID, "a"),
+        FrameReceived(ID, b"b"),
+        LinkClosed(ID, 1001),
+    ]
+
+
+async def test_a_closed_link_has_no_more_events(inbox: Inbox, link: LinkConnection) -> None:
+    link.closed(None)
+    link.closed(1000)
+    link.received("late")
+    assert drain(inbox) == [LinkOpened(ID), LinkClosed(ID, None)]
+
+
+async def test_the_socket_waits_one_frame_past_the_bound(
+    inbox: Inbox, link: LinkConnection
+) -> None:
+    inbox.next()
+    for _ in range(WAITING_FRAMES):
+        assert link.received("x")
+    assert not link.received("x")
+    over = asyncio.create_task(link.room())
+    await asyncio.sleep(0)
+    assert not over.done()
+    drain(inbox)
+    await asyncio.wait_for(over, 5)
+
+
+async def test_the_socket_waits_one_byte_past_the_bound(inbox: Inbox, link: LinkConnection) -> None:
+    assert link.received("x" * WAITING_SIZE)
+    assert not link.received("x")
+    over = asyncio.create_task(link.room())
+    await asyncio.sleep(0)
+    assert not over.done()
+    drain(inbox)
+    await asyncio.wait_for(over, 5)
+
+
+async def test_a_waiting_socket_continues_when_its_link_closes(
+    inbox: Inbox, link: LinkConnection
+) -> None:
+    assert not link.received("x" * (WAITING_SIZE + 1))
+    over = asyncio.create_task(link.room())
+    await asyncio.sleep(0)
+    link.close(4409, "duplicate")
+    await asyncio.wait_for(over, 5)
+    assert link.received("after")
+    assert len(drain(inbox)) == 2
+
+
+async def test_the_socket_does_not_wait_while_its_link_has_room(link: LinkConnection) -> None:
+    link.received("x")
+    await asyncio.wait_for(link.room(), 5)
+
+
+async def test_a_lost_link_sends_no_more_frames(inbox: Inbox) -> None:
+    wire = MemoryWire(stuck=True)
+    link = LinkConnection(LinkOpened(ID), wire, inbox)
+    link.send("a")
+    await asyncio.sleep(0)
+    link.closed(None)
+    await until(link.outbound.done)
+    wire.reads.set()
+    assert wire.sent == []
+    assert wire.closed_with is None

@@ -1,0 +1,169 @@
+"""Which events the history of a node records, and which it leaves out."""
+
+from collections import Counter
+
+import msgspec
+import pytest
+
+from gossip.core.effects import Notice, NoticeKind
+from gossip.core.events import Instant
+from gossip.core.members.record import PeerRecord
+from gossip.core.stats import Overview, Stats
+from gossip.runtime import history_recorder
+from gossip.runtime.history import SAMPLE, History, Sample
+from gossip.runtime.history_recorder import AN_HOUR, MEETING, TAGS_AN_HOUR, Recorder
+from gossip.runtime.instruments import Histogram, Vitals
+from tests.support.runtime import overview, vitals
+
+JOINED = Notice(NoticeKind.PEER_JOINED, "0xa", "ws://a/ws", "node1")
+
+
+class Clock:
+    """The clocks of a machine; a test can move them apart."""
+
+    def __init__(self) -> None:
+        self.now = Instant(100.0, 1_000_000)
+        self.up = 100.0
+
+    def __call__(self) -> Instant:
+        return self.now
+
+    def wait(self, seconds: float, wall: float | None = None, up: float | None = None) -> Instant:
+        passed = seconds if wall is None else wall
+        self.now = Instant(self.now.monotonic + seconds, self.now.wall + round(passed * 1000))
+        self.up += seconds if up is None else up
+        return self.now
+
+
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
+    clock = Clock()
+    monkeypatch.setattr(history_recorder, "instant", clock)
+    monkeypatch.setattr(history_recorder, "uptime", lambda: clock.up)
+    return clock
+
+
+@pytest.fixture
+def recorder(clock: Clock) -> Recorder:
+    """The recorder of a node that has met its cluster."""
+    recorder = Recorder(History(lambda _: None))
+    recorder.begin("0.1.0")
+    recorder.poll(clock.wait(MEETING), ())
+    return recorder
+
+
+def told(recorder: Recorder) -> list[tuple[str, str, str]]:
+    """Return all records but the start, the oldest first."""
+    records = recorder.history.page()[::-1]
+    return [(each.kind, each.subject, each.detail) for each in records if each.kind != "started"]
+
+
+def test_the_history_records_a_notice_with_the_name_of_the_member(recorder: Recorder) -> None:
+    recorder.on_notice(JOINED)
+    assert told(recorder) == [("peer_joined", "0xa", "ws://a/ws")]
+    assert recorder.history.page(limit=1)[0].name == "node1"
+
+
+def test_the_history_leaves_out_silent_bootstrap_peers(recorder: Recorder) -> None:
+    recorder.on_notice(Notice(NoticeKind.BOOTSTRAP_SILENT, "ws://a/ws", "connection refused"))
+    assert told(recorder) == []
+
+
+def test_members_met_after_a_start_are_one_record_with_their_number(clock: Clock) -> None:
+    recorder = Recorder(History(lambda _: None))
+    recorder.begin("0.1.0")
+    for _ in range(999):
+        recorder.on_notice(JOINED)
+    recorder.poll(clock.wait(5.0), ())
+    assert told(recorder) == []
+    recorder.poll(clock.wait(5.0), ())
+    recorder.poll(clock.wait(5.0), ())
+    assert told(recorder) == [("met", "", "999")]
+
+
+def test_a_start_after_a_crash_is_recorded_as_such(clock: Clock) -> None:
+    history = History(lambda _: None)
+    details = []
+    for stopped in (True, False, True):
+        recorder = Recorder(history)
+        recorder.begin("0.1.0")
+        details.append(history.page(limit=1)[0].detail)
+        if stopped:
+            recorder.end()
+    assert details == ["", "", "the time before, it ended without a stop"]
+
+
+def test_the_history_records_when_a_health_reason_appears_and_disappears(
+    recorder: Recorder, clock: Clock
+) -> None:
+    for reasons in (("clock: 2 s",), ("clock: 3 s",), ("lost: node3 since …",), ()):
+        recorder.poll(clock.wait(5.0), reasons)
+    assert told(recorder) == [
+        ("trouble", "clock", "clock: 2 s"),
+        ("trouble_over", "clock", ""),
+        ("trouble_over", "lost", ""),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("monotonic", "up"), [(47.0, 47.0), (5.0, 47.0)], ids=["stopped", "asleep"]
+)
+def test_a_paused_process_or_sleeping_machine_is_recorded_as_a_pause(
+    recorder: Recorder, clock: Clock, monotonic: float, up: float
+) -> None:
+    recorder.poll(clock.wait(monotonic, up=up), ())
+    recorder.poll(clock.wait(5.0), ())
+    assert told(recorder) == [("paused", "", "42")]
+
+
+def test_a_clock_that_is_set_is_no_pause(recorder: Recorder, clock: Clock) -> None:
+    recorder.poll(clock.wait(5.0, wall=3_600.0), ())
+    assert told(recorder) == []
+
+
+def test_a_flood_of_notices_leaves_room_for_what_else_happened(
+    recorder: Recorder, clock: Clock
+) -> None:
+    for _ in range(3 * AN_HOUR):
+        recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
+    assert len(told(recorder)) == AN_HOUR
+    recorder.on_notice(JOINED)
+    clock.wait(3_600.0)
+    recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
+    assert len(told(recorder)) == AN_HOUR + 2
+
+
+def test_tags_that_change_all_the_time_take_little_of_the_history(recorder: Recorder) -> None:
+    for _ in range(TAGS_AN_HOUR + 1):
+        recorder.on_notice(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
+    assert len(told(recorder)) == TAGS_AN_HOUR
+
+
+def figures(commits: Histogram, stats: Stats) -> tuple[Overview, Vitals]:
+    seen = overview(PeerRecord(node_id="me"), live=7, total=9, active=4, stats=stats)
+    return seen, vitals(commits)
+
+
+def test_a_sample_has_the_averages_of_a_minute(recorder: Recorder, clock: Clock) -> None:
+    commits, stats = Histogram(), Stats(writes=10, messages_received=5)
+    commits.observe(4.0)
+    recorder.sample(clock.now, *figures(commits, stats))
+    stats.writes, stats.messages_received = 130, 35
+    for _ in range(120):
+        commits.observe(0.002)
+    recorder.sample(clock.wait(60.0), *figures(commits, stats))
+    [record] = recorder.history.page(SAMPLE)
+    summed = msgspec.json.decode(record.detail, type=Sample)
+    assert summed == Sample(writes=2.0, frames=0.5, commit=2.5, lag=None, members=4, keys=7)
+
+
+def test_refused_writes_are_one_record_a_minute_for_each_reason(
+    recorder: Recorder, clock: Clock
+) -> None:
+    recorder.sample(clock.now, *figures(Histogram(), Stats()))
+    for reason, count in Counter(journal=3, condition=5).items():
+        for _ in range(count):
+            recorder.refused(reason)
+    for _ in range(2):
+        recorder.sample(clock.wait(60.0), *figures(Histogram(), Stats()))
+    assert told(recorder) == [("writes_refused", "journal", "3")]

@@ -1,0 +1,34 @@
+"""The registry of the one node that a process runs."""
+
+import pytest
+
+from gossip.runtime import registry
+from tests.api.conftest import FakeNode
+from tests.support.fake_port import FakePort
+
+
+async def test_a_process_registers_one_node_at_a_time() -> None:
+    first, second = FakeNode(FakePort()), FakeNode(FakePort())
+    assert registry.running() is None
+    registry.register(first)
+    with pytest.raises(RuntimeError, match="runs a node already"):
+        registry.register(second)
+    registry.unregister(second)
+    assert registry.running() is first
+    registry.unregister(first)
+    assert registry.running() is None
+
+
+async def test_a_process_goes_on_draining_when_another_node_registers(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(registry, "_draining", False)
+    first, second = FakeNode(FakePort()), FakeNode(FakePort())
+    registry.register(first)
+    assert not registry.draining()
+    await registry.drain(0)
+    assert registry.draining()
+    registry.unregister(first)
+    registry.register(second)
+    assert registry.draining()
+    registry.unregister(second)

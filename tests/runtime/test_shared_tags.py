@@ -1,0 +1,78 @@
+"""Which of the tags that other processes offer an engine takes."""
+
+from time import monotonic
+
+import pytest
+
+from gossip.core.events import TagRequested
+from gossip.runtime import shared_tags
+from gossip.runtime.shared_tags import SharedTags, TagTable
+
+
+def table(revision: tuple[int, int], *names: str) -> TagTable:
+    return TagTable(revision, dict.fromkeys(names, ("v", None)))
+
+
+def begun(carried: TagTable) -> SharedTags:
+    shared = SharedTags(lambda change: change.name != "refused")
+    shared.begin(5, carried)
+    return shared
+
+
+def test_the_latest_table_of_an_earlier_engine_wins() -> None:
+    shared = begun(table((3, 9), "removed", "kept"))
+    for offered in table((4, 2), "kept", "new", "refused"), table((4, 1), "removed"):
+        shared.offer(offered)
+    shared.offer(table((5, 1), "of this engine"))
+    assert shared.table.tags.keys() == {"kept", "new"}
+
+
+async def test_an_offer_undoes_no_change_of_this_engine() -> None:
+    shared = begun(TagTable())
+    await shared.changed(TagRequested("removed", None, None))
+    await shared.changed(TagRequested("changed", "ours", None))
+    await shared.changed(TagRequested("added", "ours", None))
+    shared.offer(table((4, 1), "removed", "changed"))
+    assert shared.table.tags == {"changed": ("ours", None), "added": ("ours", None)}
+
+
+def test_a_tag_that_ended_during_the_takeover_stays_away() -> None:
+    assert begun(TagTable((4, 1), {"over": ("v", monotonic() - 1)})).table.tags == {}
+
+
+def test_an_engine_goes_once_a_carrier_knows_that_it_is_relied_on() -> None:
+    shared = begun(table((4, 1), "kept"))
+    assert not shared.release()
+    with shared.copy() as copy:
+        shared.confirm(copy, (5, 1))
+        assert not shared.release()
+        assert shared.table.orphaned
+        shared.confirm(copy, shared.table.revision)
+        assert shared.release()
+
+
+async def test_an_engine_waits_only_with_tags_and_for_a_process_that_left_lately(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert begun(table((4, 1))).release()
+    shared = begun(TagTable())
+    await shared.changed(TagRequested("alone", "v", None))
+    assert shared.release()
+    with shared.copy():
+        pass
+    assert not shared.release()
+    monkeypatch.setattr(shared_tags, "REPLACED_WITHIN", -1.0)
+    assert shared.release()
+
+
+def test_a_late_offer_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shared_tags, "OFFERS_WITHIN", -1.0)
+    assert begun(table((4, 1), "late")).table.tags == {}
+
+
+async def test_after_too_many_names_to_remember_no_offer_is_taken() -> None:
+    shared = begun(TagTable())
+    for number in range(1_001):
+        await shared.changed(TagRequested(f"name{number}", None, None))
+    shared.offer(table((4, 1), "name1000"))
+    assert shared.table.tags == {}

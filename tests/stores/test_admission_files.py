@@ -1,0 +1,307 @@
+"""The files of cluster keys and members: how people save, break and change them."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from gossip.conf import load
+from gossip.conf.cluster_key import new_key, read_key, write_key
+from gossip.conf.followed_files import LONGEST
+from gossip.core.errors import ConfigurationError
+from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.stores.admission_files import (
+    KEYS,
+    MEMBERS,
+    AdmissionFiles,
+    member_line,
+    startup_warnings,
+)
+from gossip.stores.identity import resolve
+
+OLD, NEW = (write_key(ClusterKey(letter * 32)) for letter in (b"o", b"n"))
+NODE_KEY, OTHER_KEY = "0a" * 32, "ff" * 32
+
+
+def key(text: str) -> ClusterKey:
+    found = read_key(text)
+    assert found is not None
+    return found
+
+
+class Operator:
+    """Writes both files, and configures a node with them."""
+
+    def __init__(self, directory: Path) -> None:
+        self.keys = directory / "cluster.keys"
+        self.members = directory / "members"
+        self.variables = {"GOSSIP_CLUSTER": "eu"}
+        self.identity = resolve("node-1", None, directory)
+
+    def writes_keys(self, content: str | bytes) -> None:
+        self._write(self.keys, content)
+        self.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(self.keys)
+
+    def writes_members(self, content: str | bytes) -> None:
+        self._write(self.members, content)
+        self.variables["GOSSIP_MEMBERS_FILE"] = str(self.members)
+
+    def rules(self) -> Rules:
+        return self.start().rules
+
+    def start(self) -> AdmissionFiles:
+        return AdmissionFiles(load(self.variables, Path("/")))
+
+    def concerns(self) -> list[str]:
+        node = load(self.variables, Path("/"))
+        return list(startup_warnings(node, self.identity, AdmissionFiles(node).rules))
+
+    def refusal(self) -> str:
+        with pytest.raises(ConfigurationError) as caught:
+            self.rules()
+        return str(caught.value)
+
+    def _write(self, path: Path, content: str | bytes) -> None:
+        path.write_bytes(content if isinstance(content, bytes) else content.encode())
+
+
+@pytest.fixture
+def operator(tmp_path: Path) -> Operator:
+    return Operator(tmp_path)
+
+
+def test_without_files_every_node_is_admitted(operator: Operator) -> None:
+    assert operator.rules() == Rules(cluster="eu")
+
+
+def test_the_keys_and_members_files_make_the_admission_rules(operator: Operator) -> None:
+    operator.writes_keys(f"{NEW}\n{OLD}\n")
+    operator.writes_members(f"node-1 {NODE_KEY}\nnode-1 {OTHER_KEY}\nnode-2 {NODE_KEY}\n")
+    assert operator.rules() == Rules(
+        cluster="eu",
+        mode=Admission.REQUIRE,
+        keys=(key(NEW), key(OLD)),
+        members=frozenset(
+            {("node-1", NODE_KEY), ("node-1", OTHER_KEY), ("node-2", NODE_KEY)},
+        ),
+    )
+
+
+AS_SAVED = {
+    "no final newline": "{0}\n{1}",
+    "line ends of Windows": "{0}\r\n{1}\r\n",
+    "spaces around": "  {0}  \n\t{1}\t\n",
+    "empty lines": "\n\n{0}\n  \n{1}\n\n",
+    "comments": "# ours\n{0}  # since May\n#gossipkey_\n   # more\n{1}\t#\n",
+    "a mark before each part": "\ufeff{0}\n\ufeff{1}\n",
+    "said twice": "{0}\n{1}\n{0}\n",
+}
+
+
+@pytest.mark.parametrize("layout", AS_SAVED.values(), ids=AS_SAVED)
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_both_files_may_have_any_encoding_with_comments_and_blank_lines(
+    operator: Operator, layout: str, encoding: str
+) -> None:
+    operator.writes_keys(layout.format(NEW, OLD).encode(encoding))
+    lines = (f"node 1#a \t {NODE_KEY.upper()}", f"é 0x{OTHER_KEY}")
+    operator.writes_members(layout.format(*lines).encode(encoding))
+    found = operator.rules()
+    assert found.keys == (key(NEW), key(OLD))
+    assert found.members == {("node 1#a", NODE_KEY), ("é", OTHER_KEY)}
+
+
+NO_KEYS = [
+    ("", "there is no key in it"),
+    ("# only words\n\n", "there is no key in it"),
+    (f"{OLD}\n\n{NEW[:-1]}\n", "line 3 is no whole key"),
+    (f"{OLD} {NEW}", "line 1 is no whole key"),
+    (f"key={OLD}", "line 1 is no whole key"),
+    ("correct horse battery staple", "line 1 is no whole key"),
+    (f"{OLD}\n".encode() + b"\xff\n", "line 2 is not UTF-8"),
+    (
+        "\n".join(write_key(new_key()) for _ in range(KEYS + 1)),
+        f"line {KEYS + 1} is one key too many",
+    ),
+    ("\n" * (LONGEST + 1), "it has more than 16,777,216 bytes"),
+]
+
+
+@pytest.mark.parametrize(("content", "problem"), NO_KEYS, ids=[row[1] for row in NO_KEYS])
+def test_an_invalid_keys_file_is_refused_without_showing_its_keys(
+    operator: Operator, content: str | bytes, problem: str
+) -> None:
+    operator.writes_keys(content)
+    line = operator.refusal()
+    assert line.startswith(f"GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: {problem}")
+    assert line.isprintable()
+    for secret in (OLD, NEW, "horse"):
+        assert secret[-20:] not in line
+
+
+NO_MEMBERS = [
+    ("#\n", "there is no member in it"),
+    (f"node-1 {NODE_KEY}\nnode-2\n", "line 2 is no id"),
+    (NODE_KEY, "line 1 is no id"),
+    (f"node-1 {NODE_KEY}0", "line 1 is no id"),
+    (f"node-1 {NODE_KEY}node-2 {NODE_KEY}", "line 1 is no id"),
+    (f"node-1 {NODE_KEY} node-2 {NODE_KEY}", "line 1 is no id"),
+    (f"{'é' * 128}x {NODE_KEY}", "line 1 is no id"),
+    (f"\u200bnode-1 {NODE_KEY}", "line 1 is no id"),
+    (OLD, "line 1 is no id"),
+    ("a" + " " * 1_000_000 + "b", "line 1 is no id"),
+    (
+        "\n".join(f"{number} {NODE_KEY}" for number in range(MEMBERS + 1)),
+        f"line {MEMBERS + 1} is one member too many",
+    ),
+]
+
+
+@pytest.mark.parametrize(("content", "problem"), NO_MEMBERS, ids=[row[1] for row in NO_MEMBERS])
+def test_an_invalid_members_file_is_refused_with_the_reason(
+    operator: Operator, content: str, problem: str
+) -> None:
+    operator.writes_members(content)
+    line = operator.refusal()
+    assert line.startswith(f"GOSSIP_MEMBERS_FILE={operator.members}: {problem}")
+    assert OLD not in line
+
+
+def test_the_files_may_list_the_maximum_of_keys_and_members(operator: Operator) -> None:
+    operator.writes_keys("\n".join(write_key(new_key()) for _ in range(KEYS)))
+    operator.writes_members(
+        "\n".join(f"{number:0256} {NODE_KEY} # of somebody" for number in range(MEMBERS))
+    )
+    found = operator.rules()
+    assert len(found.keys) == KEYS
+    assert len(found.members or ()) == MEMBERS
+
+
+def test_a_missing_file_a_directory_and_a_pipe_are_refused(
+    operator: Operator, tmp_path: Path
+) -> None:
+    operator.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(tmp_path / "none")
+    assert operator.refusal().endswith("none: it cannot be read (No such file or directory)")
+    os.mkfifo(tmp_path / "pipe")
+    for path in (tmp_path, tmp_path / "pipe"):
+        operator.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(path)
+        assert operator.refusal().endswith("it is not a regular file")
+
+
+def test_a_changed_file_takes_effect_once_two_reads_agree(operator: Operator) -> None:
+    operator.writes_keys(f"{OLD}\n")
+    files = operator.start()
+    assert files.poll() is None
+    operator.writes_keys(f"{NEW}\n")
+    assert files.poll() is None
+    # The first change was half written.
+    operator.writes_keys(f"{NEW}\n{OLD}\n")
+    assert files.poll() is None
+    changed = files.poll()
+    assert changed is files.rules
+    assert changed.keys == (key(NEW), key(OLD))
+    assert files.poll() is None
+    assert files.problems == ()
+
+
+def test_a_changed_comment_does_not_change_the_rules(operator: Operator) -> None:
+    operator.writes_keys(OLD)
+    files = operator.start()
+    operator.writes_keys(f"# ours\n{OLD}")
+    assert (files.poll(), files.poll()) == (None, None)
+
+
+def test_a_keys_file_replaced_through_a_symbolic_link_takes_effect(
+    operator: Operator, tmp_path: Path
+) -> None:
+    """Kubernetes updates its secrets this way: a symbolic link leads to another directory."""
+    for name, text in (("first", OLD), ("second", NEW)):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "cluster.keys").write_text(text)
+    current = tmp_path / "current"
+    current.symlink_to("first")
+    operator.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(current / "cluster.keys")
+    files = operator.start()
+    (tmp_path / "next").symlink_to("second")
+    (tmp_path / "next").replace(current)
+    files.poll()
+    changed = files.poll()
+    assert changed is not None
+    assert changed.keys == (key(NEW),)
+
+
+BROKEN = {"missing": None, "empty": "", "malformed": "gossipkey_"}
+
+
+@pytest.mark.parametrize("content", BROKEN.values(), ids=BROKEN)
+def test_a_keys_file_that_breaks_later_leaves_its_old_keys_in_force(
+    operator: Operator, content: str | None
+) -> None:
+    operator.writes_keys(OLD)
+    operator.writes_members(f"node-1 {NODE_KEY}\nnode-2 {NODE_KEY}\n")
+    files = operator.start()
+    if content is None:
+        operator.keys.unlink()
+    else:
+        operator.writes_keys(content)
+    # Changes of the other file still take effect.
+    operator.writes_members(f"node-1 {NODE_KEY}\n")
+    files.poll()
+    changed = files.poll()
+    assert changed is not None
+    assert changed.keys == (key(OLD),)
+    assert changed.members == {("node-1", NODE_KEY)}
+    [problem] = files.problems
+    assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: ")
+    assert problem.endswith("; what it held before stays in force")
+    assert files.poll() is None
+    assert files.problems == (problem,)
+
+    operator.writes_keys(OLD)
+    assert (files.poll(), files.poll()) == (None, None)
+    assert files.problems == ()
+
+
+def test_a_standby_takes_over_with_the_latest_valid_keys(operator: Operator) -> None:
+    operator.writes_keys(OLD)
+    files = operator.start()
+    operator.writes_keys(f"{NEW}\n{OLD}")
+    assert files.latest().keys == (key(NEW), key(OLD))
+    operator.keys.unlink()
+    assert files.latest().keys == (key(NEW), key(OLD))
+
+
+def test_a_keys_file_that_every_user_can_read_is_a_concern(operator: Operator) -> None:
+    operator.writes_keys(OLD)
+    operator.keys.chmod(0o640)
+    assert operator.concerns() == []
+    operator.keys.chmod(0o644)
+    [line] = operator.concerns()
+    assert f"chmod o= {operator.keys}" in line
+
+
+def test_an_open_node_that_admits_strangers_is_a_concern(operator: Operator) -> None:
+    operator.variables |= {"HOST": "0.0.0.0", "GOSSIP_ADMISSION": "accept"}
+    [line] = operator.concerns()
+    assert line.startswith("GOSSIP_ADMISSION=accept: whoever reaches this node can take part")
+
+
+def test_a_members_file_without_this_node_is_a_concern(operator: Operator) -> None:
+    me = operator.identity
+    operator.writes_members(f"{me.node_id} {OTHER_KEY}\nnode-2 {me.key.public}\n")
+    [line] = operator.concerns()
+    assert "does not name this node" in line
+    operator.writes_members(member_line(me.node_id, me.key.public))
+    assert operator.concerns() == []
+
+
+@pytest.mark.parametrize("node_id", ["0xabc", "node 7", "a#b", "é" * 128])
+def test_a_written_member_line_can_be_read_back(operator: Operator, node_id: str) -> None:
+    operator.writes_members(member_line(node_id, NODE_KEY))
+    assert operator.rules().members == {(node_id, NODE_KEY)}
+
+
+@pytest.mark.parametrize("node_id", ["#7", " a", "a\nb", f"a {OTHER_KEY} #"])
+def test_a_node_id_that_no_members_file_can_express_is_refused(node_id: str) -> None:
+    with pytest.raises(ConfigurationError, match="no members file can name"):
+        member_line(node_id, NODE_KEY)

@@ -1,0 +1,77 @@
+import pytest
+from django.db import connections
+from msgspec.structs import replace
+
+from gossip.core.members.record import PeerRecord
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.sync_status import NEW, SyncStatus
+from gossip.models import NodeRow, StandingRow
+from gossip.runtime.history import Record
+from gossip.stores.loading import begin_epoch
+from gossip.stores.rows import insert_records, upsert_entries, upsert_peers
+from gossip.stores.sync_status import is_complete, write_sync_status
+
+SETTLED = SyncStatus(together=3, floor=4, contact=5, withheld=("a", "b"), inherited=6)
+
+
+def started(alias: str, wall: int = 1_000_000) -> SyncStatus:
+    return begin_epoch("me", wall, alias=alias).sync_status
+
+
+def test_a_store_is_new_until_a_node_says_otherwise_even_if_an_import_filled_it(
+    either: str,
+) -> None:
+    upsert_entries(either, [Entry("imported", 1, b"1")])
+    assert not is_complete(either)
+    assert [started(either), started(either)] == [NEW, NEW]
+    assert not is_complete(either)
+    write_sync_status(either, SETTLED)
+    assert [started(either), started(either)] == [SETTLED, SETTLED]
+    assert is_complete(either)
+
+
+@pytest.mark.parametrize("latest", ["incarnation", "clock_floor", "record", "peer"])
+def test_a_store_of_an_earlier_release_had_contact_until_its_last_run_ended(
+    either: str, latest: str
+) -> None:
+    at = dict.fromkeys(("incarnation", "clock_floor", "record", "peer"), 100) | {latest: 900}
+    NodeRow.objects.using(either).create(
+        node_id="me", incarnation=at["incarnation"], clock_floor=at["clock_floor"]
+    )
+    insert_records(either, [Record(1, 50, "started"), Record(2, at["record"], "stopped")])
+    upsert_peers(either, [PeerRecord(node_id="a", last_seen=at["peer"])])
+    assert is_complete(either)
+    assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
+
+
+def test_a_run_of_an_earlier_release_in_between_counts_as_contact(either: str) -> None:
+    started(either)
+    write_sync_status(either, SETTLED)
+    NodeRow.objects.using(either).update(incarnation=2_000_000)
+    expected = replace(SETTLED, contact=2_000_000, inherited=None)
+    assert [started(either, 3_000_000), started(either, 4_000_000)] == [expected, expected]
+
+
+@pytest.mark.parametrize("part", ["standing", "withheld", "incarnation"])
+@pytest.mark.parametrize(
+    "damage", ["content = x'37'", "content = CAST(x'ff' AS TEXT)", "checksum = 1", "part = 'x'"]
+)
+def test_a_store_with_a_damaged_standing_starts_and_is_not_complete(
+    alias: str, part: str, damage: str
+) -> None:
+    started(alias)
+    write_sync_status(alias, SETTLED)
+    with connections[alias].cursor() as cursor:
+        cursor.execute(f"UPDATE gossip_standing SET {damage} WHERE part = %s", [part])
+    assert not started(alias).complete
+    assert not is_complete(alias)
+    write_sync_status(alias, SETTLED)
+    assert started(alias) == SETTLED
+
+
+def test_withheld_keys_that_did_not_change_are_not_written_again(alias: str) -> None:
+    write_sync_status(alias, SETTLED)
+    before = connections[alias].connection.total_changes
+    write_sync_status(alias, replace(SETTLED, contact=60_005))
+    assert connections[alias].connection.total_changes == before + 1
+    assert StandingRow.objects.using(alias).count() == 2

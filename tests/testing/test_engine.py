@@ -1,0 +1,45 @@
+"""A change that a test makes to members or entries reaches watchers like a real one."""
+
+import pytest
+
+from gossip.core.effects import NoticeKind
+from gossip.core.members.record import PeerRecord
+from gossip.core.replica.entries import Entry
+from gossip.core.stats import MemberView
+from gossip.testing.engine import of_entries, of_members
+
+
+def views(status: str | None) -> dict[str, MemberView]:
+    if status is None:
+        return {}
+    record = PeerRecord(node_id="b")
+    return {"b": MemberView(record=record, status=status, heartbeat_count=0, linked=False)}
+
+
+@pytest.mark.parametrize(
+    ("was", "is_now", "told"),
+    [
+        (None, "active", NoticeKind.PEER_JOINED),
+        ("lost", "active", NoticeKind.PEER_JOINED),
+        ("suspected", "active", NoticeKind.PEER_REFUTED),
+        ("active", "suspected", NoticeKind.PEER_SUSPECTED),
+        ("active", "inactive", NoticeKind.PEER_LEFT),
+        ("suspected", "lost", NoticeKind.PEER_REMOVED),
+        ("active", None, NoticeKind.PEER_REMOVED),
+        ("active", "active", None),
+        (None, "inactive", None),
+        ("inactive", "lost", None),
+    ],
+)
+def test_a_changed_member_status_causes_the_notice_of_a_real_node(
+    was: str | None, is_now: str | None, told: NoticeKind | None
+) -> None:
+    assert [notice.kind for notice in of_members(views(was), views(is_now))] == [told] * bool(told)
+
+
+def test_only_entries_that_differ_cause_changes() -> None:
+    same, old, new, gone = (Entry(key, 1, b"1") for key in ("same", "k", "k", "gone"))
+    new = Entry("k", 2, b"2")
+    before = {entry.key: entry for entry in (same, old, gone, Entry("tombstone", 1, None))}
+    after = {entry.key: entry for entry in (same, new)}
+    assert list(of_entries(before, after)) == [Entry("gone", 1, None), new]

@@ -1,0 +1,100 @@
+"""Looking up host names without delaying the rest of the process."""
+
+import asyncio
+import subprocess
+import sys
+import threading
+from typing import Any
+
+import pytest
+
+from gossip.transport.resolver import MOST, Lookups
+from tests.support.runtime import until
+
+
+class Server:
+    """A name server that answers when the test says so."""
+
+    def __init__(self) -> None:
+        self.asked: list[str] = []
+        self.answers = threading.Event()
+
+    def __call__(self, host: str, port: object, **hints: Any) -> list[Any]:
+        self.asked.append(host)
+        self.answers.wait(30)
+        return [(2, 1, 6, "", ("192.0.2.1", 0)), (2, 1, 6, "", ("192.0.2.1", 0))]
+
+
+async def test_a_look_up_returns_each_address_once() -> None:
+    server = Server()
+    server.answers.set()
+    assert await Lookups(server)("a.example") == ["192.0.2.1"]
+
+
+async def test_silent_name_servers_do_not_block_the_default_thread_pool() -> None:
+    server = Server()
+    look_up = Lookups(server)
+    asking = [asyncio.create_task(look_up(f"{number}.example")) for number in range(MOST)]
+    await until(lambda: len(server.asked) == MOST)
+    # The default thread pool prepares pages, logins and static files.
+    assert await asyncio.wait_for(asyncio.to_thread(lambda: "served"), 5) == "served"
+    with pytest.raises(TimeoutError):
+        await look_up("one.too.many.example")
+    server.answers.set()
+    assert await asyncio.gather(*asking) == [["192.0.2.1"]] * MOST
+    assert await look_up("one.too.many.example") == ["192.0.2.1"]
+
+
+async def test_a_repeated_look_up_gets_the_answer_that_came_too_late_before() -> None:
+    server = Server()
+    look_up = Lookups(server, timeout=0.05)
+    for _ in range(3):
+        with pytest.raises(TimeoutError):
+            await look_up("slow.example")
+    assert server.asked == ["slow.example"]
+    server.answers.set()
+
+    async def found() -> list[str]:
+        while True:
+            try:
+                return await look_up("slow.example")
+            except TimeoutError:
+                continue
+
+    assert await asyncio.wait_for(found(), 5) == ["192.0.2.1"]
+
+
+async def test_a_name_is_looked_up_again_after_the_system_had_no_thread_for_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    server = Server()
+    server.answers.set()
+    look_up = Lookups(server, timeout=5)
+
+    def refuse(_thread: threading.Thread) -> None:
+        raise RuntimeError("can't start new thread")
+
+    with monkeypatch.context() as patched:
+        patched.setattr(threading.Thread, "start", refuse)
+        with pytest.raises(RuntimeError):
+            await look_up("a.example")
+    assert await look_up("a.example") == ["192.0.2.1"]
+
+
+def test_an_unfinished_look_up_does_not_delay_the_end_of_the_process() -> None:
+    program = """
+import asyncio, time
+from gossip.transport.lookup import Lookups
+
+async def main():
+    try:
+        await Lookups(lambda *_, **__: time.sleep(60), timeout=0.1)("silent.example")
+    except TimeoutError:
+        print("ended")
+
+asyncio.run(main())
+"""
+    ended = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=20, check=True
+    )
+    assert (ended.stdout, ended.stderr) == ("ended\n", "")

@@ -178,7 +178,9 @@ class Attack:
         text = 0
         for item in _reachable(node, but=[state, table, *node.entries(), *table.entries()]):
             if isinstance(item, dict | list | set | deque | tuple):
-                assert len(item) <= BOUND, f"{len(item)} items: {str(item)[:300]}"
+                # A ring of readings, one for each tick, has a bound of its own.
+                bound = getattr(item, "maxlen", None) or BOUND
+                assert len(item) <= bound, f"{len(item)} items: {str(item)[:300]}"
             elif isinstance(item, str | bytes):
                 text += len(item)
         assert text < TEXT

@@ -135,7 +135,7 @@ def test_a_fork_has_a_cache_of_its_own(reader: Shell) -> None:
 
 
 ENGINE = """
-from gossip.runtime.counters import ChangeCounters
+from gossip.runtime.change_counters import ChangeCounters
 counters = ChangeCounters()
 location = counters.location()
 counters.extend(lambda: float("inf"))
@@ -150,7 +150,7 @@ def test_a_child_of_the_engine_does_not_keep_its_counters_valid(node: NodeProces
     with shell(node) as engine, shell(node) as reader:
         child, *location = engine(ENGINE)
         try:
-            reader("from gossip.runtime.counters import CounterReader, Location\nNone")
+            reader("from gossip.runtime.change_counters import CounterReader, Location\nNone")
             opened = f"(it := CounterReader.open(Location(*{location}), 0))"
             assert reader(f"{opened}.valid") is True
             engine.process.kill()
@@ -167,7 +167,7 @@ def test_reads_ask_the_node_where_memory_cannot_be_shared(node: NodeProcess) -> 
     with shell(node) as reader:
         # As in another container, where the engine's process id means nothing.
         reader(
-            "from gossip.runtime import counters\n"
+            "from gossip.runtime import change_counters as counters\n"
             "counters.Path = lambda _, path=counters.Path: path('/proc/0/fd/0')\nNone"
         )
         for number in range(2):
@@ -240,7 +240,7 @@ def test_the_database_of_a_node_that_is_long_gone_is_not_read(
         assert all(late(read).startswith("NoEngine") for read in reads)
     # This one has heard the node itself.
     assert reader("value('k')") == 1
-    reader("from gossip.host import client\nclient.RESTART_WITHIN = 0\nNone")
+    reader("from gossip.host.workers import connect\nconnect.RESTART_WITHIN = 0\nNone")
     eventually(lambda: all(str(reader(read)).startswith("NoEngine") for read in reads))
 
 
@@ -302,8 +302,8 @@ def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
 
 
 WITHHOLD = """
-from gossip.core.replica.standing import SyncStatus
-from gossip.stores.standing import write_sync_status
+from gossip.core.replica.sync_status import SyncStatus
+from gossip.stores.sync_status import write_sync_status
 from django.db import connection
 write_sync_status("default", SyncStatus(contact=time.time_ns() // 1_000_000, withheld=("k",)))
 connection.cursor().execute("UPDATE gossip_entry SET version = version + 1 WHERE key = 'damaged'")

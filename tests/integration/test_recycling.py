@@ -21,10 +21,10 @@ pytestmark = pytest.mark.full
 ENDING = '''
 import gc, os, pathlib, threading, time
 from gossip.host import runner
-from gossip.runtime import tags
+from gossip.runtime import shared_tags
 
 # On a loaded machine a worker takes long to start.
-runner.REPLACED_WITHIN = tags.REPLACED_WITHIN = 60
+runner.REPLACED_WITHIN = shared_tags.REPLACED_WITHIN = 60
 
 def end_like_the_last_request():
     """Do what a server does after its most requests, once the test names this process."""

@@ -15,7 +15,7 @@ import django
 django.setup()
 from django.conf import settings
 from gossip import services
-from gossip.runtime import serving
+from gossip.runtime import registry
 
 def value(key):
     entry = services.get(key)
@@ -27,7 +27,7 @@ def kept(key):
 
 def connect():
     global port
-    port = serving.running() and serving.running().port
+    port = registry.running() and registry.running().port
     return port is not None
 
 def block():

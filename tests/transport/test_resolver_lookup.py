@@ -84,7 +84,7 @@ async def test_a_name_is_looked_up_again_after_the_system_had_no_thread_for_it(
 def test_an_unfinished_look_up_does_not_delay_the_end_of_the_process() -> None:
     program = """
 import asyncio, time
-from gossip.transport.lookup import Lookups
+from gossip.transport.resolver import Lookups
 
 async def main():
     try:

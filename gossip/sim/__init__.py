@@ -1,4 +1,10 @@
-"""A deterministic network in virtual time for the real core: same seed, same trace.
+"""A deterministic simulator that runs the real core in virtual time: same seed, same trace.
 
-Tests use `cluster`; `scenario` describes a run as a value whose repr is Python code.
+cluster, scenario             the entry points; the repr of a scenario is Python code
+host, process, disk           one machine
+world, scheduler, network     what all hosts share
+conditions                    delays and faults of the network and the disks
+clients, history, judge       simulated clients, what they saw, and its consistency checker
+invariants, trace             checks of each reply, and a digest of the run
+study, report                 the measurements of `simulategossip`
 """

@@ -1,6 +1,7 @@
 """Simulated clients: they read, watch and write at every node, and record it in the history.
 
-They ask a node only what the HTTP interface asks, so the history holds what real clients would see.
+They make only the calls that the HTTP interface makes, so the history holds what real clients would
+see.
 """
 
 import random
@@ -13,7 +14,7 @@ from gossip.sim.history import HealthChecked, Read, Watching
 from gossip.sim.host import Host
 from gossip.sim.world import World
 
-_LOOK_EVERY = 2.0
+_POLL_INTERVAL = 2.0
 """Seconds between two reads of all keys at all nodes."""
 _ERA = 60.0
 """Seconds after which writers turn to other keys, so that no later write covers up a loss."""
@@ -41,7 +42,7 @@ class Clients:
     def begin(self) -> None:
         """Read and watch at all nodes from now on."""
         self._begun = True
-        self._look_again()
+        self._poll_again()
 
     def load(self, rate: float) -> None:
         """Send so many writes a second, on average, to random nodes."""
@@ -50,11 +51,11 @@ class Clients:
             self._write_again(self._load)
 
     def greet(self, name: str, pause: float = 0.001) -> None:
-        """Use a node at once after its start and often, because it catches up in milliseconds."""
-        if self._begun and pause < _LOOK_EVERY:
+        """Poll a node often right after its start, because it catches up in milliseconds."""
+        if self._begun and pause < _POLL_INTERVAL:
             host = self._hosts[name]
             self.poll(host)
-            if self._rate and self._answers(host):
+            if self._rate and self._is_responsive(host):
                 host.write(self._rng.choice(_SETTINGS), self._value(), only_if=Absent())
             self._world.scheduler.after(pause, self.greet, name, 5 * pause)
 
@@ -71,28 +72,28 @@ class Clients:
     def clear(self, names: Collection[str]) -> None:
         """Delete the keys of `fill`, each at the first of these nodes that shows it."""
         for key in [key for key in self._world.ledger.asked if key.startswith("ballast/")]:
-            for host in filter(self._answers, (self._hosts[name] for name in names)):
+            for host in filter(self._is_responsive, (self._hosts[name] for name in names)):
                 if self._read(host, [key]).values.get(key) is not None:
                     host.write(key, None)
                     break
 
     def poll_all(self) -> bool:
-        """Read all keys at all nodes; return whether all gave the same answers."""
-        answers = [seen for host in self._hosts.values() if (seen := self.poll(host)) is not None]
-        return all(seen.values == answers[0].values for seen in answers)
+        """Read all keys at all nodes; return whether all gave the same values."""
+        reads = [seen for host in self._hosts.values() if (seen := self.poll(host)) is not None]
+        return all(seen.values == reads[0].values for seen in reads)
 
-    def _look_again(self) -> None:
-        self._world.scheduler.after(_LOOK_EVERY, self._look_again)
+    def _poll_again(self) -> None:
+        self._world.scheduler.after(_POLL_INTERVAL, self._poll_again)
         if any(host.up for host in self._hosts.values()):
             self.poll_all()
 
     @staticmethod
-    def _answers(host: Host) -> bool:
+    def _is_responsive(host: Host) -> bool:
         return host.up and host.process is not None and not host.process.stalled
 
     def poll(self, host: Host) -> Read | None:
-        """Ask this node for its health and all keys, if it answers."""
-        if host.process is None or not self._begun or not self._answers(host):
+        """Read the health and all keys of this node, if it is responsive."""
+        if host.process is None or not self._begun or not self._is_responsive(host):
             return None
         node, now, history = host.node, self._world.scheduler.now, self._world.history
         seen = node.overview(host.clock())
@@ -125,7 +126,7 @@ class Clients:
     def _write_again(self, load: int) -> None:
         if load == self._load:
             self._world.scheduler.after(self._rng.expovariate(self._rate), self._write_again, load)
-            if hosts := list(filter(self._answers, self._hosts.values())):
+            if hosts := list(filter(self._is_responsive, self._hosts.values())):
                 self._write(self._rng.choice(hosts))
 
     def _write(self, host: Host) -> None:
@@ -163,7 +164,7 @@ class Clients:
 
     def _send(self, host: Host, batch: list[KeyWrite], copies: Copies) -> None:
         def read_everywhere() -> None:
-            for each in filter(self._answers, self._hosts.values()):
+            for each in filter(self._is_responsive, self._hosts.values()):
                 self._read(each, [write.key for write in batch])
 
         host.batch(*batch, copies=copies, then=read_everywhere if copies == "all" else None)

@@ -56,7 +56,7 @@ class Cluster:
         """
         self.world = World(seed, conditions or Conditions(), keep_trace, keep_notices)
         self.hosts: dict[str, Host] = {}
-        entrances = [url_of(name_of(index)) for index in range(bootstraps)]
+        bootstrap_urls = [url_of(name_of(index)) for index in range(bootstraps)]
         for name in map(name_of, range(size)):
             own = url_of(name)
             fields: dict[str, Any] = {
@@ -64,7 +64,7 @@ class Cluster:
                 "public_key": f"key of {name}",
                 "gossip_endpoint": None if name in unreachable else own,
                 "api_endpoint": f"http://{name}.example:3000",
-                "bootstrap": tuple(url for url in entrances if url != own),
+                "bootstrap": tuple(url for url in bootstrap_urls if url != own),
                 **(settings or {}),
             }
             self.hosts[name] = Host(name, Config(**fields), self.world, make_node)

@@ -36,4 +36,4 @@ class Conditions(msgspec.Struct, frozen=True, kw_only=True):
     write_behind: float = 0.25
     """Time for which entries from peers wait before they are written."""
     yielding: float = 0.0005
-    """Time that other tasks take after a node returned the effect `More`."""
+    """Time that other tasks take after a node returned the effect `ScheduleResume`."""

@@ -103,7 +103,7 @@ class SimJournal:
         self._behind_entries: dict[str, Entry] = {}
         self._behind_forgotten: dict[str, Entry] = {}
         self._behind_peers: dict[str, PeerRecord | None] = {}
-        self._behind_standing: tuple[SyncStatus, Callable[[SyncStatus], None]] | None = None
+        self._behind_sync_status: tuple[SyncStatus, Callable[[SyncStatus], None]] | None = None
         self._behind_due = False
         self._in_doubt = False
         self._open = True
@@ -133,8 +133,8 @@ class SimJournal:
     def store_sync_status(
         self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
     ) -> None:
-        """Write behind the entries that wait, then call `stored`. A later standing replaces it."""
-        self._behind_standing = sync_status, stored
+        """Write behind, after the queued entries, then call `stored`. A later one replaces it."""
+        self._behind_sync_status = sync_status, stored
         self._schedule_behind()
 
     def crash(self, rng: random.Random) -> None:
@@ -209,7 +209,10 @@ class SimJournal:
             else:
                 self._disk.peers[node_id] = peer
         self._behind_peers.clear()
-        if self._behind_standing is not None:
-            (self._disk.sync_status, stored), self._behind_standing = self._behind_standing, None
+        if self._behind_sync_status is not None:
+            (self._disk.sync_status, stored), self._behind_sync_status = (
+                self._behind_sync_status,
+                None,
+            )
             if self._open:
                 stored(self._disk.sync_status)

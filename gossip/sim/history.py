@@ -1,4 +1,4 @@
-"""A history: what clients asked and saw, and the faults that were injected, in order of time.
+"""The client history: requests, responses and injected faults, in order of time.
 
 It names no version and nothing else of a node's bookkeeping, so a simulation and a test of real
 nodes can both write one. Times are seconds of true time. `gossip.sim.judge` reads it.
@@ -22,7 +22,7 @@ class Observation(msgspec.Struct, eq=False, repr_omit_defaults=True):
 
 
 class WriteInvoked(Observation):
-    """A client sent a write. Without an `WriteCompleted`, its outcome is unknown."""
+    """A client sent a write. Without a `WriteCompleted`, its outcome is unknown."""
 
     key: str
     value: bytes | None
@@ -33,7 +33,7 @@ class WriteInvoked(Observation):
     batch: int | None = None
     """The writes of one request have the same number."""
     stale: str | None = None
-    """The node's mark for doubtful answers, when it was asked."""
+    """The node's staleness marker (`Node.stale`) at the time of the request."""
 
 
 class WriteCompleted(Observation):
@@ -56,7 +56,7 @@ class Read(Observation):
     unsure: tuple[str, ...] = ()
     """Keys for which the node answered 503."""
     stale: str | None = None
-    """The mark of these answers."""
+    """The staleness marker of these responses."""
 
 
 class Watching(Observation):
@@ -66,7 +66,7 @@ class Watching(Observation):
 
 
 class WatchNotified(Observation):
-    """The watcher heard that a key was set, or is gone (None)."""
+    """The watcher was notified that a key was set, or is gone (None)."""
 
     key: str
     value: bytes | None
@@ -122,7 +122,7 @@ class FaultKind(StrEnum):
     LOSS = "loss"
     """The network loses or holds back frames."""
     SLOW = "slow"
-    """The lines have little bandwidth."""
+    """The links have little bandwidth."""
 
 
 class InjectedFault(Observation):

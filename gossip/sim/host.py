@@ -35,7 +35,7 @@ class Host:
         self.process: Process | None = None
         self._world = world
         self._make_node = make_node
-        self._lives = 0
+        self._starts = 0
         self._skew = 0
         self._backup = 0.0, Disk()
         if config.gossip_endpoint is not None:
@@ -75,8 +75,8 @@ class Host:
         if self.process is not None and self.process.alive:
             raise RuntimeError(f"{self.name} is already running")
         disk, world = self.disk, self._world
-        self._lives += 1
-        rng = random.Random(f"{world.seed}/{self.name}/{self._lives}")  # noqa: S311  # to repeat
+        self._starts += 1
+        rng = random.Random(f"{world.seed}/{self.name}/{self._starts}")  # noqa: S311  # to repeat
         node = self._make_node(self.config, rng)
         disk.incarnation = max(self.clock().wall, disk.incarnation + 1)
         process = self.process = Process(self.name, node, disk, world, self.clock)
@@ -100,7 +100,7 @@ class Host:
     def batch(
         self, *writes: KeyWrite, copies: Copies = 1, then: Callable[[], None] | None = None
     ) -> RequestId | None:
-        """The same for different keys, all or none. Calls `then` after the answer."""
+        """The same for different keys, all or none. Calls `then` after the reply."""
         if self.process is None or not self.up:
             return None
         batch = (Request(write.key, write.value, self.node.get(write.key)) for write in writes)

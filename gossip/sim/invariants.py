@@ -1,4 +1,4 @@
-"""The ledger of client requests, which checks every answer against the node's promises.
+"""Checks every reply of a node against its guarantees, with a ledger of all client requests.
 
 The invariant: an acknowledged write is durable and visible on the node that answered, and newer
 than what the client could have read before. Later every node has it, or an entry that supersedes
@@ -32,7 +32,7 @@ class Request(msgspec.Struct, frozen=True):
 
 
 class Ledger:
-    """The requests of a simulation and their answers."""
+    """The requests of a simulation and their replies."""
 
     def __init__(self) -> None:
         self.acknowledged: dict[str, Entry] = {}
@@ -46,7 +46,7 @@ class Ledger:
 
     @property
     def unanswered(self) -> int:
-        """The number of requests without an answer; a process that died never answers."""
+        """The number of requests without a reply; a process that died never replies."""
         return len(self._open)
 
     def ask(self, host: str, *batch: Request) -> RequestId:
@@ -58,7 +58,7 @@ class Ledger:
         return RequestId(self._last)
 
     def answer(self, host: str, reply: Reply, read: Lookup, disk: Disk) -> None:
-        """Check an answer against the promises and record it. Raises `InvariantBroken`."""
+        """Check a reply against the promises and record it. Raises `InvariantBroken`."""
         asked, batch = self._open.pop(reply.request, (None, ()))
         if asked != host:
             raise InvariantBroken(f"{host} answered twice, or what it was not asked: {reply!r}")

@@ -132,7 +132,7 @@ class Network:
         there, back = self._travel() + self._opening(), self._opening()
         if there + back < self.conditions.dial_timeout:
             since = self._scheduler.now
-            self._scheduler.after(there, self._knock, owner, url, since, back)
+            self._scheduler.after(there, self._dial_arrives, owner, url, since, back)
         else:
             self._scheduler.after(self.conditions.dial_timeout, self._fail, owner, url, False)
 
@@ -147,15 +147,15 @@ class Network:
             traffic.lost += 1
             return
         if conditions.resend is not None:
-            self._post(end, frame, self._resent(conditions.resend))
+            self._transmit(end, frame, self._resent(conditions.resend))
         elif conditions.loss and chance() < conditions.loss:
             traffic.lost += 1
             return
         else:
-            self._post(end, frame)
+            self._transmit(end, frame)
         if conditions.duplication and chance() < conditions.duplication:
             traffic.duplicated += 1
-            self._post(end, frame)
+            self._transmit(end, frame)
 
     def close(self, end: End, code: int) -> None:
         """Send a close frame after the frames already sent, and tell the owner of the answer."""
@@ -207,7 +207,7 @@ class Network:
         end.horizon = max(end.horizon, self._scheduler.now + self._travel() + late)
         return end.horizon
 
-    def _post(self, end: End, frame: bytes, late: float = 0.0) -> None:
+    def _transmit(self, end: End, frame: bytes, late: float = 0.0) -> None:
         conditions = self.conditions
         if conditions.bandwidth is not None:
             end.free = max(end.free, self._scheduler.now) + len(frame) / conditions.bandwidth
@@ -229,11 +229,11 @@ class Network:
                 self.arrived(end, frame)
             end.owner.received(end, frame)
         else:
-            self._answer_with_reset(end)
+            self._send_reset(end)
 
     # Opening
 
-    def _knock(self, owner: SocketOwner, url: str, since: float, back: float) -> None:
+    def _dial_arrives(self, owner: SocketOwner, url: str, since: float, back: float) -> None:
         names = self._names.get(url)
         if names is None:
             self._fail(owner, url, refused=False)
@@ -264,9 +264,9 @@ class Network:
             end.open = True
             end.owner.opened(end, url)
             if not end.peer.open:
-                self._answer_with_reset(end.peer)
+                self._send_reset(end.peer)
         else:
-            self._answer_with_reset(end)
+            self._send_reset(end)
 
     # Closing
 
@@ -287,7 +287,7 @@ class Network:
         if end.owner.name not in self._dark and self._passable(end):
             self._scheduler.at(self._in_order(end), self._break, end.peer)
 
-    def _answer_with_reset(self, end: End) -> None:
+    def _send_reset(self, end: End) -> None:
         if end.owner.name not in self._dark and self._passable(end):
             self._scheduler.after(self._travel(), self._break, end.peer)
 

@@ -4,7 +4,7 @@ import statistics
 from collections.abc import Iterator, Sequence
 from html import escape
 
-from gossip.sim.study import HEADERS, LOOK, LOOK_AT_LISTS, Study, StudyPlan
+from gossip.sim.study import HEADERS, LIST_POLL_INTERVAL, WRITE_POLL_INTERVAL, Study, StudyPlan
 
 _WIDTH, _HEIGHT, _MARGIN = 640, 320, 48
 _SHARES = 0.5, 0.9, 0.99, 1.0
@@ -44,8 +44,8 @@ def lines(plan: StudyPlan, study: Study) -> Iterator[str]:
         f" removed {study.removed} times"
     )
     yield (
-        f"  looked for writes every {LOOK * 1e3:g} ms, at lists every {LOOK_AT_LISTS * 1e3:g} ms:"
-        " times are exact to that"
+        f"  looked for writes every {WRITE_POLL_INTERVAL * 1e3:g} ms,"
+        f" at lists every {LIST_POLL_INTERVAL * 1e3:g} ms: times are exact to that"
     )
 
 

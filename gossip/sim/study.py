@@ -43,9 +43,9 @@ _WRITERS = 5
 _BETWEEN_WRITES = 0.1
 _EVERYWHERE_WITHIN = 30.0
 _NOTICED_WITHIN = 120.0
-LOOK = 0.005
+WRITE_POLL_INTERVAL = 0.005
 """Seconds between two checks of which nodes have a write: the precision of the times."""
-LOOK_AT_LISTS = 0.05
+LIST_POLL_INTERVAL = 0.05
 """Seconds between two checks of which nodes list a node that ended."""
 
 ProgressCallback = Callable[[str], None]
@@ -139,15 +139,15 @@ class _Spreading(msgspec.Struct):
 _written = re.compile(rb'"(study/\d+)"').findall
 
 
-def study(plan: StudyPlan, tell: ProgressCallback) -> Study:
-    """Carry out a plan; `tell` gets lines about the progress."""
-    return _Run(plan, tell).run()
+def study(plan: StudyPlan, progress: ProgressCallback) -> Study:
+    """Carry out a plan; `progress` gets lines of text meanwhile."""
+    return _Run(plan, progress).run()
 
 
 class _Run:
-    def __init__(self, plan: StudyPlan, tell: ProgressCallback) -> None:
+    def __init__(self, plan: StudyPlan, progress: ProgressCallback) -> None:
         self._plan = plan
-        self._tell = tell
+        self._progress = progress
         self._cluster = Cluster(
             plan.seed,
             plan.nodes,
@@ -177,14 +177,14 @@ class _Run:
         for number, name in enumerate(cluster.hosts, 1):
             cluster.start(name, apart=apart)
             if number % 100 == 0:
-                self._tell(f"{number} of {plan.nodes} nodes started")
+                self._progress(f"{number} of {plan.nodes} nodes started")
         try:
             self._study.formed = cluster.wait_for(
                 self._all_listed, within=_FORMED_WITHIN, every=0.1
             )
-            self._tell(f"all list all after {self._study.formed:.1f} s")
+            self._progress(f"all list all after {self._study.formed:.1f} s")
         except InvariantBroken:
-            self._tell(f"some do not list all after {_FORMED_WITHIN:.0f} s")
+            self._progress(f"some do not list all after {_FORMED_WITHIN:.0f} s")
         self._settle()
         self._count_notices()
         held = cluster.links_of_each()
@@ -198,10 +198,10 @@ class _Run:
             _, sent = self._sent_in(_LULL)
             if sent >= _FALLS * before and cluster.now - began >= _SETTLE:
                 self._study.settled = cluster.now - began
-                self._tell(f"at rest {self._study.settled:.0f} s later")
+                self._progress(f"at rest {self._study.settled:.0f} s later")
                 return
             before = sent
-        self._tell(f"traffic still falls after {_AT_REST_WITHIN:.0f} s")
+        self._progress(f"traffic still falls after {_AT_REST_WITHIN:.0f} s")
 
     def _sent_in(self, seconds: float) -> tuple[int, int]:
         """Run for so many seconds; return the frames and bytes sent by all, headers included."""
@@ -226,7 +226,7 @@ class _Run:
         if plan.churn:
             cluster.run(_AWAY + _SETTLE)
         self._count_notices()
-        self._tell(f"at rest: {study.bytes:.0f} bytes/s from each node")
+        self._progress(f"at rest: {study.bytes:.0f} bytes/s from each node")
 
     def _crash(self, end: float) -> None:
         """Kill a random node if two others stay up, and schedule the next crash, until `end`."""
@@ -261,22 +261,24 @@ class _Run:
                 cluster.write(writer.name, key, b"true")
                 due = cluster.now + _BETWEEN_WRITES
                 while cluster.now < due:
-                    self._see_who_has(spreading)
+                    self._poll_arrivals(spreading)
             last = cluster.now
             while spreading and cluster.now - last < _EVERYWHERE_WITHIN:
-                self._see_who_has(spreading)
+                self._poll_arrivals(spreading)
             cluster.run(0.5)
         self._study.everywhere += [None] * len(spreading)
         self._study.copies /= max(1, plan.writes * len(cluster.up))
         done = [time for time in self._study.everywhere if time is not None]
         if done:
-            self._tell(f"{len(done)} of {plan.writes} writes everywhere, last {max(done):.3f} s")
+            self._progress(
+                f"{len(done)} of {plan.writes} writes everywhere, last {max(done):.3f} s"
+            )
         self._count_notices()
 
-    def _see_who_has(self, spreading: dict[bytes, _Spreading]) -> None:
+    def _poll_arrivals(self, spreading: dict[bytes, _Spreading]) -> None:
         """Let a little time pass; record where writes arrived, and drop those that all have."""
         cluster, study = self._cluster, self._study
-        cluster.run(LOOK)
+        cluster.run(WRITE_POLL_INTERVAL)
         for name, write in list(spreading.items()):
             taken = cluster.now - write.began
             still = [host for host in write.lacking if cluster.get(host.name, write.key) is None]
@@ -320,7 +322,9 @@ class _Run:
             else:
                 self._study.noticed += times
                 self._study.missed += missed
-            self._tell(f"{len(times)} lists noticed the end of a {'host' if dark else 'process'}")
+            self._progress(
+                f"{len(times)} lists noticed the end of a {'host' if dark else 'process'}"
+            )
         self._count_notices()
         if ended:
             self._until_gone(ended)
@@ -345,7 +349,7 @@ class _Run:
         cluster = self._cluster
         began, unaware, times = cluster.now, list(cluster.up), list[float]()
         while unaware and cluster.now - began < _NOTICED_WITHIN:
-            cluster.run(LOOK_AT_LISTS)
+            cluster.run(LIST_POLL_INTERVAL)
             still = [host for host in unaware if host.node.status_of(name) == "active"]
             times += [cluster.now - began] * (len(unaware) - len(still))
             unaware = still

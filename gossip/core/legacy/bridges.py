@@ -1,8 +1,9 @@
 """Which native nodes are linked to which legacy node: its *bridges*.
 
 Each native node lists its legacy peers in its record, by short hashes of their ids. So all bridges
-of a legacy node know each other, and can agree without a word which of them forwards what. They
-learn of a change a moment late: until then a new bridge causes copies, and never a loss.
+of a legacy node know each other, and can agree without further messages which of them forwards
+what. They learn of a change a moment late: until then a new bridge causes duplicates, and never a
+loss.
 """
 
 from collections.abc import Iterator

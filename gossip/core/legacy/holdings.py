@@ -32,7 +32,7 @@ class Holdings:
         """By key: the bits of the peers that hold it."""
         self.lacking: set[str] = set()
         """The peers from which we have kept a key."""
-        state.forgot = self._forget_key
+        state.on_forget = self._forget_key
 
     @property
     def _too_large(self) -> bool:
@@ -96,6 +96,7 @@ class Holdings:
         peers = [link.peer for link in self._context.links.legacy()]
         if peers and self._too_large:
             yield (
-                f"legacy-state: {abbreviate(peers)}: no new keys go there, since the state takes more"
-                f" than GOSSIP_LEGACY_MAX_STATE_BYTES ({self._context.config.legacy_state_bytes})"
+                f"legacy-state: {abbreviate(peers)}: no new keys go there, since the state takes"
+                " more than GOSSIP_LEGACY_MAX_STATE_BYTES"
+                f" ({self._context.config.legacy_state_bytes})"
             )

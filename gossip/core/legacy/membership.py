@@ -1,18 +1,17 @@
-"""Legacy nodes: the deployed TypeScript nodes, and those of version 0.1.
+"""Membership of legacy nodes: their joins, heartbeats and peer lists.
 
 Theory of operation. A legacy node is a member only for the native nodes that are linked to it. Each
-of them lists it by what it sees itself, and tells the others its address. Legacy nodes get what
-they expect: a `join`, heartbeats, and lists of nodes (`peer_discovery`). `states` and `updates`
-handle their data, and `heartbeats` forwards their signs of life.
+of them lists it by what it sees itself, and sends the others its address. Legacy nodes get what
+they expect: a `join`, heartbeats, and lists of nodes (`peer_discovery`). `state_sync` handles their
+data, and `relay` forwards updates and heartbeats.
 
 A legacy node describes itself in its `join`, which it sends only on links that it dialed. On a link
-that we dialed, we ask for the same over HTTP.
+that we dialed, we request the same over HTTP.
 
-Legacy nodes that claim the id of a native member.
-
-A legacy node proves nothing, so it gets such an id only once the member is silent or has left. That
-is how an upgrade is taken back. The member may have failed a moment ago, so a claim waits while we
-ping or dial it: a legacy node that is refused may never dial again.
+A legacy node may *claim* the id of a native member: that is how an upgrade is rolled back. It
+proves nothing, so it gets the id only once the member is silent or has left. The member may have
+failed a moment ago, so a claim waits while we ping or dial it: a legacy node that is refused may
+never dial again.
 """
 
 from collections.abc import Iterable, Iterator
@@ -24,7 +23,7 @@ from gossip.core.events import Fetched, LinkId
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.names import UNNAMED, is_unnamed, name_at, named
 from gossip.core.legacy.relay import HeartbeatRelay, UpdateRelay
-from gossip.core.legacy.state_sync import SILENCE, LegacyStates
+from gossip.core.legacy.state_sync import JOIN_TIMEOUT, LegacyStates
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.join import JoinHandler
@@ -36,7 +35,7 @@ from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.wire import addresses
 from gossip.core.wire.messages import Entries, Envelope, Heartbeat, Join, Leave, PeerList
 
-WAITS = 15.0
+CLAIM_TIMEOUT = 15.0
 """Seconds that a claim waits at most. Two dials to a host without power take ten."""
 
 
@@ -81,16 +80,16 @@ class Claims:
         )
 
     def granted(self) -> Iterator[Claim]:
-        """Yield the claims whose member has fallen silent. Refuse those whose member answered."""
+        """Yield the claims whose member has fallen silent. Refuse those whose member responded."""
         now = self._context.now.monotonic
         for claim in list(self._waiting.values()):
             links = self._context.links.to(claim.record.node_id)
-            answered = any(link.native and link.received > claim.since for link in links)
+            responded = any(link.native and link.received > claim.since for link in links)
             if claim.link.closing or claim.link.peer is not None:
                 del self._waiting[claim.link.id]
             elif self._living(claim.record.node_id) is None:
                 yield self._waiting.pop(claim.link.id)
-            elif answered or now - claim.since >= WAITS:
+            elif responded or now - claim.since >= CLAIM_TIMEOUT:
                 self._refuse(claim.link)
 
     def revoke(self) -> None:
@@ -112,24 +111,24 @@ class LegacyNodes:
         self,
         context: Context,
         table: MemberTable,
-        contacts: Reconnector,
+        reconnector: Reconnector,
         dials: DialScheduler,
-        share: Broadcaster,
+        broadcaster: Broadcaster,
         joining: JoinHandler,
     ) -> None:
         self._context = context
         self._config = context.config
         self._table = table
-        self._contacts = contacts
+        self._reconnector = reconnector
         self._dials = dials
         self._joining = joining
         self._claims = Claims(context, table, dials)
         self._bridges = Bridges(context, table)
-        self.states = LegacyStates(context, table, share, self._bridges)
+        self.states = LegacyStates(context, table, broadcaster, self._bridges)
         self._heartbeats = HeartbeatRelay(context, self._bridges)
-        self._updates = UpdateRelay(context, share, self._bridges, self.states)
-        share.taken = self._updates.forward
-        share.grants = self._updates.grants
+        self._updates = UpdateRelay(context, broadcaster, self._bridges, self.states)
+        broadcaster.on_new_entry = self._updates.forward
+        broadcaster.grants = self._updates.grants
 
     # Messages
 
@@ -147,25 +146,25 @@ class LegacyNodes:
                 # A native node would send its row, and only on its own link.
                 self._context.refuse("record")
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
-                # Only its own counts: somebody else's word about a node proves nothing.
+                # Only its own `leave` counts: a relayed one proves nothing.
                 self._table.left(member)
             case Heartbeat() as beat:
                 if message.ttl and link.joined:
                     self._heartbeats.forward(link, message.sender, message.ttl, beat, frame)
                 if own:
-                    self._beat(link, beat)
+                    self._on_heartbeat(link, beat)
                 elif is_unnamed(link.peer) and message.ttl == 1:
                     # Relayed heartbeats have no hop left, so this is the peer itself.
                     self._identified(link, message.sender)
             case PeerList() as names:
-                self._hear_of(link, names)
+                self._on_peer_list(link, names)
 
-    def _beat(self, link: Link, beat: Heartbeat) -> None:
+    def _on_heartbeat(self, link: Link, beat: Heartbeat) -> None:
         if not beat.signed:
             self._table.beat(link, beat.timestamp)
         elif (member := self._table.get(link.peer or "")) is not None:
-            # A slow signer would look like a wrong clock. Nor do we wait for its clock: beside
-            # signers alone, our own must decide when deletes are forgotten.
+            # A slow signer would look like a wrong clock. Nor do we wait for its clock: if all
+            # peers sign, our own clock must decide when deletes are forgotten.
             member.heartbeats += 1
 
     def _identified(self, link: Link, node_id: str) -> None:
@@ -192,7 +191,7 @@ class LegacyNodes:
         else:
             own = record.node_id == link.peer
         if link.native or not own:
-            self._hear_of(link, PeerList((record,)))
+            self._on_peer_list(link, PeerList((record,)))
         elif record.node_id == self._config.node_id:
             self._table.own.on_id_conflict(record.gossip_endpoint)
             self._context.close(link, CloseCode.OWN_ID, "own id")
@@ -223,7 +222,7 @@ class LegacyNodes:
             return
         self._context.links.identify(link, record.node_id)
         link.joined = True
-        self._contacts.joined(link, record.node_id)
+        self._reconnector.joined(link, record.node_id)
         if link.dialed is None:
             self._joining.introduce(link)
         # Often it only opened another link. It may also have restarted, and lost all data.
@@ -244,21 +243,23 @@ class LegacyNodes:
         self._heartbeats.tick()
 
     def introduce(self, link: Link, record: PeerRecord, new: bool) -> None:
-        """Name a node that joined and the others to each other.
+        """Introduce a node that joined and the other nodes to each other.
 
-        Legacy nodes hear of all others, native nodes only of legacy ones. We name only nodes that
-        answer us: the receiver could not tell that we merely heard of the others.
+        Legacy nodes learn of all others, native nodes only of legacy ones. We list only responsive
+        nodes: the receiver could not tell that we know the others only by hearsay.
         """
         self._forget_unnamed(record)
         others = [member.record for member in self._table.active() if member.responsive]
         others = [other for other in others if not (link.native and other.native)]
-        self._tell_of([link], [other for other in others if other.node_id != record.node_id])
+        self._send_peer_list([link], [other for other in others if other.node_id != record.node_id])
         if new:
             links = [each for each in self._context.links.best() if each.peer != link.peer]
-            self._tell_of([each for each in links if not (each.native and link.native)], [record])
+            self._send_peer_list(
+                [each for each in links if not (each.native and link.native)], [record]
+            )
 
-    def _tell_of(self, links: list[Link], records: Iterable[PeerRecord]) -> None:
-        """Tell these peers where to dial nodes."""
+    def _send_peer_list(self, links: list[Link], records: Iterable[PeerRecord]) -> None:
+        """Send these peers the addresses of these nodes."""
         context = self._context
         named = [record for record in records if record.gossip_endpoint is not None]
         fatal = sum(not addresses.node_js_takes(record.gossip_endpoint or "") for record in named)
@@ -268,8 +269,8 @@ class LegacyNodes:
         for frame in context.encoder.discovery(named):
             context.send(links, frame)
 
-    def _hear_of(self, link: Link, names: PeerList) -> None:
-        """Take the nodes that a peer names: addresses to dial, never evidence."""
+    def _on_peer_list(self, link: Link, names: PeerList) -> None:
+        """Handle a peer list. It gives addresses to dial, never evidence that a node is alive."""
         if names.refused:
             self._context.refuse("peer-record", names.refused)
         for record in map(named, names.records):
@@ -290,17 +291,17 @@ class LegacyNodes:
         self._dials.dial_due()
 
     def fetched(self, event: Fetched) -> None:
-        """Handle an HTTP answer: a state, or the record of the node at the end of a link."""
-        told = self.states.fetched(event)
-        if told is None:
+        """Handle an HTTP response: a state, or the record of the node at the end of a link."""
+        identified = self.states.fetched(event)
+        if identified is None:
             return
-        link, record = told
+        link, record = identified
         # A native node introduces itself as soon as it can, and we know our own record.
-        speaks = link.native or record.native or record.node_id == self._config.node_id
-        if not speaks and not link.joined:
+        introduces_itself = link.native or record.native or record.node_id == self._config.node_id
+        if not introduces_itself and not link.joined:
             self._admit(link, record)
 
-    # Signs of life
+    # Heartbeats
 
     def beat(self) -> None:
         """Send heartbeats to legacy nodes."""
@@ -319,7 +320,7 @@ class LegacyNodes:
         now = self._context.now.monotonic
         if not link.joined:
             # It may be a legacy node, which says over HTTP who it is.
-            return now - link.opened < 3 * SILENCE
+            return now - link.opened < 3 * JOIN_TIMEOUT
         if link.native:
             return False
         within = self._config.suspicion_timeout

@@ -1,4 +1,4 @@
-"""Names for legacy nodes that have no identity yet: until then, all use the same id.
+"""Placeholder ids for legacy nodes that have no identity yet, and so all use the same id.
 
 Several may do so at once. We tell them apart by their endpoints, and give them names of our own.
 """

@@ -1,19 +1,17 @@
-"""Forwards the heartbeats of legacy nodes, as they do for each other.
+"""Relays the updates and heartbeats of other nodes to legacy nodes.
 
-Theory of operation. Legacy nodes that cannot reach each other stay on each other's lists only by
-forwarded heartbeats. These may be signed, so nothing but `ttl` changes.
+Updates. Each should arrive once. A writer sends its update to its own legacy peers. If the writer
+is no bridge of a legacy node, the bridge with the smallest id forwards it. A bridge may fail, or
+lose its link, some time before the others know. So when one is gone, the first of the rest sends
+the latest updates again. Rounds deliver what is still missing (`state_sync`).
+
+Heartbeats. Legacy nodes that cannot reach each other stay on each other's lists only by forwarded
+heartbeats. These may be signed, so nothing but `ttl` changes.
 
 All native nodes together count as one hop. A bridge of the sender gives the heartbeat to its other
 legacy peers, with `ttl` less one. For a legacy node that shares no bridge with the sender, it gives
 the frame as it is to a bridge of that node. What comes from a native node goes only to legacy
 nodes, and `frames` drops a repeated id: so there is no loop.
-
-Forwards the updates of other nodes to legacy nodes, so that each arrives once.
-
-Theory of operation. A writer sends its update to its own legacy peers. If the writer is no bridge
-of a legacy node, the bridge with the smallest id forwards it. A bridge may fail, or lose its link,
-some time before the others know. So when one is gone, the first of the rest sends the latest
-updates again. Rounds bring what is still missing (`states`).
 """
 
 from collections import Counter, deque
@@ -38,6 +36,15 @@ from gossip.core.wire.messages import Heartbeat
 RECENT = 10_000
 """Updates that a node remembers, to send them again if another bridge is gone."""
 
+COPIES = 3
+"""Bridges that forward one heartbeat to one node. A legacy node may not send to each of them."""
+MOST_BYTES = 8_192
+"""Bytes of a heartbeat that is forwarded. One without a signature has about 300."""
+MOST_A_SECOND = 10
+"""Heartbeats that are forwarded for one legacy peer. It sends one in ten seconds."""
+
+_fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+
 
 class _Senders(NamedTuple):
     """The ids of the bridges of one legacy node, and the smallest of them."""
@@ -50,10 +57,10 @@ class UpdateRelay:
     """Decides which updates of others this node sends to its legacy peers."""
 
     def __init__(
-        self, context: Context, share: Broadcaster, bridges: Bridges, states: LegacyStates
+        self, context: Context, broadcaster: Broadcaster, bridges: Bridges, states: LegacyStates
     ) -> None:
         self._context = context
-        self._share = share
+        self._broadcaster = broadcaster
         self._bridges = bridges
         self._states = states
         self._me = me = context.config.node_id
@@ -69,7 +76,7 @@ class UpdateRelay:
         if not links:
             return
         self._recent.append((self._context.now.monotonic, entry.key))
-        # Ask for all of them: a node also holds what another bridge sends it.
+        # Call `grants` for all of them: a node also holds what another bridge sends it.
         links = [link for link in links if link.peer != source.peer and self.grants(entry, link)]
         ours = [link for link in links if self._sends(entry, link)]
         self._context.stats.forwarded += self._states.push(entry, ours)
@@ -100,23 +107,13 @@ class UpdateRelay:
 
     def _send_again(self, link: Link) -> Iterator[None]:
         keys = dict.fromkeys(key for _, key in reversed(self._recent))
-        entries = (entry for key in keys if (entry := self._share.state.get(key)) is not None)
+        entries = (entry for key in keys if (entry := self._broadcaster.state.get(key)) is not None)
         most = self._context.config.limits.slice_entries
         while link.usable and link.blocked_since is None:
             if (page := self._states.page(link.peer or "", entries, most)) is None:
                 return
-            self._share.send([link], page)
+            self._broadcaster.send([link], page)
             yield
-
-
-COPIES = 3
-"""Bridges that forward one heartbeat to one node. A legacy node may not send to each of them."""
-MOST_BYTES = 8_192
-"""Bytes of a heartbeat that is forwarded. One without a signature has about 300."""
-MOST_A_SECOND = 10
-"""Heartbeats that are forwarded for one legacy peer. It sends one in ten seconds."""
-
-_fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class HeartbeatRelay:
@@ -139,20 +136,20 @@ class HeartbeatRelay:
         context = self._context
         self._taken[source.peer] += 1
         most = MOST_LEGACY if source.native else MOST_A_SECOND
-        # The next bridge would take one in our name for ours, and its time for our clock.
+        # The next bridge would mistake one in our name for ours, and its time for our clock.
         forged = sender == context.config.node_id
         if forged or self._taken[source.peer] > most or not self._is_harmless(beat, frame):
             context.refuse("heartbeat")
             return
         legacy = [link for link in context.links.legacy() if link.peer not in (source.peer, sender)]
         if not source.native:
-            hearers = self._hearers(source)
+            receivers = self._receivers(source)
             legacy = [
-                link for link in legacy if self._sends(hearers, self._bridges.of(link.peer or ""))
+                link for link in legacy if self._sends(receivers, self._bridges.of(link.peer or ""))
             ]
-            self._send(self._further(hearers), frame)
+            self._send(self._further(receivers), frame)
         elif sender in self.named:
-            # They ignore the heartbeat of an unknown node, and the name of a known one.
+            # They ignore the heartbeat of an unknown node, and a peer list that has a known one.
             for names in context.encoder.discovery([self.named[sender]]):
                 self._send(legacy, names)
         left = min(ttl, max(1, context.config.max_ttl)) - 1
@@ -168,27 +165,27 @@ class HeartbeatRelay:
             return False
         return True
 
-    def _hearers(self, source: Link) -> set[str]:
+    def _receivers(self, source: Link) -> set[str]:
         """The ids of the bridges that get the heartbeats of this peer: those that it can dial."""
         bridges = self._bridges.of(source.peer or "")
         dialable = {each.node_id for each in bridges if each.gossip_endpoint is not None}
         return dialable | {self._context.config.node_id}
 
-    def _sends(self, hearers: set[str], bridges: Iterable[PeerRecord]) -> bool:
+    def _sends(self, receivers: set[str], bridges: Iterable[PeerRecord]) -> bool:
         """Whether we are among the first of these bridges that get the heartbeat."""
-        able = sorted(each.node_id for each in bridges if each.node_id in hearers)
+        able = sorted(each.node_id for each in bridges if each.node_id in receivers)
         return self._context.config.node_id in able[:COPIES]
 
-    def _further(self, hearers: set[str]) -> list[Link]:
-        """Links to a bridge of each legacy node that none of the hearers is linked to."""
+    def _further(self, receivers: set[str]) -> list[Link]:
+        """Links to a bridge of each legacy node that none of the receivers is linked to."""
         links = self._context.links
-        if self._context.config.node_id not in sorted(hearers)[:COPIES]:
+        if self._context.config.node_id not in sorted(receivers)[:COPIES]:
             return []
         ours = {digest(link.peer or "") for link in links.legacy()}
         chosen = set()
         for each, bridges in self._bridges.others.items():
             ids = {bridge.node_id for bridge in bridges}
-            if each not in ours and ids.isdisjoint(hearers):
+            if each not in ours and ids.isdisjoint(receivers):
                 chosen.add(min(filter(links.linked, ids), default=None))
         return [link for link in links.native() if link.peer in chosen]
 

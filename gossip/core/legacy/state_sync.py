@@ -1,14 +1,14 @@
-"""How legacy nodes get our data, and we get theirs.
+"""State sync with legacy nodes: we push our data to them, and fetch theirs over HTTP.
 
 Theory of operation. These nodes are deployed, and we cannot change them. They spread one random key
 an interval, ignore an equal version, and lose everything when they restart. So a legacy node gets
-the whole state when it joins, each write at once (`updates`), and a few entries in each round, in
+the whole state when it joins, each write at once (`relay`), and a few entries in each round, in
 case it missed some. Of a large state it gets only the keys that it holds (`holdings`).
 
 We read its state over HTTP. Native nodes do so in turns, which they take by the clock and in the
 order of their ids. So a legacy node is read every twelve seconds, however many native nodes there
 are, and another one reads it if the first cannot. It says with every frame how many updates it has
-applied. A node that has read it since the last one leaves its turn out. An answer costs a
+applied. A node that has read it since the last one skips its turn. A response costs a
 legacy node several times its size in memory, so the turns for a large state are longer.
 """
 
@@ -39,6 +39,22 @@ from gossip.core.wire.fields import MALFORMED, WireRecord
 from gossip.core.wire.json_split import elements, entry_of, read_apart
 from gossip.core.wire.messages import Entries
 
+TURN = 12
+"""Seconds for which it is the turn of one native node. Deployed nodes need minutes to spread a few
+keys, and their whole state is read each time that it changed."""
+LARGE = 1_048_576
+"""Bytes of a response beyond which a state counts as large."""
+LONG_TURN = 48
+"""Seconds of a turn for a large state. With the ten until a heartbeat reports a change, that is
+less than a minute."""
+JOIN_TIMEOUT = 1.0
+"""Seconds that a node has for its `join` before we ask over HTTP who it is."""
+ROUND = 20
+"""Entries that a legacy node gets in a round. More would raise the traffic of an idle cluster."""
+ROUND_BYTES = 16_384
+"""Bytes of entries that it gets in a round, unless the first one alone is larger."""
+_STATE, _PEERS = "/gossip/state", "/gossip/peers"
+
 
 class _State(msgspec.Struct, rename="camel"):
     node_id: Any = None
@@ -46,23 +62,23 @@ class _State(msgspec.Struct, rename="camel"):
     data: msgspec.Raw = msgspec.Raw(b"{}")
 
 
-class _StateAnswer(msgspec.Struct):
+class _StateResponse(msgspec.Struct):
     state: _State
 
 
-class _PeersAnswer(msgspec.Struct):
+class _PeersResponse(msgspec.Struct):
     peers: list[WireRecord]
 
 
 class ResponseFault(FrameFault):
-    """No answer came, or a useless one. `detail` says why, for people."""
+    """No response came, or an invalid one. `detail` says why, for people."""
 
     def __init__(self, reason: str, detail: str) -> None:
         super().__init__(reason)
         self.detail = detail
 
 
-_state_answer = msgspec.json.Decoder(_StateAnswer).decode
+_decode_state_response = msgspec.json.Decoder(_StateResponse).decode
 
 
 class LegacySnapshot(msgspec.Struct, frozen=True):
@@ -75,12 +91,12 @@ class LegacySnapshot(msgspec.Struct, frozen=True):
     """Each still as JSON text, found as the caller iterates. `decode_entry` reads each alone."""
 
 
-def decode_state(answer: Fetched, limits: Limits) -> LegacySnapshot:
-    """Read the answer to `GET /gossip/state`. Raises `ResponseFault`."""
+def decode_state(response: Fetched, limits: Limits) -> LegacySnapshot:
+    """Decode the response to `GET /gossip/state`. Raises `ResponseFault`."""
     try:
-        found, data = read_apart(_state_answer, _body(answer), 2)
+        found, data = read_apart(_decode_state_response, _body(response), 2)
     except MALFORMED:
-        found, data = _StateAnswer(_State()), None
+        found, data = _StateResponse(_State()), None
     state, entries = found.state, bytes(data or found.state.data)
     if not fields.is_text(state.node_id, limits.node_id) or not entries.startswith(b"{"):
         raise ResponseFault("plain-state", "the answer is not the state of a node")
@@ -88,40 +104,23 @@ def decode_state(answer: Fetched, limits: Limits) -> LegacySnapshot:
     return LegacySnapshot(state.node_id, count, map(entry_of, elements(entries)))
 
 
-def _body(answer: Fetched) -> bytes:
-    if answer.body is None:
-        raise ResponseFault("fetch", answer.detail)
-    return answer.body
+def _body(response: Fetched) -> bytes:
+    if response.body is None:
+        raise ResponseFault("fetch", response.detail)
+    return response.body
 
 
-def decode_own_record(answer: Fetched, limits: Limits) -> PeerRecord:
-    """Read who answered `GET /gossip/peers`: a node lists itself first. Raises `ResponseFault`."""
-    body = _body(answer)
+def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord:
+    """Decode the first record of `GET /gossip/peers`: the node's own. Raises `ResponseFault`."""
+    body = _body(response)
     try:
-        peers = msgspec.json.decode(body, type=_PeersAnswer).peers
+        peers = msgspec.json.decode(body, type=_PeersResponse).peers
     except MALFORMED:
         peers = []
     record = peer_record(peers[0], peers[0].node_id, limits) if peers else None
     if record is None:
         raise ResponseFault("plain-peers", "the answer is not the list of a node")
     return record
-
-
-TURN = 12
-"""Seconds for which it is the turn of one native node. Deployed nodes need minutes to spread a few
-keys, and their whole state is read each time that it changed."""
-LARGE = 1_048_576
-"""Bytes of an answer beyond which a state counts as large."""
-LONG_TURN = 48
-"""Seconds of a turn for a large state. With the ten until a heartbeat tells of a change, that is
-less than a minute."""
-SILENCE = 1.0
-"""Seconds that a node has for its `join` before we ask over HTTP who it is."""
-ROUND = 20
-"""Entries that a legacy node gets in a round. More would raise the traffic of an idle cluster."""
-ROUND_BYTES = 16_384
-"""Bytes of entries that it gets in a round, unless the first one alone is larger."""
-_STATE, _PEERS = "/gossip/state", "/gossip/peers"
 
 
 class _Peer(msgspec.Struct):
@@ -132,13 +131,13 @@ class _Peer(msgspec.Struct):
     new: bool = True
     """It has not got the whole state yet."""
     read_at: float = -inf
-    """Monotonic seconds when we last asked for its state in our turn."""
+    """Monotonic seconds when we last requested its state in our turn."""
     applied: int = 0
     """Updates that it has applied, as its last frame says."""
     read: int = -1
     """Updates that it had applied when we last read its state."""
     large: bool = False
-    """Its last answer was large, or failed while our own state was."""
+    """Its last response was large, or failed while our own state was."""
     failure: str = ""
     """Why we could not read its state."""
 
@@ -152,19 +151,19 @@ class LegacyStates:
     """Sends our data to legacy nodes, and reads theirs."""
 
     def __init__(
-        self, context: Context, table: MemberTable, share: Broadcaster, bridges: Bridges
+        self, context: Context, table: MemberTable, broadcaster: Broadcaster, bridges: Bridges
     ) -> None:
         self._context = context
         self._table = table
-        self._share = share
+        self._broadcaster = broadcaster
         self._bridges = bridges
-        self.holdings = Holdings(context, share.state)
+        self.holdings = Holdings(context, broadcaster.state)
         self._peers: dict[str, _Peer] = {}
         self._fetching: dict[str, LinkId] = {}
         """The URLs that are being fetched, each with the link to the node there."""
-        self._then: dict[str, Callable[[bool], None]] = {}
-        """For some of these URLs: what to call once the state is taken, or cannot be had."""
-        self._asked: set[LinkId] = set()
+        self._callbacks: dict[str, Callable[[bool], None]] = {}
+        """For some of these URLs: what to call once the state is merged, or the fetch fails."""
+        self._identifying: set[LinkId] = set()
         """Links on which we asked who the other end is."""
 
     # Sending our state
@@ -185,7 +184,7 @@ class LegacyStates:
     def start_over(self, node_id: str) -> None:
         """Let the next `send_rest` begin with the first entry."""
         if (peer := self._peers.get(node_id)) is not None:
-            peer.entries, peer.new = self._share.state.entries(), True
+            peer.entries, peer.new = self._broadcaster.state.entries(), True
 
     def send_rest(self, node_id: str) -> None:
         """Send the rest of the state to a new legacy node, until its links are blocked."""
@@ -202,7 +201,7 @@ class LegacyStates:
             if page is None:
                 peer.new = False
                 return
-            self._share.send(writable[:1], page)
+            self._broadcaster.send(writable[:1], page)
             yield
 
     def page(
@@ -213,25 +212,25 @@ class LegacyStates:
             return None
         following = islice(chain([first], entries), most)
         granted = (entry for entry in following if self.holdings.grant(node_id, entry.key))
-        return self._share.page(granted, most, room)
+        return self._broadcaster.page(granted, most, room)
 
     def push(self, entry: Entry, links: list[Link]) -> int:
         """Queue an entry for legacy peers. Returns for how many it was queued."""
         ready = []
         for link in links:
-            if self._share.is_backed_up(link):
+            if self._broadcaster.is_backed_up(link):
                 # We fetch faster than it reads, and must not close a link that it dialed. It gets
                 # the whole state instead, at its own pace.
                 self.start_over(link.peer or "")
             else:
                 ready.append(link)
         if ready:
-            self._share.push(entry, ready, self._table.full_hops())
+            self._broadcaster.push(entry, ready, self._table.full_hops())
         return len(ready)
 
     def _send_lacking(self, node_id: str, peer: _Peer) -> None:
         """Send the keys that we kept from a peer."""
-        holdings, entries = self.holdings, self._share.state.entries()
+        holdings, entries = self.holdings, self._broadcaster.state.entries()
         holdings.lacking.discard(node_id)
         peer.entries = (entry for entry in entries if not holdings.holds(node_id, entry.key))
         peer.new = True
@@ -244,9 +243,9 @@ class LegacyStates:
             return
         page = self.page(link.peer or "", peer.entries, ROUND, ROUND_BYTES)
         if page is None:
-            peer.entries, peer.new = self._share.state.entries(), False
+            peer.entries, peer.new = self._broadcaster.state.entries(), False
         else:
-            self._share.send([link], page)
+            self._broadcaster.send([link], page)
 
     # Reading theirs
 
@@ -259,9 +258,9 @@ class LegacyStates:
     def tick(self) -> None:
         """Start the requests and transfers that are due. Called once a second."""
         now = self._context.now.monotonic
-        for link in filter(self._is_stranger, self._context.links):
-            if now >= link.opened + SILENCE and link.id not in self._asked:
-                self._asked.add(link.id)
+        for link in filter(self._is_unidentified, self._context.links):
+            if now >= link.opened + JOIN_TIMEOUT and link.id not in self._identifying:
+                self._identifying.add(link.id)
                 self._fetch(link, _PEERS)
         if not self._context.busy:
             self._read_due()
@@ -276,16 +275,16 @@ class LegacyStates:
     def _read_due(self) -> None:
         now = self._context.now.monotonic
         # If nobody can dial us, legacy nodes send us nothing, not even how many updates they have.
-        deaf = self._context.config.gossip_endpoint is None
+        undialable = self._context.config.gossip_endpoint is None
         for link in self._context.links.legacy():
             peer = self._peers.get(link.peer or "")
             if peer is None or now < peer.read_at + peer.turn:
                 continue
-            if (deaf or peer.applied != peer.read) and self._has_turn(link.peer or "", peer):
+            if (undialable or peer.applied != peer.read) and self._has_turn(link.peer or "", peer):
                 peer.read_at = now
                 self._fetch(link, _STATE)
 
-    def _is_stranger(self, link: Link) -> bool:
+    def _is_unidentified(self, link: Link) -> bool:
         """Whether we dialed this link, and do not know who is there.
 
         A legacy node sends its `join` only on links that it dialed.
@@ -304,12 +303,12 @@ class LegacyStates:
         turn = self._context.now.wall // (1000 * peer.turn)
         return ids[turn % len(ids)] == self._context.config.node_id
 
-    def read_now(self, link: Link, then: Callable[[bool], None]) -> None:
-        """Read a state out of turn, and call `then` with whether we have taken it."""
+    def read_now(self, link: Link, callback: Callable[[bool], None]) -> None:
+        """Read a state out of turn, and call `callback` with whether we have merged it."""
         if (url := self._fetch(link, _STATE)) is None:
-            then(False)
+            callback(False)
         else:
-            self._then[url] = then
+            self._callbacks[url] = callback
 
     def _fetch(self, link: Link, path: str) -> str | None:
         member = self._table.get(link.peer or "")
@@ -321,21 +320,21 @@ class LegacyStates:
         return url
 
     def fetched(self, event: Fetched) -> tuple[Link, PeerRecord] | None:
-        """Handle an answer. If we asked who the peer is, return the link and the record."""
+        """Handle an HTTP response. If we asked who the peer is, return the link and the record."""
         link = self._context.links.get(self._fetching.pop(event.url, LinkId(-1)))
-        then: Callable[[bool], None] = self._then.pop(event.url, lambda _: None)
+        callback: Callable[[bool], None] = self._callbacks.pop(event.url, lambda _: None)
         peer = None if link is None else self._peers.get(link.peer or "")
         try:
             if link is not None and event.url.endswith(_PEERS):
                 return link, decode_own_record(event, self._context.config.limits)
             if link is not None and peer is not None:
-                self._context.work(self._take(link, self._read(link, peer, event), then))
+                self._context.work(self._take(link, self._read(link, peer, event), callback))
                 return None
         except ResponseFault as fault:
             self._context.refuse(fault.reason)
             if link is not None:
                 self.unreadable(link.peer or "", f"{event.url}: {fault.detail}")
-        then(False)
+        callback(False)
         return None
 
     def unreadable(self, node_id: str, why: str) -> None:
@@ -346,7 +345,9 @@ class LegacyStates:
             self._context.notice(NoticeKind.FETCH_FAILED, node_id, why)
 
     def _read(self, link: Link, peer: _Peer, event: Fetched) -> Entries:
-        peer.large = (self._share.state.size if event.body is None else len(event.body)) > LARGE
+        peer.large = (
+            self._broadcaster.state.size if event.body is None else len(event.body)
+        ) > LARGE
         state = decode_state(event, self._context.config.limits)
         # A node that got its identity while it ran keeps the old id here until it restarts.
         if state.node_id not in (link.peer, UNNAMED) and not is_unnamed(link.peer):
@@ -354,14 +355,16 @@ class LegacyStates:
         peer.read, peer.failure = state.count, ""
         return Entries(state.entries, None)
 
-    def _take(self, link: Link, entries: Entries, then: Callable[[bool], None]) -> Iterator[None]:
+    def _take(
+        self, link: Link, entries: Entries, callback: Callable[[bool], None]
+    ) -> Iterator[None]:
         yield from self.take(link, entries)
-        then(True)
+        callback(True)
 
     def take(self, link: Link, entries: Entries) -> Iterator[None]:
-        """Take entries of a legacy node in slices, and note that it holds their keys."""
+        """Merge entries of a legacy node in slices, and note that it holds their keys."""
         valid: list[Entry] = []
-        for _ in self._share.take(link, entries, valid):
+        for _ in self._broadcaster.take(link, entries, valid):
             self._note_held(link, valid)
             valid.clear()
             yield
@@ -373,7 +376,7 @@ class LegacyStates:
         peer, holdings = link.peer, self.holdings
         newest = [each for each in self._context.links.legacy() if each.peer == peer]
         for theirs in entries:
-            if (ours := self._share.state.get(theirs.key)) is None:
+            if (ours := self._broadcaster.state.get(theirs.key)) is None:
                 continue
             # A bridge keeps back updates while it does not know that the peer has the key.
             kept = peer in holdings.lacking or not holdings.holds(peer, ours.key)
@@ -392,6 +395,6 @@ class LegacyStates:
 
     def forget_link(self, link: Link) -> None:
         """Forget a link that is gone."""
-        self._asked.discard(link.id)
+        self._identifying.discard(link.id)
         if link.peer is not None and not self._context.links.linked(link.peer):
             self._peers.pop(link.peer, None)

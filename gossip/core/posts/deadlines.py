@@ -1,6 +1,6 @@
-"""When the asker of a query stops waiting, by the clock of this node.
+"""Query deadlines: when the sender of a query stops waiting, by the clock of this node.
 
-Theory of operation. A query says when it was sent, by the sender's clock, and how long its asker
+Theory of operation. A query says when it was sent, by the sender's clock, and how long the sender
 waits. The receiver subtracts the time that it was under way. To drop a query that is still wanted
 is worse than to start on one that is not, so every estimate errs towards a later deadline.
 

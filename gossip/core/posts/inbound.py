@@ -1,8 +1,8 @@
-"""What this node has received from each member, and what listeners get.
+"""Inbound streams: puts each member's frames in order for the listeners, and reports gaps.
 
 A *run* is one process of a member, named by `started` in its record. Its streams end with it. A
 process that crashes cannot say what it sent last, so the end of a run is a gap, unless the member
-said goodbye on a link of ours.
+closed a link of ours gracefully.
 """
 
 import re
@@ -23,6 +23,12 @@ from gossip.core.wire.messages import Post
 _OVERHEAD = 200
 """Bytes of memory that a message takes besides its texts."""
 
+FRESH = 60.0
+"""Seconds for which a signed frame is valid. We remember its stream for longer, so that a replay
+delivers nothing twice."""
+_BOUND_ID = re.compile("0x[0-9a-f]{64}")
+"""The form of an id that comes from a key. A node may never have seen that key."""
+
 
 def size_of(messages: tuple[DeliveredMessage, ...]) -> int:
     """Return the estimated memory of these messages, in bytes."""
@@ -30,7 +36,10 @@ def size_of(messages: tuple[DeliveredMessage, ...]) -> int:
 
 
 class ReorderBuffer:
-    """The frames are numbered from 1. Methods yield what listeners get, and must be exhausted."""
+    """Puts the frames of one stream in order. They are numbered from 1.
+
+    Methods yield what listeners get, and must be exhausted.
+    """
 
     __slots__ = ("_early", "_gap", "_last", "_next", "_overdue", "_stuck_at", "held")
 
@@ -64,7 +73,7 @@ class ReorderBuffer:
     def take(
         self, number: int, messages: tuple[DeliveredMessage, ...]
     ) -> Iterator[DeliveredMessage]:
-        """Take a frame. Without messages, it only shows that this number was used."""
+        """Add a frame. Without messages, it only shows that this number was used."""
         self._last = max(self._last, number)
         if messages and not self.has(number):
             self._early[number] = messages
@@ -93,13 +102,6 @@ class ReorderBuffer:
             yield from messages
 
 
-FRESH = 60.0
-"""Seconds for which a signed frame is valid. We remember its stream for longer, so that a replay
-delivers nothing twice."""
-_BOUND_ID = re.compile("0x[0-9a-f]{64}")
-"""The form of an id that comes from a key. A node may never have seen that key."""
-
-
 class _Sender(msgspec.Struct, gc=False):
     """One member that can send messages."""
 
@@ -110,8 +112,8 @@ class _Sender(msgspec.Struct, gc=False):
     previous: int = 0
     streams: dict[str, ReorderBuffer] = {}
     """By destination: empty for all, or our id."""
-    parted: bool = False
-    """The run ended in order, and sent us its last marks or ended before we knew it."""
+    left_gracefully: bool = False
+    """The run ended gracefully, and sent us its last marks or ended before we knew it."""
     last_received_at: float = -inf
 
 
@@ -167,7 +169,7 @@ class InboundStreams:
         *,
         before_us: int = 0,
     ) -> None:
-        """Take a frame. `before_us`: a number that was used before this node started."""
+        """Handle a frame. `before_us`: a number that was used before this node started."""
         sender, node_id = self._of(member), member.record.node_id
         if post.run > sender.run and post.run != sender.previous:
             self._begin(node_id, sender, post.run)
@@ -203,7 +205,7 @@ class InboundStreams:
         record = member.record
         if (sender := self._senders.get(record.node_id)) is None:
             sender = self._senders[record.node_id] = _Sender(record.started, record.started)
-            sender.parted = record.left is not None
+            sender.left_gracefully = record.left is not None
         if sender.listed != record.started:
             sender.listed = record.started
             if sender.run != record.started:
@@ -213,23 +215,23 @@ class InboundStreams:
     def _begin(self, node_id: str, sender: _Sender, run: int) -> None:
         self._end(node_id, sender)
         sender.previous, sender.run, sender.streams = sender.run, run, {}
-        sender.parted = False
+        sender.left_gracefully = False
 
     def _end(self, node_id: str, sender: _Sender) -> None:
         for stream in sender.streams.values():
             self._advance(stream, stream.give_up)
-        if sender.run and not sender.parted:
+        if sender.run and not sender.left_gracefully:
             self.deliver([DeliveryGap(node_id)])
 
     def on_leave(self, member: Member) -> None:
         """Note that a member has left, and has closed its link to us after its last marks."""
         sender = self._of(member)
-        sender.parted = sender.run == member.record.started
+        sender.left_gracefully = sender.run == member.record.started
 
     # Time
 
     def tick(self) -> None:
-        """Give up frames that stay away, and notice members that restarted or are gone."""
+        """Give up overdue frames, and notice members that restarted or are gone."""
         for stream in list(self._waiting):
             self._advance(stream, stream.tick)
         rows = self._table.broadcaster.state.root, len(self._table), len(self._table.active())

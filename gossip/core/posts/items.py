@@ -1,4 +1,4 @@
-"""What users send, and what listeners get."""
+"""The types of user messages: what users send, and what listeners get."""
 
 import msgspec
 
@@ -14,7 +14,7 @@ class Outgoing(msgspec.Struct, frozen=True, gc=False):
 
     topic: str
     value: bytes
-    """JSON from `values.normalise`."""
+    """JSON from `canonical_json.normalise`."""
     to: str = ""
     """The id of a member or of this node; empty: all."""
     reply: str = ""
@@ -35,7 +35,7 @@ class DeliveredMessage(msgspec.Struct, frozen=True, gc=False):
     position: Position | None = None
     """None unless the message is for all."""
     deadline: int | None = None
-    """When the asker stops waiting, in milliseconds of our wall clock; None if that is unknown."""
+    """When the sender stops waiting, in milliseconds of our wall clock; None if unknown."""
 
 
 class DeliveryGap(msgspec.Struct, frozen=True, gc=False):

@@ -1,12 +1,10 @@
-"""Makes the frames of our messages, and checks those of others.
+"""Sends user messages in numbered frames, and validates and forwards the frames of others.
 
-A node that has a link to every addressee sends a plain frame: the link says who it is. Otherwise it
-adds its id, the time and its signature, and others forward the frame.
+A node that has a link to every addressee sends a plain frame: the link identifies the sender.
+Otherwise it adds its id, the time and its signature, and others forward the frame.
 
-The numbers of our own frames for each destination, and when marks are due.
-
-A few marks follow the last frame of a stream. A cut that outlasts them makes one side suspect the
-other. So they begin again when a member returns that may have missed them, or when we refute a
+A few marks follow the last frame of a stream. A partition that outlasts them makes one side suspect
+the other. So they begin again when a member returns that may have missed them, or when we refute a
 suspicion.
 """
 
@@ -41,6 +39,18 @@ MARKS = 1.0, 4.0, 16.0
 """Seconds from the last frame to each mark."""
 _AT_ONCE = 100
 """Marks in one tick; each may need a signature."""
+
+_LABEL = b"gossipnode post 1"
+_SEEN = 16_384
+"""Signed frames that we remember, so that we forward each once: some seconds of a flood."""
+_CLOCKS_DIFFER = 2.0
+"""Seconds by which the time of most clocks may differ between two nodes."""
+_ADVERTISE_EVERY = 1.0
+"""Seconds between two marks that only advertise the route to us."""
+_NAMES = 2_048
+"""Bytes of a frame for two node ids, which escapes may make six times as long."""
+
+_item = msgspec.json.Decoder(PostItem).decode
 
 
 class OutboundStream(msgspec.Struct):
@@ -90,7 +100,7 @@ class OutboundStreams:
         """Return the destinations that get a mark now. Called once a second."""
         if not self._streams:
             return []
-        self._look_for_returns()
+        self._detect_returns()
         now, streams = self._context.now.monotonic, self._streams
         marked = self._marked.items()
         due = [to for to, marks in marked if now - streams[to].marks_from >= MARKS[marks]]
@@ -100,7 +110,7 @@ class OutboundStreams:
         # A mark for a silent member would flood the cluster in vain.
         return [to for to in due[:_AT_ONCE] if to not in self._silent]
 
-    def _look_for_returns(self) -> None:
+    def _detect_returns(self) -> None:
         now, before = self._context.now.monotonic, self._silent
         silent = *self._table.with_status(Status.SUSPECTED), *self._table.with_status(Status.LOST)
         ids = (member.record.node_id for member in silent)
@@ -122,21 +132,8 @@ class OutboundStreams:
             self._marked[to] = 0
 
 
-_LABEL = b"gossipnode post 1"
-_SEEN = 16_384
-"""Signed frames that we remember, so that we forward each once: some seconds of a flood."""
-_CLOCKS_DIFFER = 2.0
-"""Seconds by which the time of most clocks may differ between two nodes."""
-_SHOW_WAY_EVERY = 1.0
-"""Seconds between two marks that only show the way to us."""
-_NAMES = 2_048
-"""Bytes of a frame for two node ids, which escapes may make six times as long."""
-
-_item = msgspec.json.Decoder(PostItem).decode
-
-
 class UserMessages:
-    """The messages of one node."""
+    """Sends and receives the user messages of one node."""
 
     def __init__(self, context: Context, table: MemberTable, key: NodeKey) -> None:
         self._context = context
@@ -145,13 +142,13 @@ class UserMessages:
         self._table = table
         self._key = key
         self._id_is_borrowed = is_borrowed(self._me, key.public)
-        self._routes = MessageRouter(context, table)
-        self._destinations = OutboundStreams(context, table)
+        self._router = MessageRouter(context, table)
+        self._outbound = OutboundStreams(context, table)
         self._deadlines = Deadlines(context, table)
-        self._senders = InboundStreams(context, table)
+        self._inbound = InboundStreams(context, table)
         self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
         self._started_at = 0.0
-        self._shown_at = -inf
+        self._advertised_at = -inf
 
     def start(self) -> None:
         """Note that listeners can exist from now on."""
@@ -174,15 +171,15 @@ class UserMessages:
     @property
     def congested(self) -> bool:
         """Whether any sender may have to wait."""
-        return self._routes.congested
+        return self._router.congested
 
     def must_wait(self, to: str) -> bool:
         """Whether a message for this member, or for all, should wait."""
-        return to != self._me and self._routes.must_wait(to)
+        return to != self._me and self._router.must_wait(to)
 
     def reasons(self) -> Iterator[str]:
         """The health reasons about messages."""
-        return self._routes.reasons()
+        return self._router.reasons()
 
     # Sending
 
@@ -200,7 +197,7 @@ class UserMessages:
                 by_destination.setdefault(each.to, []).append(to_json(item))
         positions = {to: self._send_items(to, items) for to, items in by_destination.items()}
         of_all = iter(positions.get("", ()))
-        self._senders.deliver(
+        self._inbound.deliver(
             self._own(each, None if each.to else next(of_all, None))
             for each in outgoing
             if each.to in ("", me)
@@ -216,7 +213,7 @@ class UserMessages:
         positions: list[Position] = []
         for start in range(0, len(items), MOST_POSTED):
             for page in pages(items[start : start + MOST_POSTED], self._limits.frame_sent - _NAMES):
-                post = self._post(to, self._destinations.advance(to), map(Raw, page))
+                post = self._post(to, self._outbound.advance(to), map(Raw, page))
                 positions += ((post.run, post.n, index) for index in range(len(post.items)))
                 self._route(post)
         return positions
@@ -228,29 +225,29 @@ class UserMessages:
         return Post(self._context.me.started, stream.last + bool(items), idle, items, to)
 
     def _route(self, post: Post) -> None:
-        if (links := self._routes.direct(post.to)) is not None:
-            self._routes.send(links, post)
+        if (links := self._router.direct(post.to)) is not None:
+            self._router.send(links, post)
         else:
             self._sign_and_spread(post)
 
     def _sign_and_spread(self, post: Post) -> None:
         hops = self._context.config.hops_left(MOST_HOPS)
         post = replace(post, origin=self._me, at=self._table.clocks.majority_time(), hops=hops)
-        self._routes.spread(replace(post, signature=self._key.sign(signed_text(post))))
+        self._router.spread(replace(post, signature=self._key.sign(signed_text(post))))
 
     # Marks
 
     def tick(self) -> None:
         """Report gaps and send marks. Called once a second."""
-        self._senders.tick()
+        self._inbound.tick()
         self._deadlines.tick()
-        self._routes.tick()
-        for to in self._destinations.due():
-            if (stream := self._destinations.get(to)) and not self.unreachable(to):
+        self._router.tick()
+        for to in self._outbound.due():
+            if (stream := self._outbound.get(to)) and not self.unreachable(to):
                 self._route(self._post(to, stream))
         for link in self._context.links.best():
             if not link.marked:
-                # The link before it may have taken frames with it.
+                # Frames may have been lost with the previous link.
                 self._mark(link)
 
     def stop(self) -> None:
@@ -261,21 +258,21 @@ class UserMessages:
     def _mark(self, link: Link) -> None:
         link.marked = True
         for to in "", link.peer or "":
-            stream = self._destinations.get(to)
-            if stream is not None and link in self._routes.links():
-                self._routes.send([link], self._post(to, stream))
+            stream = self._outbound.get(to)
+            if stream is not None and link in self._router.links():
+                self._router.send([link], self._post(to, stream))
 
     def closed(self, link: Link, code: int | None) -> None:
         """Note a link that is gone."""
         member = self._table.get(link.peer or "")
         if code == CloseCode.GOODBYE and member is not None and member.record.left is not None:
-            self._senders.on_leave(member)
+            self._inbound.on_leave(member)
 
     # Receiving
 
     def receive(self, link: Link, post: Post) -> None:
         """Handle a frame of a peer. Raises `FrameFault`."""
-        self._routes.note(link, post)
+        self._router.note(link, post)
         if post.origin:
             self._receive_signed(link, post)
             return
@@ -283,16 +280,16 @@ class UserMessages:
             raise FrameFault("post")
         member = self._table.get(link.peer or "")
         key = link.proven.node_key if link.proven else ""
-        if member is None or not self._senders.may_send_as(member, key):
+        if member is None or not self._inbound.may_send_as(member, key):
             self._context.refuse("post-origin")
         else:
             self._take(member, post, self._read(member, post, age=0.0), age=0.0)
 
     def _receive_signed(self, link: Link, post: Post) -> None:
         name = post.signature, post.flood
-        if post.origin == self._me or name in self._seen or self._senders.has(post):
+        if post.origin == self._me or name in self._seen or self._inbound.has(post):
             self._context.stats.duplicates += 1
-            self._routes.learn_spare(post, link)
+            self._router.learn_spare(post, link)
             return
         # No fault of the peer: it may have another record of the origin than we have.
         if (member := self._signer(post)) is None:
@@ -307,29 +304,29 @@ class UserMessages:
             # It may be a replay of a frame that we forgot, or that our last process delivered.
             self._context.refuse("post-stale")
             if post.to in ("", self._me) and post.run == member.record.started:
-                self._senders.take(member, post, ())
+                self._inbound.take(member, post, ())
             return
-        self._routes.learn(post, link)
+        self._router.learn(post, link)
         hops = self._context.config.hops_left(post.hops - 1, forwarded=True)
         if hops >= 0 and post.to != self._me:
             onward = replace(post, hops=hops)
-            self._context.stats.posts_forwarded += self._routes.spread(onward, link)
+            self._context.stats.posts_forwarded += self._router.spread(onward, link)
         if post.to in ("", self._me):
             self._take(member, post, messages, age)
         if post.flood and post.to == self._me:
-            self._show_way()
+            self._advertise_route()
 
-    def _show_way(self) -> None:
-        """Send a mark to all, so that further frames for us find a way back and need no flood."""
+    def _advertise_route(self) -> None:
+        """Send a mark to all, so that further frames for us have a route and need no flood."""
         now = self._context.now.monotonic
-        if now - self._shown_at >= _SHOW_WAY_EVERY:
-            self._shown_at = now
-            self._sign_and_spread(self._post("", self._destinations.get("") or OutboundStream()))
+        if now - self._advertised_at >= _ADVERTISE_EVERY:
+            self._advertised_at = now
+            self._sign_and_spread(self._post("", self._outbound.get("") or OutboundStream()))
 
     def _signer(self, post: Post) -> Member | None:
         """Return the origin of a frame if it has signed it."""
         member = self._table.get(post.origin)
-        if member is None or not self._senders.may_send_as(member, member.record.node_key):
+        if member is None or not self._inbound.may_send_as(member, member.record.node_key):
             return None
         signed = is_signed(signed_text(post), post.signature, member.record.node_key)
         return member if signed else None
@@ -363,7 +360,7 @@ class UserMessages:
         # Clocks that differ must not hide a loss, so an age counts only beyond their difference.
         before_us = post.idle / 1000 + max(0.0, age - _CLOCKS_DIFFER) > self._uptime
         previous = post.n - bool(messages)
-        self._senders.take(member, post, messages, before_us=previous if before_us else 0)
+        self._inbound.take(member, post, messages, before_us=previous if before_us else 0)
 
     @property
     def _uptime(self) -> float:
@@ -372,5 +369,5 @@ class UserMessages:
 
 def signed_text(post: Post) -> bytes:
     """Return what the origin of a frame signs."""
-    said = post.origin, post.run, post.to, post.n, post.idle, post.at, post.items
-    return _LABEL + to_json(said)
+    signed = post.origin, post.run, post.to, post.n, post.idle, post.at, post.items
+    return _LABEL + to_json(signed)

@@ -1,14 +1,14 @@
-"""Which links a frame of messages takes, and what a full link does.
+"""Routing and backpressure of user messages: which links a frame takes, and who waits for them.
 
-Theory of operation. A frame for all goes to every peer: no repair follows, so a sample of them is
-not enough. A frame for one member takes its link, else the *way back*: the link on which the latest
-signed frame of that member came first. A node that knows neither floods the frame, and so do all
-nodes after it, since their ways back may lead to the one that is stuck.
+Theory of operation. A frame for all goes to every peer: no anti-entropy follows, so a sample of
+them is not enough. A frame for one member takes its link, else the *reverse path*: the link on
+which the latest signed frame of that member came first. A node that knows neither floods the frame,
+and so do all nodes after it, since their reverse paths may lead to the one that is stuck.
 
 A link that does not drain is *congested*: our own senders wait if their messages would take it. One
-that stays so is *slow*: it is no way back any more, and messages that also take other links do not
-wait for it. Nor can we make other nodes wait. So beyond a bound the link gets no more messages, and
-its listeners get a gap.
+that stays so is *slow*: it is no longer a reverse path, and messages that also take other links do
+not wait for it. Nor can we make other nodes wait. So beyond a bound the link gets no more messages,
+and its listeners get a gap.
 
     Dalal, Metcalfe: Reverse path forwarding of broadcast packets (1978).
 """
@@ -36,12 +36,12 @@ SLOW_AFTER = 1.5
 """Seconds of congestion that make a link slow. A tick later, senders are still not refused."""
 SLOW_FOR = 10.0
 """Seconds for which it then counts as slow, or it would stop all senders at every refill."""
-_WAYS = 4
-"""Links that we remember as ways back to one member, since nodes exchange links all the time."""
+_MAX_PATHS = 4
+"""Links that we remember as reverse paths to one member, since nodes replace links often."""
 
 
-class _Way(NamedTuple):
-    """The way back to one member."""
+class _ReversePath(NamedTuple):
+    """The reverse paths to one member."""
 
     stamp: tuple[int, int]
     """The time and the number of its latest signed frame."""
@@ -52,12 +52,12 @@ class _Way(NamedTuple):
 
 
 class MessageRouter:
-    """The links to the peers that take messages."""
+    """Chooses the links for each frame, and tracks their congestion."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._table = table
-        self._back = BoundedDict[str, _Way](context.config.limits.members)
+        self._reverse_paths = BoundedDict[str, _ReversePath](context.config.limits.members)
 
     def links(self) -> list[Link]:
         """The links to all peers that take messages."""
@@ -85,43 +85,43 @@ class MessageRouter:
 
     def learn(self, post: Post, link: Link) -> None:
         """Note the link on which a signed frame came first, unless a later frame has come."""
-        stamp, way = (post.at, post.n), self._back.get(post.origin)
-        if way is None or stamp > way.stamp:
-            self._back[post.origin] = _Way(stamp, post.hops, [link.id])
+        stamp, path = (post.at, post.n), self._reverse_paths.get(post.origin)
+        if path is None or stamp > path.stamp:
+            self._reverse_paths[post.origin] = _ReversePath(stamp, post.hops, [link.id])
 
     def learn_spare(self, post: Post, link: Link) -> None:
         """Note the link of a further copy, if its peer is no further from the origin than we are.
 
-        Spare ways form a loop only if three such nodes lose their best ways together.
+        Spare paths form a loop only if three such nodes lose their best paths together.
         """
-        way = self._back.get(post.origin)
-        if way is None or way.stamp != (post.at, post.n):
+        path = self._reverse_paths.get(post.origin)
+        if path is None or path.stamp != (post.at, post.n):
             return
-        if post.hops + 1 >= way.hops and len(way.links) < _WAYS:
-            way.links.append(link.id)
+        if post.hops + 1 >= path.hops and len(path.links) < _MAX_PATHS:
+            path.links.append(link.id)
 
     def spread(self, post: Post, came_on: Link | None = None) -> int:
         """Send a signed frame on its way. Returns the number of links that it takes."""
         links, sender = self.links(), came_on.peer if came_on else None
         chosen = (self.direct(post.to) or []) if post.to else []
         if post.to and not chosen and not post.flood:
-            chosen = self._way_back(post.to, links, sender)
+            chosen = self._reverse_path(post.to, links, sender)
             if not chosen:
-                # The nodes that it has passed may know another way.
+                # The nodes that it has passed may know another path.
                 return self.send(links, replace(post, flood=True))
         others = [link for link in links if link.peer not in (sender, post.origin)]
         return self.send(chosen or others, post)
 
-    def _way_back(self, to: str, links: list[Link], sender: str | None = None) -> list[Link]:
+    def _reverse_path(self, to: str, links: list[Link], sender: str | None = None) -> list[Link]:
         """The best of these links that leads to this member, if there is one."""
-        back = self._back[to].links if to in self._back else []
-        ways = (link for each in back for link in links if link.id == each and link.peer != sender)
-        return [link for link in ways if self._works(link) and not self._is_slow(link)][:1]
+        back = self._reverse_paths[to].links if to in self._reverse_paths else []
+        paths = (link for each in back for link in links if link.id == each and link.peer != sender)
+        return [link for link in paths if self._works(link) and not self._is_slow(link)][:1]
 
     def send(self, links: list[Link], post: Post) -> int:
         """Send a frame on those of these links that have room. Returns their number."""
         frame, ready = framed(post), []
-        # Marks must still pass, since they tell of the frames that did not.
+        # Marks must still pass, since they reveal the frames that did not.
         room = self._context.config.limits.posts_behind * (1 if post.items else 2) - len(frame)
         for link in links:
             self.note(link, post)
@@ -152,9 +152,9 @@ class MessageRouter:
         """Whether a message for this member, or for all, should wait."""
         links = self.links()
         if to:
-            links = self.direct(to) or self._way_back(to, links) or links
+            links = self.direct(to) or self._reverse_path(to, links) or links
         links = list(filter(self._works, links))
-        # If all are slow, nobody gains by a loss. It may be our own line that is thin.
+        # If all are slow, nobody gains by a loss. It may be our own uplink that is slow.
         links = [link for link in links if not self._is_slow(link)] or links
         return any(link.behind > SLACK for link in links)
 

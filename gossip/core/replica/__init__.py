@@ -1,16 +1,20 @@
-"""Sets of entries that nodes keep equal, and this node's copy of the data.
+"""Replication: the sets of entries that nodes keep equal, and this node's replica of the data.
 
-    entries, values, conditions    an entry, and which of two wins
-    state, index, summary, roots   a set of entries, and how two are compared
-    share, outbox, repair          how entries spread, and how differences are repaired
-    replica, writes                the data: entries from peers, and local writes
-    copies                         writes that wait until peers have stored them
-    expiry, tombstones, owners     entries that expire, are deleted, or belong to a node
-    quota                          how large the data may grow
-    catching_up, founding          a node that is new
-    handover                       a node that stops
-    absence, standing              a node that was away, and what its store remembers
-    agreement                      whether the peers have the same data, for health
+    entries, canonical_json    an entry, its value, and which of two entries wins
+    state, digests             a set of entries, and the hashes by which two sets are compared
+    broadcast, anti_entropy    pushing new entries, and pulling missing ones
+    replica                    the data, and how entries from peers are merged
+    local_writes, conditions   the writes of clients, and compare-and-set
+    copies                     writes that wait until peers have stored them
+    expiry, tombstones         entries that expire, and garbage collection of deletes
+    owned_keys                 keys that only one node may write
+    quota                      the limit on the size of the data
+    catch_up, bootstrap        a new node fetches the state, or founds a cluster
+    handover                   a stopping node has a peer store its entries
+    resurrection               a node that was away must not bring deleted keys back
+    sync_status                what a store records about its own completeness
+    convergence                whether the peers have the same data, for health
+    steps                      chunks of entries, bounded in number and bytes
 
 Begin with `replica`.
 """

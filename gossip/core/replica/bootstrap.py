@@ -1,15 +1,16 @@
-"""Decides whether a store without the state may begin a cluster.
+"""Bootstrap: decides whether a node without the state may found a new cluster.
 
-Theory of operation. A node that has met no peer with the state asks what its bootstrap peers have
-shown. The first row that matches decides:
+Theory of operation. A node that has met no peer with the state checks its bootstrap peers. The
+first row that matches decides:
 
     one refuses us, or we refuse it    a cluster is there: do not found
     a peer is fetching                 it has found a cluster: wait for it
     all are linked, and none waits     found at once
     some are silent                    be provisional, and found after `found_after`
 
-A name that stands for several nodes counts as silent, since another node behind it may have the
-state. Each root says what its node waits for, so that no node founds beside one that must wait.
+A host name that resolves to several nodes counts as silent, since another node behind it may have
+the state. Each root says what its node waits for, so that no node founds a cluster while a peer
+must wait.
 """
 
 from collections.abc import Iterator
@@ -25,7 +26,7 @@ from gossip.core.replica.digests import REFUSED, SILENT, Stage
 SEARCH = 2.0
 """Seconds before a node is provisional. Reads wait a little longer than this."""
 LONGEST_SEARCH = 10.0
-"""The same while a node that we dialed has not said who it is, as legacy nodes do not."""
+"""The same while a node that we dialed has not identified itself. Legacy nodes never do."""
 STEP = 0.2
 """Seconds between two steps of the search."""
 
@@ -43,14 +44,14 @@ class Bootstrap:
     """The search of a node that has met no peer with the state."""
 
     def __init__(
-        self, context: Context, table: MemberList, dials: DialScheduler, contacts: Reconnector
+        self, context: Context, table: MemberList, dials: DialScheduler, reconnector: Reconnector
     ) -> None:
         self._context = context
         self._table = table
         self._dials = dials
-        self._contacts = contacts
+        self._reconnector = reconnector
         self._silence = 0.0
-        """Seconds of silence. Steps count them, so a process that stood still has not waited."""
+        """Seconds of silence, counted in steps, so that time spent suspended does not count."""
 
     @property
     def _met_cluster(self) -> bool:
@@ -58,21 +59,21 @@ class Bootstrap:
         return self._context.sync_status.contact is not None
 
     def waits_for(self) -> str:
-        """What keeps this node itself from founding, as its root says."""
+        """Why this node may not found a cluster yet: the value for `Root.waits`."""
         if self._dials.refusals():
             return REFUSED
         missed = self._met_cluster and self._table.silent()
         return SILENT if missed or self._dials.silent_bootstrap() else ""
 
     def step(self) -> Outcome:
-        """Search on. Call it every `STEP` seconds."""
+        """Take one step of the search. Call it every `STEP` seconds."""
         links = self._context.links
         roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
         waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
         if REFUSED in waits or any(root.stage is Stage.FETCHING for root in roots):
             self._silence = 0.0
             return Outcome.REFUSED if REFUSED in waits else Outcome.SEARCHING
-        if not waits and self._contacts.knows_members():
+        if not waits and self._reconnector.knows_members():
             return Outcome.FOUND
         waited, self._silence = self._silence, self._silence + STEP
         if waited < SEARCH:
@@ -94,13 +95,13 @@ class Bootstrap:
             silent = (
                 abbreviate(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
             )
-            yield f"provisional: {silent} may have the state; {self._then()}"
+            yield f"provisional: {silent} may have the state; {self._next_step_text()}"
         elif self._met_cluster:
-            yield f"catching-up: no peer has the rest of the state; {self._then()}"
+            yield f"catching-up: no peer has the rest of the state; {self._next_step_text()}"
         else:
             yield "catching-up: this node looks for a peer that has the state"
 
-    def _then(self) -> str:
+    def _next_step_text(self) -> str:
         after = self._context.config.found_after
         if after == float("inf"):
             return "this node waits, since GOSSIP_FOUND_AFTER is never"

@@ -1,10 +1,10 @@
-"""One set of entries that all native nodes keep equal: the data, or the members.
+"""Broadcast: pushes the new entries of a replicated set, the data or the members, to peers.
 
 Theory of operation. Both sets are maps of entries. So the same code receives entries, forwards new
-ones, and finds and repairs differences (`repair`). The owner of a set judges each entry (`MergeEntry`).
-A new entry is forwarded at once, or waits a moment so that several travel together. A
-peer that sends the same entry in that time is left out. During a burst of writes a rate limit on
-frames makes that moment longer.
+ones, and finds and repairs differences (`anti_entropy`). The owner of a set validates and merges
+each entry (`MergeEntry`). A new entry is forwarded at once, or waits a moment so that several
+travel together. A peer that sends the same entry in that time is left out. During a burst of writes
+a rate limit on frames makes that moment longer.
 
 Members are a set of their own, not keys of the data, so that a suspicion does not start a repair of
 the data. New entries do not travel along spanning trees (Plumtree). Trees send fewer copies, but
@@ -29,6 +29,38 @@ from gossip.core.replica.state import StateMap
 from gossip.core.wire.encoding import encode_entry, framed, rows
 from gossip.core.wire.messages import Entries, Exchange
 
+_Item = tuple[Entry, int, bytes]
+"""An entry, its hops and its text."""
+
+_COALESCE = 0.003
+"""Seconds within which writes are sent as one array: shorter than a commit."""
+_FRAME_COST = 0.003
+"""Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
+frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
+_MAX_FLUSH_COST = 0.05
+"""The most that one flush costs, and so the longest that a write waits."""
+_BURST = 0.25
+"""The burst allowance of the rate limit, in seconds of cost: a few writes in a row do not wait."""
+_BYTES_PER_COST = 512
+"""Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
+guess."""
+PAGE = 116_000
+"""Bytes that end a page. Even if the last entry is as long as one can be, with escapes that make
+its names six times as long, the page fits into a frame."""
+_SIGNATURE_COST = 10
+"""Entries that a signature counts for, because it is slow to check."""
+FOLLOWERS = 5
+"""Native peers to which a node forwards a new entry. Anti-entropy delivers it to a node that is
+missed."""
+FOLLOWERS_OF_WRITES = 12
+"""The same for writes if we are not linked to all members: clients may wait until the last node
+has them."""
+
+MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
+"""Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
+
+Returns the entry, whether to forward it, and the text to forward (None: the usual encoding)."""
+
 
 class PushBatch(msgspec.Struct):
     """Entries with the same `hops`, for links that wait for the same ones."""
@@ -37,10 +69,6 @@ class PushBatch(msgspec.Struct):
     hops: int
     entries: tuple[bytes, ...]
     """Encoded."""
-
-
-_Item = tuple[Entry, int, bytes]
-"""An entry, its hops and its text."""
 
 
 class _Waiting(msgspec.Struct):
@@ -75,7 +103,7 @@ class BroadcastQueue:
             waiting.bytes += len(item[2])
 
     def has(self, link: LinkId, entry: Entry) -> None:
-        """Drop an entry that the peer of this link has: it sent the same one itself."""
+        """Drop a queued entry, because the peer on this link has it already."""
         waiting = self._waiting.get(link)
         if waiting is None or (item := waiting.entries.get(entry.key)) is None:
             return
@@ -83,7 +111,7 @@ class BroadcastQueue:
             waiting.remove(entry.key)
 
     def fullness(self, link: LinkId) -> float:
-        """What waits for this link, as a share of what a peer that reads would let pile up."""
+        """The size of this link's queue, as a fraction of its limit."""
         if (waiting := self._waiting.get(link)) is None:
             return 0.0
         limits = self._limits
@@ -114,45 +142,14 @@ class BroadcastQueue:
                 yield PushBatch(tuple(links), hops, tuple(entries))
 
 
-_TOGETHER = 0.003
-"""Seconds within which writes are sent as one array: shorter than a commit."""
-_FRAME = 0.003
-"""Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
-frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
-_LONGEST_GATHER = 0.05
-"""The most that one flush costs, and so the longest that a write waits."""
-_BURST = 0.25
-"""Seconds of cost that may be spent at once: a few writes in a row do not wait."""
-LONG = 512
-"""Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
-guess."""
-PAGE = 116_000
-"""Bytes that end a page. Even if the last entry is as long as one can be, with escapes that make
-its names six times as long, the page fits into a frame."""
-SIGNED = 10
-"""Entries that a signature counts for, because it is slow to check."""
-FOLLOWERS = 5
-"""Native peers to which a node forwards a new entry. One that misses a node arrives with the next
-repair."""
-FOLLOWERS_OF_WRITES = 12
-"""The same for writes if we are not linked to all members: clients may wait until the last node
-has them."""
-
-MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
-"""Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
-
-Also returns whether others should hear of it, and the text to forward, unless that is the usual
-one."""
-
-
 class Broadcaster:
-    """One set of entries, and how it spreads from peer to peer."""
+    """Holds one replicated set, merges the entries of peers, and forwards the new ones."""
 
     def __init__(
         self,
         context: Context,
         name: str,
-        judge: MergeEntry,
+        merge: MergeEntry,
         *,
         slice_entries: int,
         patience: float,
@@ -160,17 +157,17 @@ class Broadcaster:
     ) -> None:
         """`name`: `data` or `members`, as in an exchange.
 
-        `slice_entries`: entries judged before other work gets a turn. `patience`: the longest wait
+        `slice_entries`: entries merged before other work may run. `patience`: the longest wait
         in seconds before a peer's entry is forwarded.
         """
         self.name = name
         self.state = StateMap()
         self._context = context
-        self._judge = judge
+        self._merge = merge
         self._members = members
-        self._patience = patience
+        self._forward_delay = patience
         self._slice = slice_entries
-        self._outbox = BroadcastQueue(context.config.limits)
+        self._queue = BroadcastQueue(context.config.limits)
         self._flushed_at = float("-inf")
         self._paid_at = float("-inf")
         """When the flushes so far are paid for, as in a leaky bucket; monotonic seconds."""
@@ -178,7 +175,7 @@ class Broadcaster:
         self._unflushed = False
         """Whether entries were queued since the last flush. Those that wait for blocked links do
         not count."""
-        self.taken: Callable[[Entry, Link], None] = lambda _entry, _link: None
+        self.on_new_entry: Callable[[Entry, Link], None] = lambda _entry, _link: None
         """Called with each new entry of a peer, and its link."""
         self.grants: Callable[[Entry, Link], bool] = lambda _entry, _link: True
         """Whether an entry may be pushed on a link."""
@@ -186,41 +183,41 @@ class Broadcaster:
     # Receiving
 
     def receive(self, link: Link, entries: Entries) -> None:
-        """Take the entries of one frame."""
+        """Merge the entries of one frame."""
         self._context.work(self.take(link, entries))
 
     def take(
         self, link: Link, entries: Entries, valid: list[Entry] | None = None
     ) -> Iterator[None]:
-        """Take the entries of one frame in slices, and add the valid ones to this list."""
+        """Merge the entries of one frame in slices, and append the valid ones to `valid`."""
         budget = self._slice
         for text in entries.items:
-            cost = 1 + len(text) // LONG
+            cost = 1 + len(text) // _BYTES_PER_COST
             if cost > budget:
                 yield
                 budget = self._slice
             budget -= cost
-            if (entry := self._take_one(link, text, entries.hops)) is not None:
-                budget -= SIGNED if entry.signature is not None else 0
+            if (entry := self._merge_one(link, text, entries.hops)) is not None:
+                budget -= _SIGNATURE_COST if entry.signature is not None else 0
                 if valid is not None:
                     valid.append(entry)
 
-    def _take_one(self, link: Link, text: bytes, hops: int | None) -> Entry | None:
+    def _merge_one(self, link: Link, text: bytes, hops: int | None) -> Entry | None:
         try:
-            entry, new, forwarded = self._judge(text, link)
+            entry, new, forwarded = self._merge(text, link)
         except EntryFault as fault:
             self._context.refuse(fault.reason)
             return None
         if new:
-            self.taken(entry, link)
-            self._pass_on(entry, link, hops, forwarded)
+            self.on_new_entry(entry, link)
+            self._forward(entry, link, hops, forwarded)
         else:
-            self._outbox.has(link.id, entry)
+            self._queue.has(link.id, entry)
         return entry
 
     # Forwarding
 
-    def _pass_on(self, entry: Entry, link: Link, hops: int | None, text: bytes | None) -> None:
+    def _forward(self, entry: Entry, link: Link, hops: int | None, text: bytes | None) -> None:
         if not link.native:
             hops = None
         if hops == 0 or not (others := self._followers(link)):
@@ -230,10 +227,10 @@ class Broadcaster:
         if hops < 0:
             return
         self._context.stats.forwarded += len(others)
-        if self._patience:
+        if self._forward_delay:
             # Meanwhile some of these peers may send the entry themselves.
-            self._outbox.add(entry, hops, [other.id for other in others], text)
-            self._flush_in(self._patience * self._context.rng.uniform(0.2, 1))
+            self._queue.add(entry, hops, [other.id for other in others], text)
+            self._flush_in(self._forward_delay * self._context.rng.uniform(0.2, 1))
         else:
             self.push(entry, others, hops)
 
@@ -256,23 +253,23 @@ class Broadcaster:
     ) -> None:
         """Queue an entry for these links."""
         if chosen := [link.id for link in links if self.grants(entry, link)]:
-            self._outbox.add(entry, hops, chosen, text)
+            self._queue.add(entry, hops, chosen, text)
             self._unflushed = True
 
     def unqueue(self, link: Link, entries: Iterable[Entry]) -> None:
         """Do not push these entries on this link: they travel another way."""
         for entry in entries:
-            self._outbox.has(link.id, entry)
+            self._queue.has(link.id, entry)
 
     def is_backed_up(self, link: Link) -> bool:
-        """Whether a link is blocked, and half of what would close it waits already."""
-        return link.blocked_since is not None and self._outbox.fullness(link.id) > 0.5
+        """Whether a link is blocked, and its queue is over half the size that would close it."""
+        return link.blocked_since is not None and self._queue.fullness(link.id) > 0.5
 
     def flush_soon(self) -> None:
         """Send what was queued now, or a little later if flushes follow each other closely."""
         if not self._unflushed:
             return
-        due = max(self._flushed_at + _TOGETHER, self._paid_at - _BURST)
+        due = max(self._flushed_at + _COALESCE, self._paid_at - _BURST)
         wait = due - self._context.now.monotonic
         if wait <= 0:
             self.flush()
@@ -285,28 +282,28 @@ class Broadcaster:
             self._context.set_timer(f"flush-{self.name}", wait, self.flush)
 
     def flush(self) -> None:
-        """Send what waits for links that drain. Close blocked links for which too much waits."""
+        """Send the queued entries on writable links. Close blocked links whose queues overflow."""
         self._flush_set = self._unflushed = False
         self._flushed_at = self._context.now.monotonic
         writable: dict[LinkId, Link] = {}
         for link in self._context.links:
             if link.blocked_since is None:
                 writable[link.id] = link
-            elif self._outbox.overflows(link.id):
+            elif self._queue.overflows(link.id):
                 self._context.close(link, CloseCode.SLOW_READER, "slow reader")
         frames = 0
-        for batch in self._outbox.take(writable):
+        for batch in self._queue.take(writable):
             self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
             frames += len(batch.links)
-        if not self._patience:
-            self._pay(frames)
+        if not self._forward_delay:
+            self._charge(frames)
 
-    def _pay(self, frames: int) -> None:
+    def _charge(self, frames: int) -> None:
         """Count a flush in the rate limit."""
         now = self._flushed_at
         # A link that drains causes a flush before its time. That must not add up to a long wait.
         owed = min(max(self._paid_at - now, 0.0), _BURST)
-        self._paid_at = now + owed + min(frames * _FRAME, _LONGEST_GATHER)
+        self._paid_at = now + owed + min(frames * _FRAME_COST, _MAX_FLUSH_COST)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""
@@ -320,12 +317,12 @@ class Broadcaster:
 
     def closed(self, link: Link) -> None:
         """Forget a link that is gone."""
-        self._outbox.drop(link.id)
+        self._queue.drop(link.id)
 
     # Pages
 
     def is_responsive(self, link: Link) -> bool:
-        """Whether we have not found the peer on this link silent."""
+        """Whether the peer on this link is a member that we have not found unresponsive."""
         member = self._members.get(link.peer or "")
         return member is not None and member.responsive
 
@@ -342,5 +339,5 @@ class Broadcaster:
 
     def send_exchange(self, link: Link, exchange: Exchange) -> None:
         """Send an exchange about this set."""
-        # That is short enough for a sketch, so a peer that pulls soon learns that we announce.
+        # Half a period covers a sketch, so a peer that pulls soon learns that we announce frames.
         send_announced(self._context, [link], framed(exchange, self.name), periods=0.5)

@@ -1,13 +1,12 @@
-"""JSON values as a JavaScript peer would hold them.
+"""Canonical JSON: values as a JavaScript peer would hold them.
 
 A value is sent and stored as compact JSON text. Each value enters through `normalise`. Its result
 survives JavaScript's parse and stringify unchanged, so that every node computes the same RFC 8785
 bytes and therefore the same hash.
 
-Finds what `values.normalise` loses of a value, so that its writer can be warned.
-
 JavaScript rounds an integer beyond 2^53, and keeps only the last of two members with one name. All
-nodes must hash the same value, so we do the same.
+nodes must hash the same value, so we do the same. `losses` finds these changes, so that the writer
+can be warned.
 """
 
 import json
@@ -36,13 +35,6 @@ _STORED = Limits()
 
 _decode = msgspec.json.Decoder().decode
 _encode = msgspec.json.Encoder().encode
-
-
-def _refuse_float(text: str) -> float:
-    raise ValueError(text)
-
-
-_decode_without_floats = msgspec.json.Decoder(float_hook=_refuse_float).decode
 _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 
 _BACKSLASH = ord("\\")
@@ -52,6 +44,23 @@ _DIGITS = bytes.maketrans(b"123456789", b"000000000")
 _maybe_shortened = re.compile(rb"\d(?:\.0|e1[6-9]|e20)(?!\d)").search
 # An unterminated string matches up to the end of the text, so that each byte is read once.
 _brackets = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+(?:"|\\?\Z)|[\[\]{}]', re.DOTALL).finditer
+
+Reason: TypeAlias = Literal["rounded", "repeated_name"]
+
+_SHOWN: Final = 40
+"""Characters of a number or a name in a message."""
+_SAFE_DIGITS: Final = 15
+"""A double holds every integer of this length."""
+
+# Skips fractions, ids that are texts, and times in microseconds.
+_has_large_integer = re.compile(rb'(?<![\d."])(?:9\d{15}|\d{17})').search
+
+
+def _refuse_float(text: str) -> float:
+    raise ValueError(text)
+
+
+_decode_without_floats = msgspec.json.Decoder(float_hook=_refuse_float).decode
 
 
 def normalise(text: bytes, limits: Limits) -> bytes:
@@ -181,19 +190,6 @@ def _written(number: _Held) -> _Written:
     return held
 
 
-Reason: TypeAlias = Literal["rounded", "repeated_name"]
-
-_SHOWN: Final = 40
-"""Characters of a number or a name in a message."""
-_SAFE_DIGITS: Final = 15
-"""A double holds every integer of this length."""
-
-_ZEROS: Final = bytes.maketrans(b"123456789", b"000000000")
-_LONG: Final = b"0" * (_SAFE_DIGITS + 1)
-# Skips fractions, ids that are texts, and times in microseconds.
-_has_large_integer = re.compile(rb'(?<![\d."])(?:9\d{15}|\d{17})').search
-
-
 class Loss(NamedTuple):
     """One kind of change to a value. The message names its first case."""
 
@@ -244,11 +240,11 @@ def _stored(digits: str) -> Decimal:
 
 def _may_round(given: bytes) -> bool:
     # The regular expression alone would be slow on long texts.
-    return _LONG in given.translate(_ZEROS) and _has_large_integer(given) is not None
+    return _maybe_beyond_safe(given) and _has_large_integer(given) is not None
 
 
 def _may_repeat(given: bytes, normalised: bytes | None) -> bool:
-    """A member that is dropped takes its colon along. An escaped colon could make up for it."""
+    """Whether a name may be repeated: the result lacks a colon, or an escaped one may hide that."""
     colons = given.count(b":")
     if colons <= 1:
         return False

@@ -1,11 +1,11 @@
-"""A new node fetches the state before it says what is absent.
+"""Initial sync: a new node fetches the state before it reports any key as missing.
 
 Theory of operation. A store is *complete* once it has pulled from the fullest complete peer, and
 that is durable. It remembers this. Every root says whether its store is complete; peers of earlier
 releases and legacy nodes count as complete.
 
     SEARCHING ── meets a complete peer ──▶ FETCHING ── has pulled and stored ──▶ COMPLETE
-        └─────── founds a cluster (`founding`) ──────────────────────────────────▶   │
+        └─────── founds a cluster (`bootstrap`) ─────────────────────────────────▶   │
                                               ▲─── is young, meets a fuller store ───┘
 
 A founder may be wrong: the cluster may only be out of reach. So a young store catches up again when
@@ -36,10 +36,10 @@ from gossip.core.wire.messages import RootExchange
 
 CATCH_UP_TIMEOUT = 60.0
 """Seconds without progress after which a node serves what it has."""
-_READ_AGAIN = 10.0
+_LEGACY_RETRY = 10.0
 """Seconds before we try again to read the state of a legacy node."""
 _PULLS = 2
-"""Pulls from one peer. The second brings what was written while the first was under way."""
+"""Pulls from one peer. The second fetches what was written while the first was under way."""
 _FAILURES = 2
 """Pulls that may fail before we do without a source, if we have pulled from another."""
 
@@ -66,9 +66,9 @@ class CatchUp:
         context: Context,
         table: MemberList,
         dials: DialScheduler,
-        contacts: Reconnector,
+        reconnector: Reconnector,
         replica: Replica,
-        repair: AntiEntropy,
+        anti_entropy: AntiEntropy,
         read_legacy: Callable[[Link, PullCallback], None],
     ) -> None:
         """`read_legacy` fetches the state of the legacy node on a link."""
@@ -77,9 +77,9 @@ class CatchUp:
         self._dials = dials
         self._replica = replica
         self._state = replica.broadcaster.state
-        self._repair = repair
+        self._anti_entropy = anti_entropy
         self._read_legacy = read_legacy
-        self._founding = Bootstrap(context, table, dials, contacts)
+        self._bootstrap = Bootstrap(context, table, dials, reconnector)
         self._outcome = Outcome.SEARCHING
         """How far the search is, while that is the stage."""
         self._stage = Stage.COMPLETE
@@ -88,7 +88,7 @@ class CatchUp:
         self._was_complete = False
         self._sources: dict[LinkId, _Source] = {}
         """By link, since a peer may return without its disk."""
-        self._under_way = False
+        self._fetching = False
         """Whether a pull or a fetch of ours is under way."""
         self._storing = False
         """Whether we have everything, and wait for the store."""
@@ -102,7 +102,7 @@ class CatchUp:
             self._enter(Stage.SEARCHING)
             self._search()
         else:
-            self._found()
+            self._found_cluster()
 
     @property
     def complete(self) -> bool:
@@ -134,14 +134,14 @@ class CatchUp:
             self._replica.absence.begin_contact()
 
     def _announce(self) -> None:
-        """Set what clients and peers are told."""
+        """Publish the stage to clients and peers."""
         state, searching = self._state, self._stage is Stage.SEARCHING
         before = state.stage, state.waits
         if searching:
             self._context.catching_up = self._outcome is not Outcome.PROVISIONAL
         else:
             self._context.catching_up = self._stage is Stage.FETCHING and not self._is_stalled()
-        state.waits = self._founding.waits_for() if searching else ""
+        state.waits = self._bootstrap.waits_for() if searching else ""
         if self._replica.quota.has_shortfall:
             state.stage = Stage.FETCHING
         elif self._stage is Stage.FETCHING and self._is_stalled():
@@ -150,11 +150,11 @@ class CatchUp:
         else:
             state.stage = self._stage
         if (state.stage, state.waits) != before:
-            self._tell_peers()
+            self._send_root_to_peers()
 
-    def _tell_peers(self) -> None:
+    def _send_root_to_peers(self) -> None:
         for link in self._context.links.native():
-            self._repair.broadcaster.send_exchange(link, RootExchange(self._state.root))
+            self._anti_entropy.broadcaster.send_exchange(link, RootExchange(self._state.root))
 
     def _is_stalled(self) -> bool:
         return self._context.now.monotonic - self._since >= CATCH_UP_TIMEOUT
@@ -169,26 +169,26 @@ class CatchUp:
             self._enter(Stage.FETCHING)
             self._fetch()
             return
-        self._outcome = self._founding.step()
+        self._outcome = self._bootstrap.step()
         if self._outcome is Outcome.FOUND:
-            self._found()
+            self._found_cluster()
         else:
             self._announce()
             self._context.set_timer("search", STEP, self._search)
 
-    def _found(self) -> None:
+    def _found_cluster(self) -> None:
         self._context.remember(complete=True)
         self._enter(Stage.COMPLETE)
 
     # What peers have
 
     def on_peer_root(self, link: Link, theirs: Root) -> None:
-        """Take the root of a peer's data."""
-        absence = self._replica.absence
-        if absence.met(theirs):
+        """Handle the root of a peer's data."""
+        resurrection = self._replica.absence
+        if resurrection.met(theirs):
             # Before we forward any of this peer's entries.
-            self._tell_peers()
-        if absence.missed(theirs):
+            self._send_root_to_peers()
+        if resurrection.missed(theirs):
             self._begin()
         if theirs.stage is not Stage.COMPLETE:
             return
@@ -203,7 +203,7 @@ class CatchUp:
         elif met and self.complete and self._is_far_behind(theirs):
             self._begin()
         if self._stage is Stage.FETCHING and (
-            absence.is_vouched_by(theirs) or not absence.checking
+            resurrection.is_vouched_by(theirs) or not resurrection.checking
         ):
             self._sources.setdefault(link.id, _Source(0)).entries = theirs.n
             self._fetch()
@@ -227,19 +227,18 @@ class CatchUp:
 
     def _fetch(self) -> None:
         """Fetch from the next source, or end if none has more for us."""
-        if self._stage is not Stage.FETCHING or self._under_way or self._storing:
+        if self._stage is not Stage.FETCHING or self._fetching or self._storing:
             return
         if self._replica.quota.has_shortfall:
             return
-        links = list(filter(self._answers, self._context.links.best()))
+        links = self._responsive_links()
         if native := [link for link in links if link.native and link.id in self._sources]:
             self._pull(native)
         elif not self._replica.absence.checking:
             self._read([link for link in links if not link.native])
 
-    def _answers(self, link: Link) -> bool:
-        member = self._table.get(link.peer or "")
-        return member is not None and member.responsive
+    def _responsive_links(self) -> list[Link]:
+        return list(filter(self._replica.broadcaster.is_responsive, self._context.links.best()))
 
     def _pull(self, links: list[Link]) -> None:
         """Pull from the fullest source, and from those that still have more."""
@@ -255,16 +254,16 @@ class CatchUp:
             return
         # Stay with a source once we have pulled from it: under writes, each is the fullest in turn.
         link, source = max(wanted, key=lambda it: (-it[1].failures, it[1].pulls, it[1].entries))
-        self._under_way = True
-        self._repair.pull_from(link, partial(self._fetched, link, source))
+        self._fetching = True
+        self._anti_entropy.pull_from(link, partial(self._fetched, link, source))
 
     def _read(self, links: list[Link]) -> None:
         """Read every legacy node that we know of, since each may have keys of its own."""
         sources = [(link, self._sources.setdefault(link.id, _Source(0))) for link in links]
-        before = self._context.now.monotonic - _READ_AGAIN
+        before = self._context.now.monotonic - _LEGACY_RETRY
         due = [(link, it) for link, it in sources if not it.pulls and it.failed_at <= before]
         if due:
-            self._under_way = True
+            self._fetching = True
             self._read_legacy(due[0][0], partial(self._fetched, *due[0]))
             return
         read = [it.pulls > 0 for _, it in sources]
@@ -272,14 +271,14 @@ class CatchUp:
         if any(read) and (self._is_stalled() or (all(read) and not self._dials.untried())):
             self._end()
 
-    def _fetched(self, link: Link, source: _Source, whole: bool) -> None:
-        self._under_way = False
-        if whole and not self._replica.quota.has_shortfall:
+    def _fetched(self, link: Link, source: _Source, complete: bool) -> None:
+        self._fetching = False
+        if complete and not self._replica.quota.has_shortfall:
             source.pulls += 1
             self._since = self._context.now.monotonic
             self._fetch()
             return
-        # A pull on a slow line may run out of time although it makes progress.
+        # A pull on a slow link may run out of time although it makes progress.
         source.failures += link.sync("data").gained_at <= source.failed_at
         source.failed_at = self._context.now.monotonic
 
@@ -289,12 +288,12 @@ class CatchUp:
         self._context.remember(complete=True)
 
     def stored(self, sync_status: SyncStatus) -> None:
-        """Note that a standing is durable, and with it all entries that came before."""
+        """Note that a `SyncStatus` is durable, and with it all entries that came before."""
         if self._storing and sync_status == self._context.sync_status:
             self._enter(Stage.COMPLETE)
 
     def tick(self) -> None:
-        """Try again what failed, and note the contact. Called once a second."""
+        """Retry a failed fetch, and update the contact. Called once a second."""
         context = self._context
         if self._stage is Stage.FETCHING:
             links = [link for link in context.links if link.id in self._sources]
@@ -303,16 +302,17 @@ class CatchUp:
             waited = context.now.monotonic - self._since
             over = waited >= max(CATCH_UP_TIMEOUT, context.config.found_after)
             if over and self._was_complete and not self._replica.absence.checking:
-                # All nodes may have waited for one stranger, and none could complete the others.
-                self._found()
+                # All nodes may have waited for one unknown peer, and none could complete the
+                # others.
+                self._found_cluster()
             self._fetch()
         self._announce()
         expects_others = bool(self._table.silent() or self._dials.unanswered())
         self._replica.absence.tick(in_touch=self._is_in_touch(), expects_others=expects_others)
 
     def _is_in_touch(self) -> bool:
-        """Whether a complete peer answers."""
-        for link in filter(self._answers, self._context.links.best()):
+        """Whether a complete peer is responsive."""
+        for link in self._responsive_links():
             root = link.sync("data").root
             if not link.native or (root is not None and root.stage is Stage.COMPLETE):
                 return True
@@ -321,7 +321,7 @@ class CatchUp:
     def reasons(self) -> Iterator[str]:
         """The health reason of a node that has not caught up."""
         if self._stage is Stage.SEARCHING:
-            yield from self._founding.reasons(self._outcome)
+            yield from self._bootstrap.reasons(self._outcome)
         if self._stage is not Stage.FETCHING:
             return
         most = max((source.entries for source in self._sources.values()), default=0)

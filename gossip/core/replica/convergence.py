@@ -12,10 +12,10 @@ from gossip.core.links import SyncState
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
 
-_UNDER_WAY = 10.0
+_IN_FLIGHT = 10.0
 """Seconds for which data may differ because writes take time to arrive."""
 LONG = 120.0
-"""Seconds after which health reports a difference. Repair has tried at least twice by then."""
+"""Seconds after which health reports a difference. Anti-entropy has run twice by then."""
 
 
 def same_data(context: Context, member: Member) -> bool | None:
@@ -23,9 +23,9 @@ def same_data(context: Context, member: Member) -> bool | None:
     sync = _sync(context, member)
     if sync is None:
         return None
-    if _lasted(sync, sync.differs_since) < _UNDER_WAY:
+    if _lasted(sync, sync.differs_since) < _IN_FLIGHT:
         return True
-    return False if _stuck_for(sync) >= _UNDER_WAY else None
+    return False if _stuck_for(sync) >= _IN_FLIGHT else None
 
 
 def reasons(context: Context, table: MemberList) -> Iterator[str]:
@@ -41,7 +41,7 @@ def reasons(context: Context, table: MemberList) -> Iterator[str]:
 
 
 def _sync(context: Context, member: Member) -> SyncState | None:
-    """What we know of the data of a member that answers."""
+    """What we know of the data of a responsive member."""
     links = [link for link in context.links.to(member.record.node_id) if link.native]
     sync = links[-1].sync("data") if links and member.responsive else None
     return None if sync is None or sync.root is None else sync

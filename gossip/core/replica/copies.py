@@ -1,12 +1,12 @@
-"""Lets a writer wait until other nodes have its entries on their disks.
+"""Write acknowledgements: a write can wait until other nodes have stored copies of it.
 
 Theory of operation. The write is committed here as always. Then each peer that can confirm gets the
 entries in `keep` frames, in place of the push. It merges them, commits what it now holds for these
-keys, and answers each frame. So a peer that has a greater entry confirms too, and the readers of a
-peer that has confirmed see the write.
+keys, and responds to each frame. So a peer that has a greater entry confirms too, and the readers
+of a peer that has confirmed see the write.
 
-The writer gets its answer when enough peers have confirmed, when no other answer can come, or after
-five seconds. Nothing is rolled back: a write with too few copies spreads like any other.
+The writer gets its reply when enough peers have confirmed, when no further response can come, or
+after five seconds. Nothing is rolled back: a write with too few copies spreads like any other.
 
 A write that changes nothing here, such as a repeated import, relies on the entry that we hold. That
 entry may be on no disk yet, so it is committed and copied in the place of a new one.
@@ -35,7 +35,7 @@ from gossip.core.replica.state import size_of
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_TTL, Entries, Keep, Kept
 
-WITHIN = 5.0
+COPIES_TIMEOUT = 5.0
 """Seconds after its commit for which a write waits for its copies."""
 _REQUEST = 600
 """Bytes that a request counts for besides its entries, so that empty ones are bounded too."""
@@ -51,7 +51,7 @@ def _weight(entries: Iterable[Entry]) -> int:
     return _REQUEST + sum(map(size_of, entries))
 
 
-class _Write(msgspec.Struct, kw_only=True):
+class _PendingWrite(msgspec.Struct, kw_only=True):
     """A batch that needs copies."""
 
     request: RequestId
@@ -64,7 +64,7 @@ class _Write(msgspec.Struct, kw_only=True):
     """Monotonic seconds."""
     frames: dict[int, bytes] = {}
     """By number."""
-    unanswered: dict[LinkId, set[int]] = {}
+    unconfirmed: dict[LinkId, set[int]] = {}
     """The links that got the frames, each with the numbers that its peer has yet to confirm."""
     stored: set[str] = set()
     """The peers that have confirmed all frames."""
@@ -87,12 +87,12 @@ class CopyRequests:
         self._context = context
         self._table = table
         self._replica = replica
-        self._share = replica.broadcaster
+        self._broadcaster = replica.broadcaster
         self._stale = stale
-        self._committing: dict[RequestId, _Write] = {}
-        self._waiting: dict[RequestId, _Write] = {}
+        self._committing: dict[RequestId, _PendingWrite] = {}
+        self._waiting: dict[RequestId, _PendingWrite] = {}
         """Committed writes, the oldest first."""
-        self._by_frame: dict[int, _Write] = {}
+        self._by_frame: dict[int, _PendingWrite] = {}
         self._numbers = count(1)
         self._bytes = 0
         """The weight of all writes, committed or not."""
@@ -100,28 +100,30 @@ class CopyRequests:
 
     # Before the commit
 
-    def admit(self, asked: WriteRequested, written: tuple[Entry, ...]) -> tuple[Entry, ...]:
+    def admit(self, event: WriteRequested, written: tuple[Entry, ...]) -> tuple[Entry, ...]:
         """Return the entries to commit for a batch. Raises `WriteRefused` if it cannot get copies.
 
         Call `committed` or `failed` when that commit ends.
         """
-        wanted = self._all() if asked.copies == "all" else self._enough(asked.copies)
-        copied = (*written, *self._unchanged(asked, written))
+        wanted = self._require_all() if event.copies == "all" else self._require_count(event.copies)
+        copied = (*written, *self._unchanged(event, written))
         weight, most = _weight(copied), self._context.config.limits.copies_bytes
         if self._bytes + weight > most:
             raise WriteRefused("overloaded", f"more than {most} bytes would wait for copies")
         self._bytes += weight
-        self._committing[asked.request] = _Write(
-            request=asked.request, written=written, copied=copied, wanted=wanted
+        self._committing[event.request] = _PendingWrite(
+            request=event.request, written=written, copied=copied, wanted=wanted
         )
         return copied
 
-    def _able(self) -> list[Link]:
+    def _confirming_links(self) -> list[Link]:
         """The links to the peers that can confirm."""
         return [link for link in self._context.links.native() if confirms(self._table, link)]
 
-    def _enough(self, wanted: int) -> int:
-        active = sum(self._status(link.peer or "") is Status.ACTIVE for link in self._able())
+    def _require_count(self, wanted: int) -> int:
+        active = sum(
+            self._status(link.peer or "") is Status.ACTIVE for link in self._confirming_links()
+        )
         if 1 + active < wanted:
             raise WriteRefused(
                 "copies",
@@ -130,7 +132,7 @@ class CopyRequests:
             )
         return wanted
 
-    def _all(self) -> set[str]:
+    def _require_all(self) -> set[str]:
         if (stale := self._stale()) is not None:
             raise WriteRefused("copies", f"this node may not know all members: {stale}")
         records = [member.record for member in self._table.native()]
@@ -149,11 +151,11 @@ class CopyRequests:
         member = self._table.get(peer)
         return Status.INACTIVE if member is None else member.status
 
-    def _unchanged(self, asked: WriteRequested, written: tuple[Entry, ...]) -> Iterator[Entry]:
+    def _unchanged(self, event: WriteRequested, written: tuple[Entry, ...]) -> Iterator[Entry]:
         """The entries that we hold for the keys that a batch leaves as they are."""
         changed = {entry.key for entry in written}
-        for key in (write.key for write in asked.writes if write.key not in changed):
-            if (held := self._share.state.get(key)) is not None:
+        for key in (write.key for write in event.writes if write.key not in changed):
+            if (held := self._broadcaster.state.get(key)) is not None:
                 yield held
             elif self._replica.get(key) is not None:
                 why = f"this node withholds {key!r} from its peers; write it again or delete it"
@@ -167,65 +169,65 @@ class CopyRequests:
     # After the commit
 
     def committed(self, request: RequestId) -> bool:
-        """Ask for the copies of a batch that was just merged. Returns False if it needs none."""
+        """Request the copies of a batch that was just merged. Returns False if it needs none."""
         if (write := self._committing.pop(request, None)) is None:
             return False
         self._waiting[request] = write
-        write.due = self._context.now.monotonic + WITHIN
+        write.due = self._context.now.monotonic + COPIES_TIMEOUT
         hops = min(self._table.full_hops(), MOST_TTL)
         for page in self._pages(write.copied):
             number = next(self._numbers)
             write.frames[number] = framed(Keep(number, tuple(map(Raw, page)), hops))
             self._by_frame[number] = write
-        self._advance(write, self._able())
+        self._advance(write, self._confirming_links())
         self._set_timer()
         return True
 
     def _pages(self, entries: tuple[Entry, ...]) -> Iterator[list[bytes]]:
-        """Cut entries into at least one page: each peer must have something to answer."""
+        """Cut entries into at least one page: each peer needs a frame to confirm."""
         rest, most = iter(entries), self._context.config.limits.slice_entries
-        yield self._share.page(rest, most)
-        while page := self._share.page(rest, most):
+        yield self._broadcaster.page(rest, most)
+        while page := self._broadcaster.page(rest, most):
             yield page
 
-    def _advance(self, write: _Write, able: list[Link]) -> None:
-        """Ask the peers that have yet to be asked, or answer if there is nothing to wait for."""
+    def _advance(self, write: _PendingWrite, confirming: list[Link]) -> None:
+        """Send the frames to the peers that lack them, or reply if there is nothing to wait for."""
         if not isinstance(write.wanted, int):
-            # A member that has left in order shows nothing to anybody.
+            # A member that has left gracefully serves no reads, so it needs no copy.
             write.wanted = {it for it in write.wanted if self._status(it) is not Status.INACTIVE}
-        answered = write.stored | write.refused
-        awaited = [link for link in able if link.peer not in answered]
+        responded = write.stored | write.refused
+        awaited = [link for link in confirming if link.peer not in responded]
         if write.enough or not awaited:
             self._end(write, "no other peer can confirm")
             return
-        new = [it for it in awaited if it.id not in write.unanswered and it.blocked_since is None]
+        new = [it for it in awaited if it.id not in write.unconfirmed and it.blocked_since is None]
         for link in new:
-            write.unanswered[link.id] = set(write.frames)
-            self._share.unqueue(link, write.copied)
+            write.unconfirmed[link.id] = set(write.frames)
+            self._broadcaster.unqueue(link, write.copied)
         for frame in write.frames.values():
             send_announced(self._context, new, frame, periods=1)
 
     def links_changed(self) -> None:
-        """Go on after a link has closed or drained. Another link to its peer may take over."""
+        """Continue after a link has closed or drained. Another link to its peer may take over."""
         if self._waiting:
-            able = self._able()
+            confirming = self._confirming_links()
             for write in list(self._waiting.values()):
-                self._advance(write, able)
+                self._advance(write, confirming)
 
-    def on_response(self, link: Link, answer: Kept) -> None:
-        """Count the answer to one frame. Those that come after the writer's answer are usual."""
-        write = self._by_frame.get(answer.n)
-        if write is None or (numbers := write.unanswered.get(link.id)) is None:
+    def on_response(self, link: Link, response: Kept) -> None:
+        """Count the response to one frame. It is normal for some to arrive after our reply."""
+        write = self._by_frame.get(response.n)
+        if write is None or (numbers := write.unconfirmed.get(link.id)) is None:
             return
-        if answer.stored:
-            numbers.discard(answer.n)
+        if response.stored:
+            numbers.discard(response.n)
             if numbers:
                 return
-        (write.stored if answer.stored else write.refused).add(link.peer or "")
-        self._advance(write, self._able())
+        (write.stored if response.stored else write.refused).add(link.peer or "")
+        self._advance(write, self._confirming_links())
 
     def stop(self) -> None:
-        """Answer all writers that wait."""
+        """Reply to all writers that wait."""
         for write in list(self._waiting.values()):
             self._end(write, "the node is stopping")
 
@@ -239,11 +241,11 @@ class CopyRequests:
         self._timer_set = False
         now = self._context.now.monotonic
         for write in [write for write in self._waiting.values() if write.due <= now]:
-            self._end(write, f"no other peer confirmed within {WITHIN:g} seconds")
+            self._end(write, f"no other peer confirmed within {COPIES_TIMEOUT:g} seconds")
         self._set_timer()
 
-    def _end(self, write: _Write, why: str) -> None:
-        """Answer the writer. `why` explains too few copies."""
+    def _end(self, write: _PendingWrite, why: str) -> None:
+        """Reply to the writer. `why` explains too few copies."""
         del self._waiting[write.request]
         for number in write.frames:
             del self._by_frame[number]
@@ -254,13 +256,15 @@ class CopyRequests:
             of = wanted if isinstance(wanted, int) else 1 + len(wanted | write.stored)
             detail = f"the write is made and spreads, but has only {copies} of {of} copies: {why}"
             if write.refused:
-                detail += f"; {abbreviate(sorted(write.refused), self._called)} could not store it"
+                detail += (
+                    f"; {abbreviate(sorted(write.refused), self._display_name)} could not store it"
+                )
         reply = Reply(
             write.request, write.written, detail=detail, copies=copies, confirmed=write.enough
         )
         self._context.emit(reply)
 
-    def _called(self, peer: str) -> str:
+    def _display_name(self, peer: str) -> str:
         member = self._table.get(peer)
         return peer if member is None else member.record.called
 
@@ -268,29 +272,29 @@ class CopyRequests:
 class CopyResponder:
     """The peer's end: stores the entries of a `keep` at once, and says whether it has."""
 
-    def __init__(self, context: Context, share: Broadcaster) -> None:
+    def __init__(self, context: Context, broadcaster: Broadcaster) -> None:
         self._context = context
-        self._share = share
+        self._broadcaster = broadcaster
         self._commits: dict[RequestId, tuple[Link, int, int]] = {}
         """For each commit under way: the link, the number of its frame, and the weight."""
         self._requests = count(-1, -1)
         self._bytes = 0
 
     def on_request(self, link: Link, keep: Keep) -> None:
-        """Take the entries like pushed ones, then commit what we hold for their keys."""
+        """Merge the entries like pushed ones, then commit what we hold for their keys."""
         self._context.work(self._keep(link, keep))
 
     def _keep(self, link: Link, keep: Keep) -> Iterator[None]:
         valid: list[Entry] = []
-        yield from self._share.take(link, Entries(map(bytes, keep.entries), keep.hops), valid)
-        pairs = ((entry, self._share.state.get(entry.key)) for entry in valid)
+        yield from self._broadcaster.take(link, Entries(map(bytes, keep.entries), keep.hops), valid)
+        pairs = ((entry, self._broadcaster.state.get(entry.key)) for entry in valid)
         held = tuple(ours for entry, ours in pairs if ours and not entry.supersedes(ours))
         weight = _weight(held)
         if len(held) < len(keep.entries):
-            self._share.send_exchange(link, Kept(keep.n, stored=False))
+            self._broadcaster.send_exchange(link, Kept(keep.n, stored=False))
         elif self._bytes + weight > self._context.config.limits.copies_bytes:
             self._context.refuse("keep-overloaded")
-            self._share.send_exchange(link, Kept(keep.n, stored=False))
+            self._broadcaster.send_exchange(link, Kept(keep.n, stored=False))
         else:
             request = RequestId(next(self._requests))
             self._commits[request] = link, keep.n, weight
@@ -298,9 +302,9 @@ class CopyResponder:
             self._context.emit(Commit(request, held))
 
     def ended(self, requests: Iterable[RequestId], *, stored: bool) -> None:
-        """Answer the peers whose commits are among these."""
+        """Respond to the peers whose commits are among these."""
         for request in requests:
             if request in self._commits:
                 link, number, weight = self._commits.pop(request)
                 self._bytes -= weight
-                self._share.send_exchange(link, Kept(number, stored))
+                self._broadcaster.send_exchange(link, Kept(number, stored))

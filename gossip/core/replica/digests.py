@@ -1,4 +1,4 @@
-"""The sum, the sketch and the elements of a set, kept up to date as it changes.
+"""Digests of a set for anti-entropy: a shallow hash tree that is updated as the set changes.
 
 A root shows whether two sets are equal. If they are not, the sketch shows which parts differ: it
 has one cell for each of 256 parts, the sum over the entries there. The first byte of the key's hash
@@ -28,9 +28,20 @@ Count = Annotated[int, Meta(ge=0, le=MAX_VERSION)]
 SILENT, REFUSED = "silent", "refused"
 """The values of `Root.waits`."""
 
+PARTS = 256
+CELLS = 32
+"""Cells in the sketch of a part."""
+_PART = 2**56
+"""The number of possible elements in a part; `_RANGE` is the same for one cell of its sketch."""
+_RANGE = _PART // CELLS
+_CELL = 2**64 - 1
+_WIDTH = 8
+"""Bytes of an element."""
+_OWN = slice(OF_ENTRY.stop - 6, OF_ENTRY.stop)
+
 
 class Stage(StrEnum):
-    """How far a node is in fetching the state of its cluster (`catching_up`)."""
+    """How far a node is in fetching the state of its cluster (`catch_up`)."""
 
     COMPLETE = "complete"
     FETCHING = "fetching"
@@ -48,25 +59,13 @@ class Root(msgspec.Struct, frozen=True, omit_defaults=True):
     """Old tombstones up to this time were dropped, and are no longer part of the set."""
     stage: Stage = Stage.COMPLETE
     contact: Count = 0
-    """The time up to which the store has heard its cluster's deletes (`absence`); 0: unknown."""
+    """The time up to which the store has its cluster's deletes (`resurrection`); 0: unknown."""
     waits: Annotated[str, Meta(max_length=16)] = ""
-    """What keeps a node that searches from founding a cluster (`founding`)."""
+    """What keeps a node that searches from founding a cluster (`bootstrap`)."""
 
     def equals(self, other: "Root") -> bool:
         """Whether both sets are equal, whatever else their nodes say."""
         return self.n == other.n and self.sum == other.sum
-
-
-PARTS = 256
-CELLS = 32
-"""Cells in the sketch of a part."""
-_PART = 2**56
-"""The number of possible elements in a part; `_RANGE` is the same for one cell of its sketch."""
-_RANGE = _PART // CELLS
-_CELL = 2**64 - 1
-_WIDTH = 8
-"""Bytes of an element."""
-_OWN = slice(OF_ENTRY.stop - 6, OF_ENTRY.stop)
 
 
 def element_of(entry: Entry) -> int:
@@ -89,11 +88,6 @@ def end_of(number: int) -> int:
     """The first element after a range."""
     part, place = divmod(number, 256)
     return part * _PART + (place * _RANGE or _PART)
-
-
-def part_of(element: int) -> int:
-    """The part of the set that an element belongs to."""
-    return element // _PART
 
 
 class Summary:

@@ -1,12 +1,13 @@
-"""A node that stops lets a peer store what only it has: its disk may never come back.
+"""Hand-over: a stopping node has a peer store its entries, since its disk may never come back.
 
 Theory of operation. The node sends its root to a few peers and says that it is leaving. Each pulls
-at once, waits until its store has all that it holds in memory, and says so. The first such answer
-is enough. Equal roots spare the pull, but not the question: a root says nothing of a disk.
+at once, waits until its store has all that it holds in memory, and confirms. The first confirmation
+is enough. Equal roots spare the pull, but not the confirmation: a root does not show what is on
+disk.
 
 A peer that is still catching up may confirm too, since its disk then has all our entries. A peer of
-an earlier release can only show that it has received them. The node prefers the others, and tells
-the operator if that was all it could learn.
+an earlier release can only show that it has received them. The node prefers the others, and warns
+the operator if it gets nothing better.
 """
 
 from functools import partial
@@ -28,7 +29,7 @@ from gossip.core.wire.messages import Pulled, RootExchange
 
 WITHIN = 1.0
 """Seconds for a hand-over, of the five for a whole stop."""
-_ASKED = 3
+_FANOUT = 3
 """Peers that are asked at a time: one may be frozen, or busy with another pull."""
 _UNKNOWN = Root(0, "0", stage=Stage.SEARCHING)
 
@@ -37,22 +38,26 @@ class Handover:
     """Both ends of a hand-over."""
 
     def __init__(
-        self, context: Context, table: MemberList, repair: AntiEntropy, absence: ResurrectionGuard
+        self,
+        context: Context,
+        table: MemberList,
+        anti_entropy: AntiEntropy,
+        resurrection: ResurrectionGuard,
     ) -> None:
-        self._absence = absence
+        self._resurrection = resurrection
         self._context = context
         self._table = table
-        self._repair = repair
-        self._share = repair.broadcaster
+        self._anti_entropy = anti_entropy
+        self._broadcaster = anti_entropy.broadcaster
         self._leaving = False
         self._over = False
-        self._asked: dict[LinkId, Link] = {}
-        """The links on which we wait for an answer."""
+        self._pending: dict[LinkId, Link] = {}
+        """The links on which we wait for a response."""
         self._tried: set[LinkId] = set()
         self._received = False
         """Whether a peer of an earlier release has all our entries, at least in memory."""
-        self._broken = False
-        """Whether a peer that we asked went away without leaving in order."""
+        self._peer_lost = False
+        """Whether a peer that we asked went away without leaving gracefully."""
         self._had_peer = False
         """Whether a link to a peer has closed in this run."""
         self._storing: list[Link] = []
@@ -63,72 +68,78 @@ class Handover:
     def begin(self) -> None:
         """Ask the peers that need least time to store the rest. `HandedOver` follows."""
         self._leaving = True
-        self._share.flush()
-        if withheld := self._absence.withheld:
+        self._broadcaster.flush()
+        if withheld := self._resurrection.withheld:
             detail = f"{len(withheld)} withheld keys may be at no peer; keep the data directory"
             self._context.notice(NoticeKind.NOT_HANDED_OVER, self._context.config.node_id, detail)
-        ours = self._share.state.root
+        ours = self._broadcaster.state.root
         if ours.n == 0:
             self._end()
             return
         older = [link for link in self._staying() if not confirms(self._table, link)]
         self._received = any(_root_of(link).equals(ours) for link in older)
         self._context.set_timer("handover", WITHIN, self._give_up)
-        self._ask()
+        self._request()
 
     def _staying(self) -> list[Link]:
         return [link for link in self._context.links.native() if not link.leaves]
 
-    def _ask(self) -> None:
-        """Ask more peers if too few are asked, or end if no answer can tell us more."""
+    def _request(self) -> None:
+        """Ask more peers if too few are asked, or end if no useful response can come."""
         links = [link for link in self._staying() if link.id not in self._tried]
         if self._received:
             links = [link for link in links if confirms(self._table, link)]
-            self._asked = {n: it for n, it in self._asked.items() if confirms(self._table, it)}
-        for link in sorted(links, key=self._rank)[: _ASKED - len(self._asked)]:
-            self._asked[link.id] = link
+            self._pending = {n: it for n, it in self._pending.items() if confirms(self._table, it)}
+        for link in sorted(links, key=self._rank)[: _FANOUT - len(self._pending)]:
+            self._pending[link.id] = link
             self._tried.add(link.id)
-            self._share.send_exchange(
-                link, RootExchange(self._share.state.root, answer=True, leaving=True)
+            self._broadcaster.send_exchange(
+                link, RootExchange(self._broadcaster.state.root, answer=True, leaving=True)
             )
-        if self._asked:
+        if self._pending:
             return
-        # A member whose link has just broken is not suspected yet.
-        linked = self._context.links.linked
-        unlinked = any(not linked(member.record.node_id) for member in self._table.native())
-        # Members that left in order before this run may be back, beyond a broken line.
-        met = self._had_peer or self._context.links.best()
-        unheard = self._context.config.bootstrap and not met
-        silent = unlinked or unheard or self._table.silent()
-        # A store that is not complete may never have met its cluster.
-        if self._received or self._broken or silent or not self._context.sync_status.complete:
+        if self._received or self._may_be_cut_off():
             self._give_up()
         else:
-            # If all others have left in order, nobody expects a hand-over.
+            # If all others have left gracefully, nobody expects a hand-over.
             self._end()
 
+    def _may_be_cut_off(self) -> bool:
+        """Whether other nodes may still run, although no peer is left to ask."""
+        context, links = self._context, self._context.links
+        # A member whose link has just broken is not suspected yet.
+        member_unlinked = any(not links.linked(it.record.node_id) for it in self._table.native())
+        member_silent = bool(self._table.silent())
+        # Members that left gracefully before this run may be back, behind a partition.
+        no_peer_reached = bool(context.config.bootstrap) and not (self._had_peer or links.best())
+        # A store that is not complete may never have met its cluster.
+        not_caught_up = not context.sync_status.complete
+        return (
+            self._peer_lost or member_unlinked or member_silent or no_peer_reached or not_caught_up
+        )
+
     def _rank(self, link: Link) -> tuple[bool, bool, bool, int]:
-        root, silent = _root_of(link), not self._share.is_responsive(link)
+        root, silent = _root_of(link), not self._broadcaster.is_responsive(link)
         return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
 
-    def pulled(self, link: Link, answer: Pulled) -> None:
+    def pulled(self, link: Link, response: Pulled) -> None:
         """Note that a peer has all our entries."""
-        if self._asked.pop(link.id, None) is None:
+        if self._pending.pop(link.id, None) is None:
             return
-        if answer.stored:
+        if response.stored:
             self._end()
         else:
             self._received = True
-            self._ask()
+            self._request()
 
     def gone(self, link: Link) -> None:
         """Wait no longer for the peer on this link."""
         self._had_peer = self._had_peer or link.joined
-        if self._asked.pop(link.id, None) is not None:
+        if self._pending.pop(link.id, None) is not None:
             member = self._table.get(link.peer or "")
             left = link.leaves or member is None or member.status is Status.INACTIVE
-            self._broken = self._broken or not left
-            self._ask()
+            self._peer_lost = self._peer_lost or not left
+            self._request()
 
     def _give_up(self) -> None:
         if self._over:
@@ -144,7 +155,7 @@ class Handover:
 
     def _end(self) -> None:
         self._over = True
-        self._asked.clear()
+        self._pending.clear()
         self._context.emit(HandedOver())
 
     # The peer that stays
@@ -155,30 +166,30 @@ class Handover:
         self.gone(link)
         if self._leaving or known:
             return
-        if theirs.equals(self._share.state.root):
+        if theirs.equals(self._broadcaster.state.root):
             self._store(link)
         else:
-            self._repair.pull_from(link, partial(self._fetched, link))
+            self._anti_entropy.pull_from(link, partial(self._fetched, link))
 
-    def _fetched(self, link: Link, whole: bool) -> None:
+    def _fetched(self, link: Link, complete: bool) -> None:
         # A pull also fails if we have refused entries, as for the quota.
-        if whole and link.sync("data").failing_since is None:
+        if complete and link.sync("data").failing_since is None:
             self._store(link)
 
     def _store(self, link: Link) -> None:
-        """Flush the store, which writes a standing behind all entries that wait."""
+        """Flush the store, which writes a `SyncStatus` after all queued entries."""
         context = self._context
         self._storing = [*(each for each in self._storing if not each.closing), link]
-        # A new object, so that the answer to an equal standing of before cannot pass for its own.
+        # A new object, so that the event for an earlier, equal status is not mistaken for ours.
         context.sync_status = msgspec.structs.replace(context.sync_status)
         context.emit(StoreSyncStatus(context.sync_status))
 
     def stored(self, sync_status: SyncStatus) -> None:
-        """Confirm to the peers that leave, once the latest standing is durable."""
+        """Confirm to the peers that leave, once the latest `SyncStatus` is durable."""
         if sync_status is self._context.sync_status and not self._leaving:
             links, self._storing = self._storing, []
             for link in links:
-                self._share.send_exchange(link, Pulled(stored=True))
+                self._broadcaster.send_exchange(link, Pulled(stored=True))
 
 
 def _root_of(link: Link) -> Root:

@@ -30,7 +30,7 @@ _NEW_ONLY = (Absent(), All((Absent(),)))
 
 
 class LocalWrites:
-    """Judges local writes, and keeps them until their commit ends."""
+    """Validates local writes, and keeps them until their commit ends."""
 
     def __init__(
         self, context: Context, replica: Replica, clocks: Clocks, copies: CopyRequests
@@ -47,12 +47,12 @@ class LocalWrites:
         self._pending_entries = 0
         self._pending_growth = 0
 
-    def begin(self, wanted: WriteRequested) -> None:
-        """Begin a batch. `committed` or `failed` ends it, unless it is answered at once."""
-        request, plain = wanted.request, wanted.copies == 1
+    def begin(self, event: WriteRequested) -> None:
+        """Begin a batch. `committed` or `failed` ends it, unless it gets its reply at once."""
+        request, plain = event.request, event.copies == 1
         try:
-            entries, growth = self._new_entries(wanted.writes)
-            stored = entries if plain else self._copies.admit(wanted, entries)
+            entries, growth = self._new_entries(event.writes)
+            stored = entries if plain else self._copies.admit(event, entries)
         except WriteRefused as refusal:
             self._refuse(request, refusal)
             return
@@ -97,7 +97,7 @@ class LocalWrites:
         self._context.stats.writes_refused += 1
         self._context.emit(Reply(request, (), refusal.reason, str(refusal), refusal.key))
 
-    # Judging. It changes nothing, and raises `WriteRefused`.
+    # Validation. It changes nothing, and raises `WriteRefused`.
 
     def _new_entries(self, writes: tuple[KeyWrite | Entry, ...]) -> tuple[tuple[Entry, ...], int]:
         """Return the entries of a batch, and the bytes that they add."""
@@ -136,7 +136,7 @@ class LocalWrites:
         return pending if pending is not None and pending.supersedes(held) else held
 
     def _imported(self, entry: Entry) -> Entry | None:
-        """Return the entry if it is news. A waiting write does not count, since it may fail."""
+        """Return the entry if it beats ours. A waiting write does not count, since it may fail."""
         key, held = entry.key, self._replica.get(entry.key)
         if not entry.supersedes(held):
             return None

@@ -1,4 +1,4 @@
-"""Keys that belong to a node: it signs the entries below `@<node id>/`.
+"""Owned keys: a node signs the entries below `@<node id>/`.
 
 Theory of operation. The id of such a node is the hash of its node key. An entry below that id
 carries the public key and a signature, so that every node can check it, even one that does not know

@@ -1,4 +1,4 @@
-"""Bounds the memory of the state.
+"""The quota: bounds the memory of the state.
 
 Theory of operation. Clients' writes may grow the values up to the quota. Tombstones have room of
 their own beside it, and may also take what the values leave free. So an operator who deletes keys
@@ -19,13 +19,13 @@ _WITH_TOMBSTONES = 1.5
 _FOR_PEERS, _FOR_PEERS_WITH_TOMBSTONES = 1.5, 1.75
 """Both bounds for entries of peers."""
 _OLD_TOMBSTONES = 0.25
-"""Share of the quota that tombstones past their grace may take."""
+"""Fraction of the quota that tombstones past their grace may take."""
 _WARNING = 0.8
-"""Share of the quota from which health warns."""
+"""Fraction of the quota from which health warns."""
 _ABOVE_INHERITED = 1.5
 """The least default quota, as a multiple of the state that an earlier release left."""
-_SHORT_FOR = 120.0
-"""Seconds after a refusal for which we assume that we lack entries: repair asks again sooner."""
+_SHORTFALL_FOR = 120.0
+"""Seconds after a refusal for which we assume that we lack entries: the next pull is sooner."""
 
 
 class Quota:
@@ -75,11 +75,11 @@ class Quota:
         raise WriteRefused(
             "quota",
             f"the state would grow beyond GOSSIP_MAX_STATE_BYTES ({self.limit} bytes):"
-            f" {self._holders()}; {advice}, or raise the setting on all nodes",
+            f" {self._usage_text()}; {advice}, or raise the setting on all nodes",
             key,
         )
 
-    def _holders(self) -> str:
+    def _usage_text(self) -> str:
         state = self._state
         return (
             f"{state.live} keys take {self._values} bytes, and"
@@ -99,7 +99,7 @@ class Quota:
     @property
     def has_shortfall(self) -> bool:
         """Whether we lack entries of peers, because they did not fit."""
-        return self._context.now.monotonic - self._refused_at < _SHORT_FOR
+        return self._context.now.monotonic - self._refused_at < _SHORTFALL_FOR
 
     def clear_shortfall(self) -> None:
         """Note that we lack nothing any more."""
@@ -111,4 +111,4 @@ class Quota:
         if self.has_shortfall:
             yield f"quota: {used}; this node lacks entries of peers that did not fit"
         elif self.used >= _WARNING:
-            yield f"quota: {used}: {self._holders()}; at 100% writes that grow it are refused"
+            yield f"quota: {used}: {self._usage_text()}; at 100% writes that grow it are refused"

@@ -1,7 +1,8 @@
 """Keeps a node that was away from reviving keys whose deletes are forgotten.
 
-Theory of operation. A store's *contact* is the time up to which it has heard the deletes of its
-cluster, and the cluster has heard its own. The contact belongs to the data, not to the clock:
+Theory of operation. A store's *contact* is the time up to which it has received the deletes of its
+cluster, and the cluster has received its deletes. The contact belongs to the data, not to the
+clock:
 
 - It advances by a finished comparison with a complete peer: to the time of the comparison if either
   store was up to date, else to the peer's contact.
@@ -35,7 +36,7 @@ _STORE_EVERY = 60.0
 """Seconds between two stores of the contact."""
 _MARGIN = 60_000
 """Milliseconds that a delete may need to reach all nodes. A contact of this age is up to date."""
-_A_LINE = 20
+_KEYS_PER_LINE = 20
 """Withheld keys in one line of the log."""
 
 
@@ -57,9 +58,8 @@ class ResurrectionGuard:
         self._checked = 0
         """The highest floor that began a check."""
         self._back_for = 0
-        """Ticks among peers since the contact is out of date. A process that stands still has
-        none."""
-        self._goes_on = False
+        """Ticks among peers since the contact is out of date. A suspended process counts none."""
+        self._waited_enough = False
         """Whether we have waited long enough for a peer that is up to date."""
         self._next_store = 0.0
 
@@ -83,7 +83,7 @@ class ResurrectionGuard:
 
     @property
     def highest_floor(self) -> int:
-        """The highest floor that makes no peer withhold whose contact is about ours."""
+        """The highest floor at which a peer with about our contact need not withhold keys."""
         return self.synced_until - self._margin
 
     def is_overdue(self, entry: Entry) -> bool:
@@ -117,7 +117,7 @@ class ResurrectionGuard:
     def _advance(self, theirs: int, at: int) -> None:
         wall, most = self._context.now.wall, self._clocks.majority_time()
         contact = max(self._state.contact, min(theirs, max(wall, most)))
-        if self._goes_on or contact >= at - self._margin:
+        if self._waited_enough or contact >= at - self._margin:
             contact = max(contact, min(at, most))
         # A clock that was fast leaves a contact in the future. No single slow clock proves that.
         self._state.contact = min(contact, max(wall, self._clocks.of_peers()))
@@ -125,8 +125,8 @@ class ResurrectionGuard:
     def tick(self, *, in_touch: bool, expects_others: bool) -> None:
         """Count a second.
 
-        `in_touch`: a peer that has the state answers. `expects_others`: a known node is silent, and
-        may have been running while we were away.
+        `in_touch`: a peer with the state is responsive. `expects_others`: a known node is silent,
+        and may have been running while we were away.
         """
         context, time = self._context, self._clocks.majority_time()
         if self.checking or not self._state.contact:
@@ -136,7 +136,7 @@ class ResurrectionGuard:
         outdated = self._state.contact < time - self._margin
         self._back_for = self._back_for + 1 if outdated and (in_touch or alone) else 0
         wait = max(ESTABLISHED, context.config.lost_for) if expects_others else ESTABLISHED
-        self._goes_on = self._back_for >= wait
+        self._waited_enough = self._back_for >= wait
         # Legacy nodes compare nothing, and forward the deletes that they get.
         if alone or (in_touch and context.links.legacy()):
             self._advance(0, time)
@@ -166,7 +166,7 @@ class ResurrectionGuard:
         return old and not entry.deleted and self.was_away(theirs)
 
     def is_vouched_by(self, root: Root | None) -> bool:
-        """Whether the old entries of the peer with this root are not deleted ones.
+        """Whether the peer with this root can be trusted to hold no old deleted values.
 
         A peer that has not taken over the floor may have been away as well.
         """
@@ -198,12 +198,12 @@ class ResurrectionGuard:
         self.withheld[entry.key] = entry
 
     def checked(self) -> None:
-        """Note that we have caught up: tell the operator which keys no peer has."""
+        """Note that we have caught up: log the keys that no peer has."""
         if self.checking:
             self.checking = False
             keys = self.kept()
-            for first in range(0, len(keys), _A_LINE):
-                named = ", ".join(map(repr, keys[first : first + _A_LINE]))
+            for first in range(0, len(keys), _KEYS_PER_LINE):
+                named = ", ".join(map(repr, keys[first : first + _KEYS_PER_LINE]))
                 self._context.notice(NoticeKind.KEYS_WITHHELD, f"{len(keys)} keys", named)
         self.store()
 
@@ -231,6 +231,6 @@ class ResurrectionGuard:
         """The health reason about withheld keys."""
         if keys := self.kept():
             yield (
-                f"withheld: {abbreviate(keys)}: the cluster may have deleted them while this node was"
-                " away, and no peer has them; write each again to keep it, or delete it"
+                f"withheld: {abbreviate(keys)}: the cluster may have deleted them while this node"
+                " was away, and no peer has them; write each again to keep it, or delete it"
             )

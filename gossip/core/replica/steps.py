@@ -1,4 +1,4 @@
-"""Cuts many entries into steps that are bounded in number and in bytes.
+"""Splits many entries into chunks (*steps*) that are bounded in number and in bytes.
 
 A number alone is no bound: a thousand entries have ten kilobytes or a hundred megabytes.
 """

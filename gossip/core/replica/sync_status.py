@@ -1,4 +1,4 @@
-"""What a store remembers about itself, beside its entries."""
+"""The sync status: what a store records about how complete and how current its entries are."""
 
 import msgspec
 
@@ -17,7 +17,7 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     floor: int = 0
     """See `Root`."""
     contact: int | None = None
-    """Milliseconds of wall time up to which it heard the deletes of its cluster; None: unknown."""
+    """Milliseconds of wall time up to which it has the deletes of its cluster; None: unknown."""
     withheld: tuple[str, ...] = ()
     """Keys that the cluster may have deleted while this node was away."""
     inherited: int | None = None
@@ -25,4 +25,4 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 NEW = SyncStatus(complete=False, together=0, inherited=0)
-"""The standing of a store on which no node has run yet."""
+"""The status of a store on which no node has run yet."""

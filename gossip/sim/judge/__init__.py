@@ -1,4 +1,4 @@
-"""The judge: finds broken promises in a `ClientHistory`, without reading a version.
+"""The consistency checker: finds broken promises in a `ClientHistory`, without reading a version.
 
 Theory of operation. A write *follows* all that its node had shown or acknowledged of the key, and
 all that those follow. With right clocks it also follows every write that was acknowledged a while
@@ -11,14 +11,15 @@ if it knew all that any running node knows.
                                      copies      dropped, copies
                                      agreement   apart, healthy, unmarked, unready, withheld
 
-Each excuse is a limit that `docs/state.md` names, and needs an injected fault that explains it.
+Each tolerated anomaly is a limit that `docs/state.md` names, and needs an injected fault that
+explains it.
 """
 
 from gossip.sim.history import ClientHistory
-from gossip.sim.judge.agreement import Agreement
-from gossip.sim.judge.case import CheckerState, Finding
-from gossip.sim.judge.copies import Copies
-from gossip.sim.judge.reads import Reads
+from gossip.sim.judge.agreement import AgreementChecker
+from gossip.sim.judge.checker_state import CheckerState, Finding
+from gossip.sim.judge.copies import CopyChecker
+from gossip.sim.judge.reads import ReadChecker
 from gossip.sim.judge.watchers import WatchChecker
 
 __all__ = ["Finding", "judge"]
@@ -39,13 +40,14 @@ def judge(
     the settings `tombstone_grace`, `found_after` and `max_state_bytes`. `slack`: seconds by which
     times may be inexact; nodes take clocks within a second for equal.
     """
-    case = CheckerState(history, grace=grace, quota=quota, slack=slack)
-    reads, copies, agreement = Reads(case, found_after), Copies(case), Agreement(case)
-    parts = (case, reads, WatchChecker(case), copies, agreement)
+    state = CheckerState(history, grace=grace, quota=quota, slack=slack)
+    reads, copies = ReadChecker(state, found_after), CopyChecker(state)
+    agreement = AgreementChecker(state)
+    parts = (state, reads, WatchChecker(state), copies, agreement)
     for record in history.records:
         for part in parts:
             part.take(record)
     reads.finish()
     copies.finish()
     agreement.finish()
-    return list(case.findings.values())
+    return list(state.findings.values())

@@ -1,7 +1,7 @@
-"""Judges whether nodes agree, and whether they admit it if they do not.
+"""Checks whether nodes agree, and whether they admit it if they do not.
 
 healthy    a node says so for long, while it differs from all peers that it can reach
-unmarked   a node denies without a mark what most of its cluster has shown for a minute
+unmarked   a node reports a key missing, not marked stale, that most nodes have shown for a minute
 apart      nodes differ at the end
 unready    a node is not ready at the end, or newcomers make the only complete one unready
 withheld   a node withholds keys although it was not away beyond the grace
@@ -9,7 +9,7 @@ withheld   a node withholds keys although it was not away beyond the grace
 
 from gossip.core.effects import NoticeKind
 from gossip.sim.history import FaultKind, HealthChecked, Logged, Observation, ProcessStarted
-from gossip.sim.judge.case import INCOMPLETE, CheckerState, is_complete
+from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
 
 _LONG = 150.0
 """Seconds for which a node may call itself healthy while it differs from its peers: two minutes,
@@ -20,23 +20,23 @@ _EVERY = 10.0
 """Seconds between two comparisons of one node with its peers."""
 
 
-class Agreement:
-    """Compares the latest answers of the nodes."""
+class AgreementChecker:
+    """Compares the latest responses of the nodes."""
 
-    def __init__(self, case: CheckerState) -> None:
-        self._case = case
+    def __init__(self, state: CheckerState) -> None:
+        self._state = state
         self._compared: dict[str, float] = {}
         self._odd: dict[str, dict[tuple[str, bytes | None], float]] = {}
-        """By node, key and value: since when the healthy node has been alone with it."""
+        """By node, key and value: since when the healthy node has been the only one to show it."""
         self._lacking: dict[str, dict[str, float]] = {}
-        """By node and key: since when it has denied without a mark what most nodes show."""
+        """By node and key: since when it has denied, not marked stale, what most nodes show."""
         self._met: set[str] = set()
         """Nodes that have listed a member since their start."""
         self._complete: set[str] = set()
         """By their latest health."""
 
     def take(self, record: Observation) -> None:
-        """Judge this record."""
+        """Check this record."""
         node = record.node
         match record:
             case ProcessStarted():
@@ -48,34 +48,34 @@ class Agreement:
                 self._check_readiness(record)
                 self._check(record)
             case Logged(kind=NoticeKind.KEYS_WITHHELD) if not self._was_away(node):
-                self._case.find("withheld", node, "", f"it was not away: {record.text:.80}")
+                self._state.find("withheld", node, "", f"it was not away: {record.text:.80}")
 
     def finish(self) -> None:
         """Require that all running nodes are ready and give the same answers."""
-        case = self._case
-        for node in case.running:
+        state = self._state
+        for node in state.running:
             # A node calls itself behind for two minutes after its quota has refused an entry.
-            health = case.health.get(node)
-            if health and not (health.ready if case.says(node, "quota") else is_complete(health)):
-                case.find("unready", node, "", f"its health says {health.reasons}")
-        for key in case.writes:
-            nodes = [node for node in case.running if not case.keeps_to_itself(node, key)]
+            health = state.health.get(node)
+            if health and not (health.ready if state.says(node, "quota") else is_complete(health)):
+                state.find("unready", node, "", f"its health says {health.reasons}")
+        for key in state.writes:
+            nodes = [node for node in state.running if not state.keeps_to_itself(node, key)]
             # A damaged row answers 503 for good if no other node has the key.
-            answers = {node: case.values[node].get(key) for node in nodes}
-            if len(set(answers.values())) > 1:
-                text = ", ".join(f"{node} {value!r:.30}" for node, value in answers.items())
-                case.find("apart", nodes[0], key, text)
+            results = {node: state.values[node].get(key) for node in nodes}
+            if len(set(results.values())) > 1:
+                text = ", ".join(f"{node} {value!r:.30}" for node, value in results.items())
+                state.find("apart", nodes[0], key, text)
 
     def _check_readiness(self, health: HealthChecked) -> None:
-        case, node = self._case, health.node
+        state, node = self._state, health.node
         if is_complete(health):
             self._complete.add(node)
         elif node in self._complete:
             self._complete.remove(node)
-            peers = [case.health.get(peer) for peer in case.running if peer != node]
+            peers = [state.health.get(peer) for peer in state.running if peer != node]
             only = peers and all(each and each.stale in INCOMPLETE for each in peers)
-            if only and not (case.says(node, "quota") or self._was_away(node)):
-                case.find("unready", node, "", f"no peer has the state: {health.reasons}")
+            if only and not (state.says(node, "quota") or self._was_away(node)):
+                state.find("unready", node, "", f"no peer has the state: {health.reasons}")
 
     def _check(self, health: HealthChecked) -> None:
         node = health.node
@@ -93,59 +93,61 @@ class Agreement:
 
     def _miss(self, node: str) -> None:
         """Note the keys that the node denies, and that most nodes show with one lasting value."""
-        case, faults, now = self._case, self._case.faults, self._case.now
+        state, faults, now = self._state, self._state.faults, self._state.now
         before, self._lacking[node] = self._lacking.get(node, {}), {}
         span = now - _EVERY, now
         if faults.during("", *span, FaultKind.LOSS, FaultKind.SLOW) or not faults.runs(node, *span):
             return
         peers = [
-            case.values[peer]
-            for peer in case.running
+            state.values[peer]
+            for peer in state.running
             if peer in self._complete
             and faults.runs(peer, *span)
-            and not case.says(peer, "withheld")
+            and not state.says(peer, "withheld")
             and not faults.during(peer, *span, FaultKind.WRONG_KEY)
         ]
-        for key in [key for key, value in case.values[node].items() if value is None]:
+        for key in [key for key, value in state.values[node].items() if value is None]:
             shown = [value for values in peers if (value := values.get(key)) is not None]
             if 2 * len(shown) <= len(faults.nodes) or len(set(shown)) > 1:
                 continue
-            write = case.writes[key].by_value.get(shown[0])
-            if write and write.asked.ttl is None:
+            write = state.writes[key].by_value.get(shown[0])
+            if write and write.invoked.ttl is None:
                 since = self._lacking[node][key] = before.get(key, now)
                 if now - since >= _UNMARKED:
-                    case.find("unmarked", node, key, f"it denies {write}, since {since:.3f} s")
+                    state.find("unmarked", node, key, f"it denies {write}, since {since:.3f} s")
 
     def _was_away(self, node: str) -> bool:
         """Return whether the node was away beyond the grace, or may have copied one that was."""
-        case, faults = self._case, self._case.faults
-        copied = faults.nodes if faults.during(node, 0.0, case.now, FaultKind.WIPED) else (node,)
-        return any(faults.away(each, case.now, case.grace) for each in copied)
+        state, faults = self._state, self._state.faults
+        copied = faults.nodes if faults.during(node, 0.0, state.now, FaultKind.WIPED) else (node,)
+        return any(faults.away(each, state.now, state.grace) for each in copied)
 
     def _compare(self, node: str) -> None:
-        case, now = self._case, self._case.now
+        state, now = self._state, self._state.now
         peers = [
             peer
-            for peer in case.running
-            if peer != node and case.faults.reach(node, peer, now - _EVERY, now)
+            for peer in state.running
+            if peer != node and state.faults.reach(node, peer, now - _EVERY, now)
         ]
         before = self._odd.get(node, {})
         self._odd[node] = odd = {
             (key, value): before.get((key, value), now)
-            for key, value in case.values[node].items()
+            for key, value in state.values[node].items()
             if peers and all(self._differ(node, peer, key) for peer in peers)
         }
         for (key, value), since in odd.items():
             if now - since >= _LONG:
-                case.find("healthy", node, key, f"only it shows {value!r:.30}, since {since:.3f} s")
+                state.find(
+                    "healthy", node, key, f"only it shows {value!r:.30}, since {since:.3f} s"
+                )
 
     def _differ(self, node: str, peer: str, key: str) -> bool:
-        case = self._case
-        mine = case.values[node][key]
-        theirs = case.values[peer].get(key, mine)
-        if mine == theirs or case.keeps_to_itself(peer, key):
+        state = self._state
+        mine = state.values[node][key]
+        theirs = state.values[peer].get(key, mine)
+        if mine == theirs or state.keeps_to_itself(peer, key):
             return False
         # Each node hides an expired entry by its own clock.
-        clocks = {case.faults.ahead(each, case.now, case.now) for each in (node, peer)}
-        expires = any(write.asked.ttl is not None for write in case.writes[key].all)
+        clocks = {state.faults.ahead(each, state.now, state.now) for each in (node, peer)}
+        expires = any(write.invoked.ttl is not None for write in state.writes[key].all)
         return not (expires and len(clocks) > 1 and None in (mine, theirs))

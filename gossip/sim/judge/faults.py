@@ -1,4 +1,4 @@
-"""Answers questions about the injected faults: who could reach whom, and whose clock was wrong."""
+"""Queries over the injected faults: who could reach whom, and whose clock was wrong."""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -114,9 +114,9 @@ class Faults:
         return min(amounts), max(amounts)
 
     def most_ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
-        """Return the same bounds for the time that most of the clocks which it heard had reached.
+        """Return the same bounds for the time that most of the clocks which it saw had reached.
 
-        Right clocks count only if the node must have heard them, wrong ones if it may have.
+        Right clocks count only if the node must have seen them, wrong ones if it may have.
         """
         peers = [peer for peer in self.nodes if peer != node]
         clocks = [(self.ahead(node, since, until), True)] + [
@@ -125,8 +125,8 @@ class Faults:
         ]
         slow = sum(least < 0 for (least, _), _ in clocks)
         fast = sum(most > 0 for (_, most), _ in clocks)
-        not_slow = sum(heard and least >= 0 for (least, _), heard in clocks)
-        not_fast = sum(heard and most <= 0 for (_, most), heard in clocks)
+        not_slow = sum(reached and least >= 0 for (least, _), reached in clocks)
+        not_fast = sum(reached and most <= 0 for (_, most), reached in clocks)
         return (
             0.0 if not_slow > slow else -inf,
             0.0 if not_fast >= fast else max(most for (_, most), _ in clocks),

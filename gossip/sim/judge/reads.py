@@ -1,4 +1,4 @@
-"""Judges each answer of a node by what the node must know.
+"""Checks each response of a node against what the node must know.
 
 invented   a value that no client wrote
 refused    a value whose write was refused
@@ -7,8 +7,8 @@ back       the same value after a delete, or after the node had replaced it
 early      a key is absent while its ttl runs
 late       a key is present after its ttl
 lease      "only if absent" succeeded although the key had a value
-denied     a new node calls a key absent that its cluster had, without a mark
-unsure     a ready node without a mark answers 503 for a key whose row is sound
+denied     a new node calls a key absent that its cluster had, and is not marked stale
+unsure     a ready node that is not marked stale returns 503 for a key whose row is sound
 quota      a node holds far more than its quota, or refuses to delete
 """
 
@@ -27,7 +27,7 @@ from gossip.sim.history import (
     WriteCompleted,
     WriteInvoked,
 )
-from gossip.sim.judge.case import CheckerState, is_complete
+from gossip.sim.judge.checker_state import CheckerState, is_complete
 from gossip.sim.judge.faults import DOWN, STOPS_WITHIN
 from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
@@ -41,27 +41,27 @@ _OF_PEERS = 1.5
 """Multiple of the quota up to which a node takes entries of peers."""
 
 
-class Reads:
-    """Judges reads and conditional writes, and lets nodes learn from them."""
+class ReadChecker:
+    """Checks reads and conditional writes, and records what each node must know from then on."""
 
-    def __init__(self, case: CheckerState, found_after: float) -> None:
-        self._case = case
+    def __init__(self, state: CheckerState, found_after: float) -> None:
+        self._state = state
         self._found_after = found_after
-        self._faults = case.faults
+        self._faults = state.faults
         self._settled: dict[str, dict[str, bytes | None]] = {}
-        """By node and key: an answer that stays right until the node learns or forgets."""
+        """By node and key: a result that stays right until the node learns or forgets."""
         self._since: dict[tuple[str, TrackedWrite], float] = {}
         """When a node first showed a write."""
-        self._new = set(case.faults.nodes)
+        self._new = set(state.faults.nodes)
         """Nodes that have not been complete on their present disk."""
         self._began: dict[str, ProcessStarted] = {}
         """The first start of each node on its present disk."""
         self._claims: dict[WriteInvoked, Knowledge] = {}
-        """What the node knows for each conditional write that waits for its answer."""
+        """What the node knows for each conditional write that waits for its reply."""
         self._batches: dict[int | None, list[TrackedWrite]] = defaultdict(list)
 
     def take(self, record: Observation) -> None:
-        """Judge this record."""
+        """Check this record."""
         node = record.node
         match record:
             case Read():
@@ -70,17 +70,17 @@ class Reads:
                 if (write := self._written(node, key, value)) is not None:
                     self._learn(node, write)
             case HealthChecked() if node in self._new and is_complete(record):
-                for key in list(self._case.writes):
-                    memory = self._case.memories[node][key]
+                for key in list(self._state.writes):
+                    memory = self._state.memories[node][key]
                     owed = self._owed(node, key)
                     memory.inherited = bool(owed.known) and not memory.now.known
                     memory.gain(record.at, owed, durable=True)
                 self._new.discard(node)
                 self._settled[node] = {}
             case WriteInvoked():
-                self._asked(record)
+                self._on_invoked(record)
             case WriteCompleted():
-                self._answered(record)
+                self._on_completed(record)
             case ProcessStarted():
                 self._settled[node] = {}
                 self._began.setdefault(node, record)
@@ -89,38 +89,38 @@ class Reads:
                 self._began.pop(node, None)
 
     def finish(self) -> None:
-        """Judge the last answers as if each node knew all that any running node knows."""
-        case = self._case
-        for key, writes in case.writes.items():
-            nodes = [node for node in case.running if not case.keeps_to_itself(node, key)]
+        """Check the last responses as if each node knew all that any running node knows."""
+        state = self._state
+        for key, writes in state.writes.items():
+            nodes = [node for node in state.running if not state.keeps_to_itself(node, key)]
             knowledge = reduce(
-                Knowledge.plus, (case.memories[node][key].now for node in nodes), Knowledge()
+                Knowledge.plus, (state.memories[node][key].now for node in nodes), Knowledge()
             )
             for node in nodes:
-                if (value := case.values[node].get(key, b"")) is None:
+                if (value := state.values[node].get(key, b"")) is None:
                     self._absent(node, key, knowledge, self._ahead(node))
                 elif (write := writes.by_value.get(value)) is not None:
                     self._present(node, write, knowledge._replace(replaced=0))
 
     def _ahead(self, node: str) -> float:
-        return self._faults.ahead(node, self._case.now - self._case.slack, self._case.now)[1]
+        return self._faults.ahead(node, self._state.now - self._state.slack, self._state.now)[1]
 
     def _learn(self, node: str, write: TrackedWrite, *, durable: bool = False) -> None:
         """Let the node know this write, and all of its batch if it has committed that itself."""
-        case, asked = self._case, write.asked
-        for each in self._batches.get(asked.batch, [write]) if node == asked.node else [write]:
-            key = each.asked.key
-            if each is write or not self._faults.lost_disk(node, key, asked.at, case.now):
-                memory = case.memories[node][key]
-                memory.gain(case.now, each.knowledge, durable=durable)
+        state, invoked = self._state, write.invoked
+        for each in self._batches.get(invoked.batch, [write]) if node == invoked.node else [write]:
+            key = each.invoked.key
+            if each is write or not self._faults.lost_disk(node, key, invoked.at, state.now):
+                memory = state.memories[node][key]
+                memory.gain(state.now, each.knowledge, durable=durable)
                 memory.damaged = memory.inherited = False
-                each.made_by = min(each.made_by, case.now)
+                each.made_by = min(each.made_by, state.now)
                 self._settled[node].pop(key, None)
 
     # Reads
 
     def _read(self, read: Read) -> None:
-        case, node, settled = self._case, read.node, self._settled[read.node]
+        state, node, settled = self._state, read.node, self._settled[read.node]
         ahead = self._ahead(node)
         for key, value in read.values.items():
             if settled.get(key, b"") == value:
@@ -132,135 +132,139 @@ class Reads:
                     settled[key] = None
             elif (write := self._written(node, key, value)) is not None:
                 self._read_present(node, write)
-                if write.asked.ttl is None:
+                if write.invoked.ttl is None:
                     settled[key] = value
-        health = case.health.get(node)
+        health = state.health.get(node)
         if health and is_complete(health) and health.at == read.at:
             for key in read.unsure:
                 if not any(each.key == key for each in self._damages(node)):
-                    case.find("unsure", node, key, "the node is ready, but answers 503")
-        if (size := sum(map(len, filter(None, read.values.values())))) > _OF_PEERS * case.quota:
-            case.find("quota", node, "", f"it holds {size} bytes with a quota of {case.quota}")
+                    state.find("unsure", node, key, "the node is ready, but answers 503")
+        if (size := sum(map(len, filter(None, read.values.values())))) > _OF_PEERS * state.quota:
+            state.find("quota", node, "", f"it holds {size} bytes with a quota of {state.quota}")
 
     def _damages(self, node: str) -> list[InjectedFault]:
-        return self._faults.during(node, -inf, self._case.now, FaultKind.DAMAGED)
+        return self._faults.during(node, -inf, self._state.now, FaultKind.DAMAGED)
 
     def _written(self, node: str, key: str, value: bytes) -> TrackedWrite | None:
-        write = self._case.writes[key].by_value.get(value)
+        write = self._state.writes[key].by_value.get(value)
         if write is None:
-            self._case.find("invented", node, key, f"nobody wrote {value!r:.40}")
+            self._state.find("invented", node, key, f"nobody wrote {value!r:.40}")
         elif write.refused:
-            self._case.find("refused", node, key, f"it shows {write}, which was refused")
+            self._state.find("refused", node, key, f"it shows {write}, which was refused")
         return None if write is None or write.refused else write
 
     def _read_present(self, node: str, write: TrackedWrite) -> None:
-        case = self._case
-        memory = case.memories[node][write.asked.key]
+        state = self._state
+        memory = state.memories[node][write.invoked.key]
         self._present(node, write, memory.now)
         if memory.shown is not write:
             if memory.shown is not None:
-                memory.gain(case.now, Knowledge(replaced=memory.shown.bit))
-            self._since[node, write] = case.now
+                memory.gain(state.now, Knowledge(replaced=memory.shown.bit))
+            self._since[node, write] = state.now
             self._learn(node, write)
             memory.shown = write
-        if write.asked.ttl is not None and self._overdue(node, write, write.asked.ttl):
-            case.find("late", node, write.asked.key, f"it still shows {write}")
+        if write.invoked.ttl is not None and self._overdue(node, write, write.invoked.ttl):
+            state.find("late", node, write.invoked.key, f"it still shows {write}")
 
     def _read_absent(self, read: Read, key: str, ahead: float) -> None:
-        case, node = self._case, read.node
-        memory = case.memories[node][key]
+        state, node = self._state, read.node
+        memory = state.memories[node][key]
         causes = self._absent(node, key, memory.now, ahead)
         if node in self._new and read.stale is None:
             self._absent(node, key, self._owed(node, key), ahead, "denied")
         if memory.shown is not None and causes and memory.shown not in causes:
-            memory.gain(case.now, Knowledge(replaced=memory.shown.bit))
-        if memory.now.known and len(causes) == 1 and causes[0].asked.value is None:
+            memory.gain(state.now, Knowledge(replaced=memory.shown.bit))
+        if memory.now.known and len(causes) == 1 and causes[0].invoked.value is None:
             self._learn(node, causes[0])
         memory.shown, memory.damaged = None, False
 
     def _present(self, node: str, write: TrackedWrite, knowledge: Knowledge) -> None:
-        case, key = self._case, write.asked.key
+        state, key = self._state, write.invoked.key
         if write.bit & knowledge.followed:
-            known = case.writes[key].among(knowledge.known)
+            known = state.writes[key].among(knowledge.known)
             later = [each for each in known if each.follows & write.bit]
-            kind = "back" if later and later[-1].asked.value is None else "lost"
+            kind = "back" if later and later[-1].invoked.value is None else "lost"
             what = later[-1] if later else "a write that its cluster had"
-            case.find(kind, node, key, f"it shows {write}, which was followed by {what}")
+            state.find(kind, node, key, f"it shows {write}, which was followed by {what}")
         elif write.bit & knowledge.replaced:
-            case.find("back", node, key, f"it shows {write} again")
+            state.find("back", node, key, f"it shows {write} again")
 
     def _absent(
         self, node: str, key: str, knowledge: Knowledge, ahead: float, kind: str = ""
     ) -> list[TrackedWrite]:
         """Return the writes that explain why the key is absent; record a finding if one is due."""
-        case, writes = self._case, self._case.writes[key]
-        causes = writes.gone(knowledge.followed, case.now + case.slack, ahead)
+        state, writes = self._state, self._state.writes[key]
+        causes = writes.gone(knowledge.followed, state.now + state.slack, ahead)
         if causes:
             return causes
         if knowledge.known:
             due = list(writes.among(knowledge.known & ~knowledge.followed))
-            if case.memories[node][key].inherited:
+            if state.memories[node][key].inherited:
                 kind = "denied"
-            kind = kind or ("early" if due and due[-1].asked.ttl is not None else "lost")
-            case.find(kind, node, key, f"absent in place of {', '.join(map(str, due))}")
-        elif case.memories[node][key].damaged:
-            case.find("denied", node, key, "absent in place of a damaged row")
+            kind = kind or ("early" if due and due[-1].invoked.ttl is not None else "lost")
+            state.find(kind, node, key, f"absent in place of {', '.join(map(str, due))}")
+        elif state.memories[node][key].damaged:
+            state.find("denied", node, key, "absent in place of a damaged row")
         return []
 
     def _overdue(self, node: str, write: TrackedWrite, ttl: float) -> bool:
-        """Return whether the node's clock, the origin's stopwatch or its own has ended the ttl."""
-        faults, now, origin = self._faults, self._case.now - self._case.slack, write.asked.node
+        """Return whether the node's clock, the origin's timer or its own has ended the ttl."""
+        faults, now, origin = self._faults, self._state.now - self._state.slack, write.invoked.node
         end = write.made_by + ttl
-        if now + min(0.0, faults.ahead(node, now, self._case.now)[0]) >= end + write.fast:
+        if now + min(0.0, faults.ahead(node, now, self._state.now)[0]) >= end + write.fast:
             return True
         if now < end + _TICKS:
             return False
-        if write.acknowledged < inf and faults.runs(origin, write.asked.at, end + _TICKS):
-            heard = now >= end + _REPAIR or not faults.cuts(origin, node, write.asked.at, now)
-            if origin == node or (heard and faults.linked(origin, node, end, now)):
-                return faults.runs(node, end, self._case.now)
-        # A restart resets the stopwatch.
-        end = max(self._since[node, write], self._case.running[node].at) + ttl + _OTHERS_WAIT
-        return now >= end + _TICKS and faults.runs(node, now - _TICKS, self._case.now)
+        if write.acknowledged < inf and faults.runs(origin, write.invoked.at, end + _TICKS):
+            reached = now >= end + _REPAIR or not faults.cuts(origin, node, write.invoked.at, now)
+            if origin == node or (reached and faults.linked(origin, node, end, now)):
+                return faults.runs(node, end, self._state.now)
+        # A restart resets the timer.
+        end = max(self._since[node, write], self._state.running[node].at) + ttl + _OTHERS_WAIT
+        return now >= end + _TICKS and faults.runs(node, now - _TICKS, self._state.now)
 
     # Writes
 
-    def _asked(self, asked: WriteInvoked) -> None:
-        if asked.if_absent:
-            self._claims[asked] = self._case.memories[asked.node][asked.key].now
-        if asked.batch is not None:
-            self._batches[asked.batch].append(self._case.write_of[asked])
+    def _on_invoked(self, invoked: WriteInvoked) -> None:
+        if invoked.if_absent:
+            self._claims[invoked] = self._state.memories[invoked.node][invoked.key].now
+        if invoked.batch is not None:
+            self._batches[invoked.batch].append(self._state.write_of[invoked])
 
-    def _answered(self, answer: WriteCompleted) -> None:
-        case, node, asked = self._case, answer.node, answer.write
-        write, knowledge = case.write_of[asked], self._claims.pop(asked, None)
-        if answer.refused is not None:
-            held = case.values[node].get(asked.key) is not None
-            batch = self._batches.get(asked.batch, [write])
-            if answer.refused == "quota" and held and all(it.asked.value is None for it in batch):
-                case.find("quota", node, asked.key, "it refuses to delete a key that it holds")
+    def _on_completed(self, completed: WriteCompleted) -> None:
+        state, node, invoked = self._state, completed.node, completed.write
+        write, knowledge = state.write_of[invoked], self._claims.pop(invoked, None)
+        if completed.refused is not None:
+            held = state.values[node].get(invoked.key) is not None
+            batch = self._batches.get(invoked.batch, [write])
+            if (
+                completed.refused == "quota"
+                and held
+                and all(it.invoked.value is None for it in batch)
+            ):
+                state.find("quota", node, invoked.key, "it refuses to delete a key that it holds")
             return
         if knowledge is not None:
-            span = node, asked.at, answer.at
+            span = node, invoked.at, completed.at
             ahead = min(self._faults.ahead(*span)[1], self._faults.most_ahead(*span)[1])
             others = Knowledge(followed=write.bit)
-            self._absent(node, asked.key, knowledge.plus(others), ahead, "lease")
-            if node in self._new and asked.stale is None:
-                owed = self._owed(node, asked.key)
-                self._absent(node, asked.key, owed.plus(others), ahead, "denied")
+            self._absent(node, invoked.key, knowledge.plus(others), ahead, "lease")
+            if node in self._new and invoked.stale is None:
+                owed = self._owed(node, invoked.key)
+                self._absent(node, invoked.key, owed.plus(others), ahead, "denied")
             for rival, known in self._claims.items():
-                if (rival.node, rival.key) == (node, asked.key):
+                if (rival.node, rival.key) == (node, invoked.key):
                     self._claims[rival] = known.plus(write.knowledge)
         self._learn(node, write, durable=True)
-        for member in answer.members if answer.confirmed else ():
-            if not self._faults.lost_disk(member, asked.key, asked.at, answer.at):
+        for member in completed.members if completed.confirmed else ():
+            if not self._faults.lost_disk(member, invoked.key, invoked.at, completed.at):
                 self._learn(member, write, durable=True)
 
     # New nodes
 
     def _owed(self, node: str, key: str) -> Knowledge:
         """Return what a new node must have fetched: all that each of its possible sources knew."""
-        case, began = self._case, self._began[node].at
+        state, began = self._state, self._began[node].at
         if self._may_found(node):
             return Knowledge()
         peers = [peer for peer in self._faults.nodes if peer not in self._new]
@@ -268,21 +272,25 @@ class Reads:
             peer
             for peer in peers
             if not any(
-                fault.at < began - STOPS_WITHIN and fault.until > case.now
-                for fault in self._faults.during(peer, began, case.now, *DOWN)
+                fault.at < began - STOPS_WITHIN and fault.until > state.now
+                for fault in self._faults.during(peer, began, state.now, *DOWN)
             )
         ] or peers
-        if any(case.withholds(peer, key) or case.says(peer, "quota") for peer in (*sources, node)):
+        if any(
+            state.withholds(peer, key) or state.says(peer, "quota") for peer in (*sources, node)
+        ):
             return Knowledge()
-        known = (case.memories[peer][key].as_of(began) for peer in sources)
+        known = (state.memories[peer][key].as_of(began) for peer in sources)
         return reduce(Knowledge.shared, known)._replace(replaced=0)
 
     def _may_found(self, node: str) -> bool:
         """Return whether no bootstrap peer has the state, or all that do were silent for long."""
-        case, faults, started = self._case, self._faults, self._began[node]
+        state, faults, started = self._state, self._faults, self._began[node]
         seeds = [seed for seed in started.seeds if seed not in self._new]
-        if case.now + case.slack < started.at + self._found_after:
+        if state.now + state.slack < started.at + self._found_after:
             return not seeds
-        span = started.at, case.now
-        heard = (faults.runs(seed, *span) and not faults.cuts(node, seed, *span) for seed in seeds)
-        return not any(heard) or bool(faults.during("", *span, FaultKind.LOSS))
+        span = started.at, state.now
+        reached = (
+            faults.runs(seed, *span) and not faults.cuts(node, seed, *span) for seed in seeds
+        )
+        return not any(reached) or bool(faults.during("", *span, FaultKind.LOSS))

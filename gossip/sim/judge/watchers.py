@@ -1,36 +1,36 @@
-"""Judges whether watchers hear what readers see, promptly and once.
+"""Checks whether watchers are notified of what readers see, promptly and once.
 
 unheard    reads have shown something else than the watcher knows, for seconds
 twice      the watcher heard the same change again
 """
 
 from gossip.sim.history import Observation, ProcessStarted, Read, Watching, WatchNotified
-from gossip.sim.judge.case import CheckerState
+from gossip.sim.judge.checker_state import CheckerState
 
 _PROMPTLY = 1.5
 """Seconds by which a watcher may lag behind readers: nodes look for expiries once a second."""
 
 
 class WatchChecker:
-    """The watcher of each node."""
+    """Checks the watcher of each node."""
 
-    def __init__(self, case: CheckerState) -> None:
-        self._case = case
+    def __init__(self, state: CheckerState) -> None:
+        self._state = state
         self._views: dict[str, dict[str, bytes | None]] = {}
         """By node and key: what the watcher takes for the present value."""
         self._lagging: dict[tuple[str, str], tuple[float, bytes | None]] = {}
-        """Since when reads have given which other answer."""
+        """Since when reads have given which other value."""
         self._deletes: dict[tuple[str, str], tuple[int, int]] = {}
         """The number of deletes heard in a row, and the writes that were followed before them."""
 
     def take(self, record: Observation) -> None:
-        """Judge this record."""
+        """Check this record."""
         node = record.node
         match record:
             case Read() if node in self._views:
                 self._compare(record)
             case WatchNotified():
-                self._hear(record)
+                self._on_notified(record)
             case Watching():
                 self._views[node] = dict(record.values)
             case ProcessStarted():
@@ -39,38 +39,42 @@ class WatchChecker:
                 self._deletes = {k: v for k, v in self._deletes.items() if k[0] != node}
 
     def _compare(self, read: Read) -> None:
-        case, node, view = self._case, read.node, self._views[read.node]
+        state, node, view = self._state, read.node, self._views[read.node]
         for key, value in read.values.items():
             if view.get(key) == value:
                 if self._lagging:
                     self._lagging.pop((node, key), None)
                 continue
             since, seen = self._lagging.get((node, key), (read.at, value))
-            if seen != value or not case.faults.runs(node, since, read.at):
+            if seen != value or not state.faults.runs(node, since, read.at):
                 since = read.at
             self._lagging[node, key] = since, value
-            if read.at - since > _PROMPTLY and not case.named(node, key):
+            if read.at - since > _PROMPTLY and not state.named(node, key):
                 text = (
                     f"readers see {value!r:.30} since {since:.3f} s, watchers {view.get(key)!r:.30}"
                 )
-                case.find("unheard", node, key, text)
+                state.find("unheard", node, key, text)
 
-    def _hear(self, heard: WatchNotified) -> None:
-        case, node, key = self._case, heard.node, heard.key
+    def _on_notified(self, notified: WatchNotified) -> None:
+        state, node, key = self._state, notified.node, notified.key
         view = self._views[node]
         self._lagging.pop((node, key), None)
-        if heard.value is not None:
-            if view.get(key) == heard.value:
-                case.find("twice", node, key, f"the watcher heard {heard.value!r:.30} again")
-            self._deletes[node, key] = 0, case.memories[node][key].now.followed
+        if notified.value is not None:
+            if view.get(key) == notified.value:
+                state.find("twice", node, key, f"the watcher heard {notified.value!r:.30} again")
+            self._deletes[node, key] = 0, state.memories[node][key].now.followed
         else:
             # Deletes look alike, so count them against the writes that can have caused one.
             count, followed = self._deletes.get((node, key), (0, 0))
             self._deletes[node, key] = count + 1, followed
-            ahead = case.faults.ahead(node, case.running[node].at, heard.at)[1] if count else 0.0
-            causes = case.writes[key].gone(followed, heard.at + case.slack, ahead) if count else []
+            ahead = (
+                state.faults.ahead(node, state.running[node].at, notified.at)[1] if count else 0.0
+            )
+            causes = (
+                state.writes[key].gone(followed, notified.at + state.slack, ahead) if count else []
+            )
             # A node that has dropped a tombstone takes it for news if it comes again.
-            dropped = any(heard.at - each.asked.at >= case.grace for each in causes)
+            dropped = any(notified.at - each.invoked.at >= state.grace for each in causes)
             if count and count >= len(causes) and not dropped:
-                case.find("twice", node, key, "the watcher heard the same delete again")
-        view[key] = heard.value
+                state.find("twice", node, key, "the watcher heard the same delete again")
+        view[key] = notified.value

@@ -33,17 +33,17 @@ class TrackedWrite:
     """One write with its outcome."""
 
     def __init__(
-        self, asked: WriteInvoked, answer: WriteCompleted | None, bit: int, faults: Faults
+        self, invoked: WriteInvoked, completed: WriteCompleted | None, bit: int, faults: Faults
     ) -> None:
-        self.asked = asked
+        self.invoked = invoked
         self.bit = bit
         self.follows = 0
-        self.refused = answer is not None and answer.refused is not None
-        self.acknowledged = inf if answer is None or self.refused else answer.at
+        self.refused = completed is not None and completed.refused is not None
+        self.acknowledged = inf if completed is None or self.refused else completed.at
         """The time of the acknowledgement."""
         self.made_by = self.acknowledged
-        """The node made the entry between `asked.at` and this time."""
-        span = asked.node, asked.at, asked.at if answer is None else answer.at
+        """The node made the entry between `invoked.at` and this time."""
+        span = invoked.node, invoked.at, invoked.at if completed is None else completed.at
         own, most = faults.ahead(*span), faults.most_ahead(*span)
         self.slow = min(0.0, max(own[0], most[0]))
         """Seconds by which its time stamp may be off: a slow writer without a right majority."""
@@ -51,10 +51,10 @@ class TrackedWrite:
         """The same for a fast writer, or a fast majority."""
 
     def __str__(self) -> str:
-        asked = self.asked
-        what = "the delete" if asked.value is None else f"{asked.value!r:.30}"
-        ttl = "" if asked.ttl is None else f", ttl {asked.ttl:g}"
-        return f"{what} ({asked.node} at {asked.at:.3f} s{ttl})"
+        invoked = self.invoked
+        what = "the delete" if invoked.value is None else f"{invoked.value!r:.30}"
+        ttl = "" if invoked.ttl is None else f", ttl {invoked.ttl:g}"
+        return f"{what} ({invoked.node} at {invoked.at:.3f} s{ttl})"
 
     @property
     def knowledge(self) -> Knowledge:
@@ -63,10 +63,10 @@ class TrackedWrite:
 
     def may_be_gone(self, at: float, ahead: float) -> bool:
         """Return whether this write explains an absent key, for a clock that is so far ahead."""
-        asked = self.asked
-        if asked.ttl is None:
-            return asked.value is None
-        return max(at, at + ahead - self.slow) >= asked.at + asked.ttl
+        invoked = self.invoked
+        if invoked.ttl is None:
+            return invoked.value is None
+        return max(at, at + ahead - self.slow) >= invoked.at + invoked.ttl
 
 
 class KeyWrites:
@@ -82,12 +82,12 @@ class KeyWrites:
         write.follows = knowledge.known | knowledge.followed
         if not self._from_the_future and not write.slow:
             for earlier in self.all:
-                if earlier.acknowledged < write.asked.at - slack:
+                if earlier.acknowledged < write.invoked.at - slack:
                     write.follows |= earlier.bit | earlier.follows
         self._from_the_future |= write.fast > 0 and not write.refused
         self.all.append(write)
-        if write.asked.value is not None:
-            self.by_value[write.asked.value] = write
+        if write.invoked.value is not None:
+            self.by_value[write.invoked.value] = write
 
     def among(self, bits: int) -> Iterator[TrackedWrite]:
         """Yield the writes of this set that were not refused."""

@@ -12,7 +12,7 @@ import pytest
 from gossip.core.effects import ScheduleResume
 from gossip.core.events import FrameReceived, LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
-from gossip.core.replica.digests import CELLS, PARTS, element_of, part_of
+from gossip.core.replica.digests import CELLS, PARTS, element_of
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.replica.state import StateMap
 from gossip.core.wire.fields import RANGE, to_json, unpack
@@ -27,6 +27,10 @@ ENTRIES = tuple(sorted(COMMON[:5], key=element_of))
 
 
 LAST = packed([2**64 - 1])
+
+
+def part_of(element: int) -> int:
+    return element >> 56
 
 
 def entries(keys: Iterable[int], version: int) -> list[Entry]:

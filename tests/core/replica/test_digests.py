@@ -3,11 +3,15 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.core.replica.digests import Summary, element_of, part_of, ranges_of
+from gossip.core.replica.digests import Summary, element_of, ranges_of
 from gossip.core.replica.entries import Entry
 
 ALL = ranges_of(b"")
 ENTRIES = [Entry(f"key {number}", 1, b"1") for number in range(300)]
+
+
+def part_of(element: int) -> int:
+    return element >> 56
 
 
 def summary(*entries: Entry) -> Summary:

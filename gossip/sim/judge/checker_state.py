@@ -1,4 +1,4 @@
-"""What all parts of the judge share while they read a history, and their findings."""
+"""The state that all checkers share while they read a history, and their findings."""
 
 from collections import defaultdict
 from math import inf
@@ -22,7 +22,7 @@ from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import KeyWrites, TrackedWrite
 
 INCOMPLETE = ("provisional", "behind")
-"""The marks of a node that lacks the state."""
+"""The staleness markers of a node that lacks the state."""
 _HELD_UP = (FaultKind.DISK, FaultKind.STALLED)
 
 
@@ -63,7 +63,7 @@ class CheckerState:
         self._withheld: dict[str, str] = defaultdict(str)
         """By node: the lines of its log that name withheld keys."""
         self.findings: dict[tuple[str, str], Finding] = {}
-        self._answers = {r.write: r for r in history.records if isinstance(r, WriteCompleted)}
+        self._completions = {r.write: r for r in history.records if isinstance(r, WriteCompleted)}
 
     def find(self, kind: str, node: str, key: str, text: str) -> None:
         """Record a broken promise."""
@@ -104,7 +104,7 @@ class CheckerState:
             case WriteInvoked():
                 writes = self.writes[record.key]
                 bit = 1 << len(writes.all)
-                write = TrackedWrite(record, self._answers.get(record), bit, self.faults)
+                write = TrackedWrite(record, self._completions.get(record), bit, self.faults)
                 writes.add(write, self.memories[node][record.key].now, self.slack)
                 self.write_of[record] = write
             case ProcessStarted():
@@ -112,9 +112,9 @@ class CheckerState:
                 self.values[node].clear()
                 self.health.pop(node, None)
             case InjectedFault():
-                self._suffer(record)
+                self._apply_fault(record)
 
-    def _suffer(self, fault: InjectedFault) -> None:
+    def _apply_fault(self, fault: InjectedFault) -> None:
         """Let a node forget what only its memory, its lost disk or its damaged row had."""
         node, memories = fault.node, self.memories[fault.node]
         if fault.kind in (FaultKind.KILLED, FaultKind.STOPPED):

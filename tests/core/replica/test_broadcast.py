@@ -1,4 +1,4 @@
-"""The outbox of entries that wait to be pushed."""
+"""The queue of entries that wait to be pushed."""
 
 import json
 

@@ -2,4 +2,7 @@
 
 A standalone node loads it with the first request below `/admin/`, so it costs nothing where nobody
 uses it. All changes go through `gossip.services`.
+
+`entries` and `stored` have the model admins, `changelist` their lists, and `tables` registers them.
+`pages` shows what the node has in memory. `site`, `auth` and `urls` are for a standalone node.
 """

@@ -1,4 +1,4 @@
-"""A limit on failed logins, against guessing passwords."""
+"""Authentication for the admin: the first superuser, a rate limit on logins, and CSRF failures."""
 
 import threading
 import time
@@ -11,6 +11,19 @@ from django.http import HttpRequest, HttpResponseForbidden
 from django.middleware.csrf import REASON_NO_CSRF_COOKIE
 
 from gossip.utils.log import get_logger
+
+ATTEMPTS: Final = 10
+"""Failed logins of one address in `WINDOW`. An estimate: people need fewer, attackers many more."""
+PROXY_ATTEMPTS: Final = 100
+"""The same for all clients of one proxy, which may let a client forge its address."""
+WINDOW: Final = 300.0
+"""Seconds."""
+ADDRESSES: Final = 10_000
+"""Addresses remembered; a new one replaces the one whose last failure is the oldest."""
+NO_COOKIE = (
+    "The browser sent no cookie. Where PUBLIC_URL begins with https://, cookies travel over TLS"
+    " alone: open the admin below PUBLIC_URL."
+)
 
 _log = get_logger()
 
@@ -35,16 +48,6 @@ def make_first_user(name: str, password: str, email: str) -> None:
     _log.info("administrator_made", name=name)
 
 
-ATTEMPTS: Final = 10
-"""Failed logins of one address in `WITHIN`. An estimate: people need fewer, attackers many more."""
-BY_PROXY: Final = 100
-"""The same for all clients of one proxy, which may let a client forge its address."""
-WITHIN: Final = 300.0
-"""Seconds."""
-ADDRESSES: Final = 10_000
-"""Addresses remembered; a new one replaces the one whose last failure is the oldest."""
-
-
 class FailedLogins:
     """Counts failed logins by address, in this process, safely from any thread."""
 
@@ -62,7 +65,7 @@ class FailedLogins:
             times = self._failed.get(_network(address))
             if times is None or len(times) < self._attempts:
                 return 0.0
-            return max(0.0, times[0] + WITHIN - self._clock())
+            return max(0.0, times[0] + WINDOW - self._clock())
 
     def failed(self, address: str) -> None:
         """Record a failed login of this address."""
@@ -82,12 +85,6 @@ def _network(address: str) -> str:
     except ValueError:
         return address
     return address if parsed.version == 4 else str(ip_network((address, 64), strict=False))
-
-
-NO_COOKIE = (
-    "The browser sent no cookie. Where PUBLIC_URL begins with https://, cookies travel over TLS"
-    " alone: open the admin below PUBLIC_URL."
-)
 
 
 def form_refused(request: HttpRequest, reason: str = "") -> HttpResponseForbidden:

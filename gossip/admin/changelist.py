@@ -1,10 +1,9 @@
-"""Finds keys by a prefix in any case, without reading the whole table.
+"""Change lists for tables that are too large to count or sort: search, pagination and filters.
 
-`ILIKE` would read every row, and knows only ASCII in SQLite and in PostgreSQL's collation "C". So
-the search walks the index of keys: it reads one key, and jumps to the next text that could still
-be a spelling of the prefix. Case is as `str.casefold` has it.
-
-Admin lists for tables that are too large to be counted or sorted.
+The search finds keys by a prefix in any case. `ILIKE` would read every row, and knows only ASCII in
+SQLite and in PostgreSQL's collation "C". So the search is a skip scan of the index of keys: it
+reads one key, and jumps to the next text that could still be a case variant of the prefix. Case is
+as `str.casefold` defines it.
 
 Django puts a row's primary key into URLs, forms, messages and its log, where not every text
 survives: a browser turns a line break into CRLF and resolves `..`, and PostgreSQL refuses U+0000.
@@ -30,8 +29,11 @@ from gossip.columns import AnyText
 from gossip.models import EntryRow, NodeRow
 from gossip.utils.escaping import literal, visible
 
+MAX_ROWS: Final = 1_000
+"""Rows that the pages of one list reach. Others need a prefix or a first key, because the database
+reads all rows that an offset skips."""
 JUMPS: Final = 1_000
-"""Queries in which a search looks for spellings. A prefix of n letters has 2^n of them."""
+"""Queries in which a search looks for case variants. A prefix of n letters has 2^n of them."""
 FEW: Final = 20_000
 """Most keys whose rows a filter fetches through the index. For more, one pass over the table is
 quicker: the index jumps all over the file."""
@@ -39,6 +41,15 @@ _LAST: Final = "\U0010ffff"
 _CASED: Final = 0x20000
 """No character from here on has a case."""
 _UNINDEXED: Final = Func(F("key"), template="(%(expressions)s || '')", output_field=AnyText())
+_HOUR: Final = 3_600_000
+_SPANS: Final = {
+    "hour": ("In the last hour", _HOUR),
+    "day": ("In the last 24 hours", 24 * _HOUR),
+    "week": ("In the last 7 days", 7 * 24 * _HOUR),
+}
+
+Options = Mapping[str, tuple[str, Q]]
+"""For each value in the URL: its label, and the rows that it selects."""
 
 
 class TooManyCaseVariants(Exception):
@@ -55,14 +66,14 @@ def case_variants(prefix: str) -> list[str]:
     for _ in range(JUMPS):
         if start is None or (key := keys.filter(key__gte=start).first()) is None:
             return found
-        spelling, start = _compare(key, folded)
-        if spelling is not None:
-            found.append(spelling)
+        variant, start = _compare(key, folded)
+        if variant is not None:
+            found.append(variant)
     raise TooManyCaseVariants
 
 
 def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
-    """Return the spelling with which the key begins, and the next text at which one may begin."""
+    """Return the variant with which the key begins, and the next text at which one may begin."""
     start = None
     for place in range(len(key) + 1):
         if not folded:
@@ -77,9 +88,9 @@ def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
 
 
 def _letters(folded: str) -> set[str]:
-    """Return the characters with which a spelling of this text can begin."""
+    """Return the characters with which a variant of this text can begin."""
     others = _by_first_letter().get(folded[0], ())
-    # One character may stand for several: `ß` begins a spelling of `sst`, and is one of `s`.
+    # One character may stand for several: `ß` begins a variant of `sst`, and is one of `s`.
     return {folded[0], *(each for each, its in others if its.startswith(folded[: len(its)]))}
 
 
@@ -94,9 +105,14 @@ def _by_first_letter() -> dict[str, list[tuple[str, str]]]:
 
 
 def first_keys(
-    rows: QuerySet[EntryRow] | None, prefixes: list[str], after: str, most: int, *, descending: bool
+    rows: QuerySet[EntryRow] | None,
+    prefixes: list[str],
+    after: str,
+    limit: int,
+    *,
+    descending: bool,
 ) -> list[str]:
-    """Return the first keys that have one of these ordered prefixes, and come behind `after`.
+    """Return the first keys that have one of these ordered prefixes, and sort after `after`.
 
     `rows`: only the keys of these rows; None for all.
     """
@@ -107,8 +123,8 @@ def first_keys(
             column = "unindexed" if chosen[FEW:].exists() else "key"
             chosen = _within(rows.alias(unindexed=_UNINDEXED), column, prefix, after)
         ordered = chosen.order_by(f"-{column}" if descending else column)
-        found += ordered.values_list("key", flat=True)[: most - len(found)]
-        if len(found) == most:
+        found += ordered.values_list("key", flat=True)[: limit - len(found)]
+        if len(found) == limit:
             break
     return found
 
@@ -116,12 +132,12 @@ def first_keys(
 def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> QuerySet[EntryRow]:
     # One lower bound only: of two, SQLite may begin at the lesser.
     bounds = {"gt": after} if after >= prefix else {"gte": prefix}
-    if (end := following(prefix)) is not None:
+    if (end := prefix_end(prefix)) is not None:
         bounds["lt"] = end
     return rows.filter(**{f"{column}__{lookup}": text for lookup, text in bounds.items()})
 
 
-def following(prefix: str) -> str | None:
+def prefix_end(prefix: str) -> str | None:
     """Return the first text after all that begin with this prefix; None if there is none.
 
     Texts are in order of code points. SQLite orders by the bytes of UTF-8, which is the same.
@@ -132,11 +148,6 @@ def following(prefix: str) -> str | None:
     # Between these two are only surrogates, which UTF-8 cannot encode.
     successor = "\ue000" if head[-1] == "\ud7ff" else chr(ord(head[-1]) + 1)
     return head[:-1] + successor
-
-
-MAX_ROWS: Final = 1_000
-"""Rows that the pages of one list reach. Others need a prefix or a first key, because the database
-reads all rows that an offset skips."""
 
 
 def alias(key: str) -> str:
@@ -163,7 +174,7 @@ class BoundedPaginator(Paginator):  # type: ignore[type-arg]  # not generic at r
 
 
 class IndexedChangeList(ChangeList):
-    """Sorts only by the fields in `sortable_by`, whatever the URL asks for."""
+    """Sorts only by the fields in `sortable_by`, whatever the URL requests."""
 
     def get_ordering_field(self, field_name: Any) -> Any:
         """Return the field, or None if the list cannot be sorted by it."""
@@ -172,7 +183,7 @@ class IndexedChangeList(ChangeList):
         return super().get_ordering_field(field_name)
 
     def behind(self) -> str:
-        """Return the query string of a link to the rows behind those that the pages reach.
+        """Return the query string of a link to the rows after those that the pages reach.
 
         It is empty unless this is the last page of a full list in ascending order.
         """
@@ -230,23 +241,12 @@ class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generi
         return IndexedChangeList
 
 
-_HOUR: Final = 3_600_000
-_SPANS: Final = {
-    "hour": ("In the last hour", _HOUR),
-    "day": ("In the last 24 hours", 24 * _HOUR),
-    "week": ("In the last 7 days", 7 * 24 * _HOUR),
-}
-
-Options = Mapping[str, tuple[str, Q]]
-"""For each value in the URL: its label, and the rows that it selects."""
-
-
 def now() -> int:
     """Return the wall time in milliseconds."""
     return time.time_ns() // 1_000_000
 
 
-class _OneOf(admin.SimpleListFilter):
+class _ChoiceFilter(admin.SimpleListFilter):
     def options(self) -> Options:
         raise NotImplementedError
 
@@ -261,7 +261,7 @@ class _OneOf(admin.SimpleListFilter):
         return queryset.filter(option[1])
 
 
-class StateFilter(_OneOf):
+class StateFilter(_ChoiceFilter):
     """Entries by whether they have a value, and for how long."""
 
     title = parameter_name = "state"
@@ -276,7 +276,7 @@ class StateFilter(_OneOf):
         }
 
 
-class WrittenFilter(_OneOf):
+class WrittenFilter(_ChoiceFilter):
     """Entries by their age, on the writer's clock."""
 
     title, parameter_name = "time of writing", "written"
@@ -298,7 +298,7 @@ class LastSeenFilter(WrittenFilter):
     column = "last_seen"
 
 
-class WriterFilter(_OneOf):
+class WriterFilter(_ChoiceFilter):
     """Entries by the node that wrote them."""
 
     title = parameter_name = "writer"
@@ -310,7 +310,7 @@ class WriterFilter(_OneOf):
 
 
 class AfterKeyFilter(admin.SimpleListFilter):
-    """Shows that a list begins behind a key, and leads back. The list itself applies it."""
+    """Shows that a list begins after a key, and links back. The list itself applies it."""
 
     title, parameter_name = "position", "key__gt"
 

@@ -48,7 +48,7 @@ def delete_selected(
 ) -> HttpResponse | None:
     """Ask for confirmation, then delete the selected entries through the services."""
     if request.POST.get("select_across") == "1":
-        # This selects all rows of the table, also those behind the last page.
+        # This selects all rows of the table, also those after the last page.
         messages.error(request, "Nothing was deleted: select the entries of one page at a time.")
         return None
     # Django has looked the aliases up as if they were keys.
@@ -56,7 +56,7 @@ def delete_selected(
     stored = EntryRow.objects.filter(key__in=keys, value__isnull=False).order_by("key")
     chosen = [EntryRow(key=alias(key)) for key in stored.values_list("key", flat=True)]
     if request.POST.get("confirmed") != "yes":
-        return _ask_first(model_admin, request, [str(row) for row in chosen])
+        return _confirmation_page(model_admin, request, [str(row) for row in chosen])
     deleted = 0
     try:
         for row in chosen:
@@ -72,7 +72,9 @@ def delete_selected(
     return None
 
 
-def _ask_first(model_admin: "EntryAdmin", request: HttpRequest, keys: list[str]) -> HttpResponse:
+def _confirmation_page(
+    model_admin: "EntryAdmin", request: HttpRequest, keys: list[str]
+) -> HttpResponse:
     context = {
         **model_admin.admin_site.each_context(request),
         "title": "Delete these entries?",
@@ -119,8 +121,8 @@ class EntryAdmin(LargeTableAdmin):
     ordering = ("key",)
     search_fields = ("key",)
     search_help_text = (
-        f"Keys that begin with this, in any case. A list ends after {MAX_ROWS:,} keys; below its last"
-        " page is a link to those behind."
+        f"Keys that begin with this, in any case. A list ends after {MAX_ROWS:,} keys; below its"
+        " last page is a link to those behind."
     )
     actions = (delete_selected,)
     change_list_template = "gossip/admin/entries.html"
@@ -142,9 +144,9 @@ class EntryAdmin(LargeTableAdmin):
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         """Return the list, with the checked columns of the rows on its page."""
         page = super().get_changelist_instance(request)
-        sound = _sound_entries([literal(row.key) for row in page.result_list])
+        intact = _intact_entries([literal(row.key) for row in page.result_list])
         for row in page.result_list:
-            row.entry = sound.get(literal(row.key))
+            row.entry = intact.get(literal(row.key))
         return page
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
@@ -309,15 +311,15 @@ def _listed(row: EntryRow) -> Entry | None:
     return entry
 
 
-def _sound_entries(keys: list[str]) -> dict[str, Entry]:
-    sound = {}
+def _intact_entries(keys: list[str]) -> dict[str, Entry]:
+    intact = {}
     for _, row in select_keys(router.db_for_read(EntryRow), keys):
         with suppress(RowDamaged):
-            sound[row[0]] = entry_from_row(row)
-    return sound
+            intact[row[0]] = entry_from_row(row)
+    return intact
 
 
 def _is_damaged(key: str) -> bool:
     if EntryRow.objects.filter(key=key).exists():
-        return key not in _sound_entries([key])
+        return key not in _intact_entries([key])
     return damaged_keys(router.db_for_read(EntryRow)).filter(key=key).exists()

@@ -104,20 +104,20 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             services.set(
                 key,
                 msgspec.Raw(text.encode()),
-                ttl=self._left(),
+                ttl=self._remaining_ttl(),
                 only_if=None if seen is None else only_if,
             )
         except WriteRefused as refusal:
             if refusal.reason != "condition":
                 raise
-            raise self._changed_meanwhile(key) from None
+            raise self._conflict_error(key) from None
 
-    def _left(self) -> float | None:
+    def _remaining_ttl(self) -> float | None:
         """Return the seconds until the entry expires: a write without them ends its expiry."""
         ends = self.instance.expires_at
         return None if ends is None else max(1.0, ends / 1000 - time.time())
 
-    def _changed_meanwhile(self, key: str) -> forms.ValidationError:
+    def _conflict_error(self, key: str) -> forms.ValidationError:
         """Return an error with the current value; saving again replaces that value."""
         now = services.get(key)
         seen = 0 if now is None else now.version

@@ -52,6 +52,7 @@ class AdminPage(NamedTuple):
     permission: str
     """The permission that it needs: the one for the table with the same data."""
     listed: bool = True
+    """Whether the index of a standalone node has an entry for it."""
 
     def allowed(self, request: HttpRequest) -> bool:
         """Whether the user may see the page."""
@@ -77,13 +78,14 @@ def members(request: HttpRequest, site: AdminSite) -> HttpResponse:
 
     def context() -> dict[str, Any]:
         me = services.overview().me
-        everybody = services.members("all")
-        found = _found(request, everybody, _texts_of_member, _STATUSES)
+        all_members = services.members("all")
+        found = _search_context(request, all_members, _texts_of_member, _STATUSES)
         rows = [(view, member_row(view, me.last_seen)) for view in found["page"]]
-        lost = sum(view.status == "lost" for view in everybody)
+        lost = sum(view.status == "lost" for view in all_members)
         return {**found, "rows": rows, "lost": lost, "own_tags": shown_tags(me)}
 
-    return _render(request, site, MEMBERS, context)
+    stored = reverse("admin:gossip_peerrow_changelist", current_app=site.name)
+    return _render(request, site, MEMBERS, context, links=[("Stored peers", stored)])
 
 
 def forget(request: HttpRequest, site: AdminSite) -> HttpResponse:
@@ -132,26 +134,30 @@ def history(request: HttpRequest, site: AdminSite) -> HttpResponse:
 
     def context() -> dict[str, Any]:
         lines = [summaries.line(record) for record in services.history()]
-        found = _found(request, lines, lambda line: (line.text, line.detail, line.clock), _KINDS)
+        found = _search_context(
+            request, lines, lambda line: (line.text, line.detail, line.clock), _KINDS
+        )
         return {**found, "embedded": settings.GOSSIP.embedded}
 
     return _render(request, site, HISTORY, context)
 
 
 def aside(request: HttpRequest, site: AdminSite) -> HttpResponse:
-    """Deprecated, like `/gossip/aside`: say that nothing is deferred."""
+    """Deprecated, like `/gossip/aside`: say that nothing is deferred. No page links here."""
     return _render(request, site, ASIDE, dict)
 
 
 MEMBERS = AdminPage("members", "Members", "now/members/", members, "gossip.view_peerrow")
 FORGET = AdminPage(
-    "forget", "Forget members", "now/members/forget/", forget, "gossip.delete_peerrow", False
+    "forget", "Forget members", "now/members/forget/", forget, "gossip.delete_peerrow", listed=False
 )
 REFUSED_INPUT = AdminPage(
     "refused", "Refused input", "now/refused/", refused, "gossip.view_noderow"
 )
 HISTORY = AdminPage("history", "What happened", "now/history/", history, "gossip.view_historyrow")
-ASIDE = AdminPage("aside", "Deferred updates", "now/aside/", aside, "gossip.view_entryrow")
+ASIDE = AdminPage(
+    "aside", "Deferred updates", "now/aside/", aside, "gossip.view_entryrow", listed=False
+)
 PAGES: Final = (MEMBERS, FORGET, HISTORY, REFUSED_INPUT, ASIDE)
 
 
@@ -161,7 +167,7 @@ def contains(texts: Iterable[str | None], wanted: str) -> bool:
     return any(folded in (text or "").casefold() for text in texts)
 
 
-def _found(
+def _search_context(
     request: HttpRequest,
     items: Iterable[T],
     texts: Callable[[T], tuple[str, ...]],
@@ -182,17 +188,22 @@ def _found(
 
 def _texts_of_member(view: MemberView) -> tuple[str, ...]:
     record = view.record
-    said = record.name, record.node_id, record.gossip_endpoint or "", record.region
-    return *said, *tag_texts(record), view.status
+    fields = record.name, record.node_id, record.gossip_endpoint or "", record.region
+    return *fields, *tag_texts(record), view.status
 
 
 def _render(
-    request: HttpRequest, site: AdminSite, page: AdminPage, context: Callable[[], dict[str, Any]]
+    request: HttpRequest,
+    site: AdminSite,
+    page: AdminPage,
+    context: Callable[[], dict[str, Any]],
+    links: Iterable[tuple[str, str]] = (),
 ) -> HttpResponse:
+    """Render a page. Its `links`, each a title and a URL, are shown even if no node runs."""
     template, status, found = f"gossip/admin/{page.name}.html", 200, dict[str, Any]()
     try:
         found = context()
     except (services.NoEngine, services.Unavailable) as error:
         template, status, found = "gossip/admin/no_node.html", 503, {"message": str(error)}
-    shared = site.each_context(request) | {"title": page.title}
+    shared = site.each_context(request) | {"title": page.title, "links": links}
     return TemplateResponse(request, template, shared | found, status=status)

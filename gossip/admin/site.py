@@ -9,7 +9,8 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, URLResolver
 
 from gossip.admin import pages
-from gossip.admin.auth import BY_PROXY, FailedLogins
+from gossip.admin.auth import PROXY_ATTEMPTS, FailedLogins
+from gossip.models import PeerRow
 from gossip.utils.log import get_logger
 
 _log = get_logger()
@@ -27,7 +28,7 @@ class NodeAdminSite(AdminSite):
     def __init__(self, name: str = "admin") -> None:
         super().__init__(name)
         self.failed_logins = FailedLogins()
-        self.failed_by_proxy = FailedLogins(attempts=BY_PROXY)
+        self.failed_by_proxy = FailedLogins(attempts=PROXY_ATTEMPTS)
 
     def login(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
@@ -42,7 +43,7 @@ class NodeAdminSite(AdminSite):
             text = f"Too many failed logins from {address}: try again in {wait} s"
             return HttpResponse(text, status=429, headers={"Retry-After": str(wait)})
         response = super().login(request, extra_context)
-        # A success redirects. `request.user` does not tell: somebody may be logged in already. A
+        # A success redirects. `request.user` is no proof: somebody may be logged in already. A
         # success resets no count, or users could guess each other's passwords without a limit.
         if response.status_code != HTTPStatus.FOUND:
             self.failed_logins.failed(address)
@@ -55,10 +56,15 @@ class NodeAdminSite(AdminSite):
         return [*(page.pattern(self) for page in pages.PAGES), *super().get_urls()]
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
-        """Return Django's list with our pages in front."""
+        """Return Django's list with our pages in front, and with one entry for members."""
         listed = list(super().get_app_list(request, app_label))
         if app_label is not None:
             return listed
+        for app in listed:
+            # The page of members needs the same permission, and links to the stored ones.
+            if app["app_label"] == "gossip" and pages.MEMBERS.allowed(request):
+                app["models"] = [each for each in app["models"] if each["model"] is not PeerRow]
+        listed = [app for app in listed if app["models"]]
         live = [
             {
                 "name": page.title,

@@ -1,6 +1,6 @@
 """How often somebody may guess a password."""
 
-from gossip.admin.auth import ADDRESSES, ATTEMPTS, WITHIN, FailedLogins
+from gossip.admin.auth import ADDRESSES, ATTEMPTS, WINDOW, FailedLogins
 
 
 class Clock:
@@ -17,9 +17,9 @@ def test_too_many_failed_logins_block_their_address_and_no_other() -> None:
         assert logins.wait("a") == 0
         logins.failed("a")
         clock.now += 1
-    assert logins.wait("a") == WITHIN - ATTEMPTS
+    assert logins.wait("a") == WINDOW - ATTEMPTS
     assert logins.wait("b") == 0
-    clock.now += WITHIN - ATTEMPTS
+    clock.now += WINDOW - ATTEMPTS
     assert logins.wait("a") == 0
     logins.failed("a")
     assert logins.wait("a") == 1

@@ -44,6 +44,6 @@ def test_a_filter_finds_the_same_keys_with_the_index_and_without(
 
 
 def test_the_bound_after_a_prefix_is_valid_text_or_none() -> None:
-    assert changelist.following("\U0010ffff") is None
-    assert changelist.following("a\U0010ffff") == "b"
-    assert changelist.following("a\ud7ff") == "a\ue000"
+    assert changelist.prefix_end("\U0010ffff") is None
+    assert changelist.prefix_end("a\U0010ffff") == "b"
+    assert changelist.prefix_end("a\ud7ff") == "a\ue000"

@@ -5,7 +5,7 @@ import re
 import msgspec
 import pytest
 from django.contrib.admin.models import LogEntry
-from django.contrib.auth.models import User
+from django.contrib.auth.models import Permission, User
 from django.test import Client
 
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
@@ -167,3 +167,25 @@ def test_an_unconfirmed_write_is_saved_and_logged_with_a_warning(
     assert "he write has too few copies" in page
     assert "Nothing was changed" not in page
     assert LogEntry.objects.get().is_addition()
+
+
+def test_the_index_has_one_entry_for_members_and_none_for_deferred_updates(client: Client) -> None:
+    index = client.get("/admin/").text
+    assert 'href="/admin/now/members/"' in index
+    assert "/peerrow/" not in index
+    assert "Deferred" not in index
+    assert client.get("/admin/now/aside/").status_code == 200
+
+
+@pytest.mark.parametrize("node_runs", [True, False])
+def test_the_pages_of_members_link_to_each_other(
+    client: Client, request: pytest.FixtureRequest, node_runs: bool
+) -> None:
+    if node_runs:
+        request.getfixturevalue("port")
+    clerk = User.objects.create_user("clerk", is_staff=True)
+    clerk.user_permissions.add(Permission.objects.get(codename="view_peerrow"))
+    client.force_login(clerk)
+    assert 'href="/admin/gossip/peerrow/">Stored peers' in client.get("/admin/now/members/").text
+    assert '<li><a href="/admin/now/members/">' in client.get("/admin/gossip/peerrow/").text
+    assert client.get("/admin/gossip/").status_code == 200

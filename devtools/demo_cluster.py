@@ -5,7 +5,7 @@ the first worker starts. `PORT` is the first of four ports, and variables that m
 every node are passed on. Data and logs are in a temporary directory, which is removed in the end.
 
 This program must have only one thread. Linux signals a child at the end of each thread that may be
-its parent, and a second SIGTERM would keep the child from ending in order.
+its parent, and a second SIGTERM would keep the child from a graceful shutdown.
 """
 
 import ctypes
@@ -36,18 +36,18 @@ from gossip.utils.escaping import for_stream
 NODES: Final = 3
 PORTS: Final = 4
 """One for each node of one process, and one for each web process."""
-START_WITHIN: Final = 60.0
+START_TIMEOUT: Final = 60.0
 """Seconds within which all nodes must list each other; it takes some five."""
-STOP_WITHIN: Final = 6.0
+STOP_TIMEOUT: Final = 6.0
 """Seconds after which a process is killed: it ends within five."""
-LOOK: Final = 0.2
+POLL_INTERVAL: Final = 0.2
 """Seconds between two checks of the nodes."""
 TAIL: Final = 2_000
 """Characters that are shown of the log of a failed process."""
 
 _ROOT: Final = Path(__file__).parent.parent
 _PR_SET_PDEATHSIG: Final = 1
-_OF_ONE_NODE: Final = frozenset(
+_PER_NODE_VARIABLES: Final = frozenset(
     {
         *("PORT", "HOST", "PUBLIC_URL", "GOSSIP_PUBLIC_URL", "NODE_ID", "GOSSIP_NODE_NAME"),
         *("NODE_STATE_FILE", "GOSSIP_DATA_DIR", "DATABASE_URL"),
@@ -70,7 +70,7 @@ class DemoProcess:
         self._environment = {**_common(), **settings}
         self._log = directory / f"{name}.log"
         self._running: subprocess.Popen[bytes] | None = None
-        self._told = False
+        self._exit_reported = False
 
     @property
     def pid(self) -> int | None:
@@ -90,7 +90,7 @@ class DemoProcess:
                 preexec_fn=partial(_end_with, os.getpid()),  # noqa: PLW1509  # there is one thread
             )
 
-    def end(self) -> str | None:
+    def exit_status(self) -> str | None:
         """Return how it ended; None if it is running or was not started."""
         code = None if self._running is None else self._running.poll()
         if code is None:
@@ -98,27 +98,27 @@ class DemoProcess:
         how = signal.Signals(-code).name if code < 0 else f"exit code {code}"
         return f"{self.name} ended ({how})"
 
-    def news(self) -> str | None:
+    def new_exit(self) -> str | None:
         """Return how it ended, but only once."""
-        end = None if self._told else self.end()
-        self._told = end is not None or self._told
-        return end
+        exit_status = None if self._exit_reported else self.exit_status()
+        self._exit_reported = exit_status is not None or self._exit_reported
+        return exit_status
 
-    def last_words(self) -> str:
+    def log_tail(self) -> str:
         """Return the end of its log."""
         return self._log.read_text()[-TAIL:]
 
     def signal_stop(self) -> None:
-        """Tell it to end in order, if it was started."""
+        """Request a graceful shutdown, if it was started."""
         if self._running is not None:
             self._running.terminate()
 
     def wait(self) -> None:
-        """Wait for its end, and kill it after `STOP_WITHIN`."""
+        """Wait for its end, and kill it after `STOP_TIMEOUT`."""
         if self._running is None:
             return
         try:
-            self._running.wait(STOP_WITHIN)
+            self._running.wait(STOP_TIMEOUT)
         except subprocess.TimeoutExpired:
             self._running.kill()
             self._running.wait()
@@ -147,11 +147,11 @@ class DemoCluster:
         for process in (*self.nodes, *self.web, self.active):
             process.start()
 
-    def is_whole(self) -> bool:
+    def has_converged(self) -> bool:
         """Whether every node lists the others. Raises `ConfigurationError` if a process ended."""
         for process in self.processes:
-            if (end := process.end()) is not None:
-                raise ConfigurationError(f"{end}\n{process.last_words()}")
+            if (exit_status := process.exit_status()) is not None:
+                raise ConfigurationError(f"{exit_status}\n{process.log_tail()}")
         found = [_members(port) for port in self.ports]
         return all(len(members) == NODES and members == found[0] for members in found)
 
@@ -186,25 +186,25 @@ class DemoCluster:
 
 
 class Stopped(Exception):
-    """A signal came."""
+    """A stop signal was received."""
 
 
 class Signals:
     """The signals that end the program. They are noted at once, and take effect in `pause`."""
 
     def __init__(self) -> None:
-        self._came = False
+        self._received = False
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, self._note)
 
     def pause(self) -> None:
         """Wait a moment. Raises `Stopped`."""
-        if self._came:
+        if self._received:
             raise Stopped
-        time.sleep(LOOK)
+        time.sleep(POLL_INTERVAL)
 
     def _note(self, _number: int, _frame: FrameType | None) -> None:
-        self._came = True
+        self._received = True
 
 
 def run(port: int) -> None:
@@ -214,27 +214,27 @@ def run(port: int) -> None:
     with TemporaryDirectory(prefix="gossip-cluster-") as directory:
         cluster = DemoCluster(port, Path(directory))
         try:
-            _live(cluster, signals)
+            _supervise(cluster, signals)
         except Stopped:
-            _say("stopping")
+            _print("stopping")
         finally:
             cluster.stop()
 
 
-def _live(cluster: DemoCluster, signals: Signals) -> None:
-    _say(f"starting {NODES} nodes, with logs in {cluster.directory}")
+def _supervise(cluster: DemoCluster, signals: Signals) -> None:
+    _print(f"starting {NODES} nodes, with logs in {cluster.directory}")
     cluster.start()
-    give_up = time.monotonic() + START_WITHIN
-    while not cluster.is_whole():
-        if time.monotonic() > give_up:
-            raise ConfigurationError(f"not one cluster after {START_WITHIN:g} seconds")
+    deadline = time.monotonic() + START_TIMEOUT
+    while not cluster.has_converged():
+        if time.monotonic() > deadline:
+            raise ConfigurationError(f"not one cluster after {START_TIMEOUT:g} seconds")
         signals.pause()
     cluster.standby.start()
-    _say(_welcome(cluster))
+    _print(_welcome(cluster))
     while True:
         for process in cluster.processes:
-            if (news := process.news()) is not None:
-                _say(news)
+            if (new_exit := process.new_exit()) is not None:
+                _print(new_exit)
         signals.pause()
 
 
@@ -260,7 +260,7 @@ def _welcome(cluster: DemoCluster) -> str:
 
 
 def _members(port: int) -> frozenset[str]:
-    """Return the active members as the node on this port lists them; none if it does not answer."""
+    """Return the active members as the node on this port lists them; none without a response."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=1)
     try:
         connection.request("GET", "/gossip/peers")
@@ -290,7 +290,7 @@ def _check_free(ports: Sequence[int]) -> None:
 
 def _common() -> dict[str, str]:
     """Return our environment without what differs between the nodes."""
-    return {name: value for name, value in os.environ.items() if name not in _OF_ONE_NODE}
+    return {name: value for name, value in os.environ.items() if name not in _PER_NODE_VARIABLES}
 
 
 def _end_with(parent: int) -> None:
@@ -308,7 +308,7 @@ def _endpoint(port: int) -> str:
     return f"ws://localhost:{port}/ws"
 
 
-def _say(text: str) -> None:
+def _print(text: str) -> None:
     sys.stdout.write(for_stream(f"{text}\n", sys.stdout))
     sys.stdout.flush()
 

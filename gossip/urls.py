@@ -9,16 +9,16 @@ from django.conf import settings
 from django.urls import include, path
 
 from gossip.api.urls import unnamed_path
-from gossip.api.urls import urlpatterns as of_the_api
+from gossip.api.urls import urlpatterns as api_patterns
 from gossip.api.views.monitoring import AliveView
 
 urlpatterns = [
     # Not by `include`, which would cost each request a second look-up.
-    *of_the_api,
+    *api_patterns,
     path("", include("gossip.dashboard.urls")),
 ]
 if not settings.GOSSIP.embedded:
-    # The supervisors of legacy nodes ask here. A host project may have this path for itself.
+    # The supervisors of legacy nodes probe this path. A host project may have this path for itself.
     urlpatterns.append(unnamed_path("health", AliveView))
     # Likewise `/v1/`.
     urlpatterns.append(path("", include("gossip.consul.urls")))

@@ -1,3 +1,3 @@
-"""The node as a program of its own, a command line for it, and a client."""
+"""The standalone node as a Django project, its command line (`cli`), and the Python `client`."""
 
 import gossip.utils.integrity  # noqa: F401

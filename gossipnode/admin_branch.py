@@ -22,7 +22,7 @@ URLS: Final = "gossip.admin.urls"
 AT_ONCE: Final = 4
 """Requests that run at the same time, each in a thread of its own; others wait."""
 BODIES: Final = 8 * 1_048_576
-"""Bytes of all bodies under way. They come before the login, so the API has room of its own."""
+"""Bytes of all bodies under way. They come before the login, so the API has a separate budget."""
 
 
 class AdminBranch:
@@ -33,7 +33,7 @@ class AdminBranch:
         self._admin = Lazy(_load)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one HTTP request."""
+        """Handle one HTTP request."""
         path = scope["path"]
         admin = (path == PATH or path.startswith(f"{PATH}/")) and not is_refused_as_remote(scope)
         await (self._admin if admin else self._application)(scope, receive, send)
@@ -73,12 +73,12 @@ class AdminHandler(ASGIHandler):
 
     def __init__(self) -> None:
         super().__init__()
-        self._turns = asyncio.Semaphore(AT_ONCE)
+        self._slots = asyncio.Semaphore(AT_ONCE)
         self._budget = UploadBudget(BODIES)
-        self._answering: set[asyncio.Task[list[Message]]] = set()
+        self._tasks: set[asyncio.Task[list[Message]]] = set()
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        """Answer one request. A slow client does not delay the others."""
+        """Handle one request. A slow client does not delay the others."""
         with Upload(scope, receive, settings.DATA_UPLOAD_MAX_MEMORY_SIZE, self._budget) as upload:
             if (refused := await upload.read()) is None:
                 await self._serve(scope, upload.body.getvalue(), send)
@@ -86,16 +86,16 @@ class AdminHandler(ASGIHandler):
                 await self.send_response(refused, upload.sender(refused, send))
 
     async def _serve(self, scope: Any, body: bytes, send: Send) -> None:
-        # Shielded: the thread cannot be stopped, so it keeps its turn if the client leaves.
-        task = asyncio.create_task(self._answer(scope, body))
-        self._answering.add(task)
-        task.add_done_callback(self._answering.discard)
+        # Shielded: the thread cannot be stopped, so it keeps its slot if the client leaves.
+        task = asyncio.create_task(self._buffered_response(scope, body))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
         for message in await asyncio.shield(task):
             await send(message)
 
-    async def _answer(self, scope: Any, body: bytes) -> list[Message]:
+    async def _buffered_response(self, scope: Any, body: bytes) -> list[Message]:
         incoming: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
-        answer: list[Message] = []
+        outgoing: list[Message] = []
 
         async def receive() -> Any:
             if not incoming:
@@ -103,11 +103,11 @@ class AdminHandler(ASGIHandler):
             return incoming.pop()
 
         async def send(message: Any) -> None:
-            answer.append(message)
+            outgoing.append(message)
 
-        async with self._turns:
+        async with self._slots:
             await super().__call__(scope, receive, send)
-        return answer
+        return outgoing
 
     def create_request(self, scope: Mapping[str, Any], body_file: Any) -> Any:
         request, refusal = super().create_request(scope, body_file)

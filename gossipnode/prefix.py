@@ -22,27 +22,27 @@ class Prefixed:
         self._prefix = prefix
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one HTTP request."""
+        """Handle one HTTP request."""
         whole = {**scope, "root_path": self._prefix}
         if scope["path"] == self._prefix:
             whole["path"] += "/"
-        elif not self._is_passed_on(scope):
+        elif not self._has_prefix(scope):
             whole["path"] = self._prefix + scope["path"]
             if raw := scope.get("raw_path"):
                 whole["raw_path"] = self._prefix.encode() + raw
         await self._application(whole, receive, send)
 
-    def _is_passed_on(self, scope: Scope) -> bool:
+    def _has_prefix(self, scope: Scope) -> bool:
         # A proxy that strips the prefix may block paths such as `/node1/admin/`. Nobody may get
         # around that with `/node1/node1/admin/`.
         if any(name == STRIPPED for name, _ in scope["headers"]):
             return False
         path: str = scope["path"]
         # If the prefix is `/gossip`, our own `/gossip/health` looks as if it had the prefix.
-        return path.startswith(f"{self._prefix}/") and not _is_ours(path)
+        return path.startswith(f"{self._prefix}/") and not _is_route(path)
 
 
-def _is_ours(path: str) -> bool:
+def _is_route(path: str) -> bool:
     # Consul's interface takes every path below `/v1/`, which may as well be the prefix.
     if path.startswith("/v1/"):
         return False

@@ -46,6 +46,9 @@ ERRORS: Final = {
 }
 READ: Final = (400, 401, 503)
 WRITE: Final = (400, 401, 403, 409, 412, 415, 503, 507)
+_SECOND_KINDS: Final = {"gossip/messages/": "post", "gossip/peers/": "get"}
+"""Requests with a second kind of response. A path can have only one operation for each method, and
+generators join all its responses into a union, of which no field can be used without a cast."""
 
 
 class OperationSpec(NamedTuple):
@@ -203,7 +206,7 @@ OPERATIONS: Final = {
     "GET /gossip/events": OperationSpec(
         "data",
         _stream("ChangeEvents"),
-        parameters=[_header("Last-Event-ID", "Resume behind this event")],
+        parameters=[_header("Last-Event-ID", "Resume after this event")],
         events=events.CHANGES,
     ),
     "GET /gossip/messages": OperationSpec(
@@ -350,9 +353,9 @@ class NodeSchema(AutoSchema):
         parameters = [*self.operation.parameters, *_OF_ERRORS]
         if self.method == "GET" and hasattr(view, "query"):
             parameters.insert(0, type(view.query))
-        if self.method == "GET" and view.tells_age:
+        if self.method == "GET" and view.sends_age:
             parameters.append(_AGE)
-        if view.marked:
+        if view.sends_stale:
             parameters.append(_STALE)
         return parameters
 
@@ -389,10 +392,6 @@ def _described(route: str) -> Any:
         attributes["http_method_names"] = [_SECOND_KINDS[route]]
     return type(view.__name__, (view,), attributes).as_view()  # type: ignore[attr-defined]
 
-
-_SECOND_KINDS: Final = {"gossip/messages/": "post", "gossip/peers/": "get"}
-"""Requests with a second kind of response. A path can have only one operation for each method, and
-generators join all its responses into a union, of which no field can be used without a cast."""
 
 # The page is for people, and the link is for peers.
 urlpatterns = [

@@ -62,7 +62,7 @@ def success(name: str, **fields: Any) -> Any:
 
 
 def copies() -> serializers.IntegerField:
-    """Return the field of an answer that counts the copies of a write."""
+    """Return the field of a response that counts the copies of a write."""
     text = "Nodes that have stored it, if the request names `copies` or GOSSIP_COPIES is not 1"
     return serializers.IntegerField(min_value=1, required=False, help_text=text)
 
@@ -121,7 +121,7 @@ class CopyingSerializer(serializers.Serializer[Any]):
     copies = CopiesField(
         required=False,
         help_text=(
-            "Nodes that must store the write before the answer, this one included, or `all`. The"
+            "Nodes that must store the write before the response, this one included, or `all`. The"
             " default is GOSSIP_COPIES"
         ),
     )
@@ -265,7 +265,7 @@ STATE: Final = inline_serializer(
         "nodeId": serializers.CharField(),
         "version": CountField(),
         "lastUpdated": TimeField(allow_null=True),
-        "dataCount": CountField(help_text="Keys held when the answer began"),
+        "dataCount": CountField(help_text="Keys held when the response began"),
         "data": serializers.DictField(child=EntrySerializer()),
     },
 )

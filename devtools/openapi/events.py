@@ -69,7 +69,7 @@ _MESSAGE: Final = _event(
     value=JSONField(),
     to=CharField(required=False, help_text="If it is for this node alone"),
     reply=CharField(required=False, help_text="If it is a query: the topic for replies"),
-    deadline=_millis("when the asker gives up, by the clock of this node", required=False),
+    deadline=_millis("when the sender stops waiting, by the clock of this node", required=False),
     position=ListField(child=IntegerField(), required=False, help_text="If it is for all"),
 )
 

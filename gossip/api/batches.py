@@ -43,8 +43,10 @@ _decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 
 async def read(request: HttpRequest) -> BatchBody:
-    """Return the body, once it has its turn. Raises DRF's exceptions, and `WriteRefused`."""
-    parsers.refuse(request, "A batch takes no condition in a header: give a write `ifVersion`")
+    """Return the body, after throttling. Raises DRF's exceptions, and `WriteRefused`."""
+    parsers.refuse_conditions(
+        request, "A batch takes no condition in a header: give a write `ifVersion`"
+    )
     text = parsers.body(request, MAX_BATCH)
     await throttling.throttle(len(text), services.WriteRefused)
     batch = parsers.decoded(text, _decode_batch, BatchBody)
@@ -57,22 +59,22 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
     """Decode the writes one by one. Raises `EntryFault`, with the key if the write has one."""
     for index, text in enumerate(texts):
         try:
-            wanted = _decode_write(text)
-            only_if = parsers.at_version(wanted.if_version)
+            parsed = _decode_write(text)
+            only_if = parsers.at_version(parsed.if_version)
         except (*_MALFORMED, ParseError) as error:
             problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
             raise EntryFault("batch", problem, _key(text)) from None
         yield services.Write(
-            wanted.key,
-            wanted.value or msgspec.UNSET,
-            delete=wanted.delete,
-            ttl=wanted.lifetime,
+            parsed.key,
+            parsed.value or msgspec.UNSET,
+            delete=parsed.delete,
+            ttl=parsed.lifetime,
             only_if=only_if,
         )
 
 
 def merged_values(lines: Iterable[msgspec.Raw]) -> Iterator[tuple[str, msgspec.Raw, None]]:
-    """Yield the keys and values of lines that the services have accepted, for `warnings.about`."""
+    """Yield the keys and values of lines that the services have accepted, for `warnings_field`."""
     return ((line.key, line.value, None) for line in map(_decode_keyed, lines) if line.value)
 
 

@@ -1,9 +1,10 @@
-"""Writes the changes of the data and the members as server-sent events.
+"""Streams changes of the data and of the members as server-sent events.
 
-Theory of operation of `current`. The watch begins first, and its changes follow the listing. If
-they pile up, the listing is interrupted for them, and read anew behind its last key. So it is newer
-than all changes taken so far, and a change of a key that is still to be listed need not be sent. No
-event before `synced` has an id: a client that is cut off in the listing must not resume.
+With `current`, a stream first lists the present entries. The watch begins before the listing, and
+its changes are sent after it. If they pile up, the listing pauses for them, and is then read again
+after its last key. The rest of it is thus newer than all changes taken so far, so a change of a key
+that is still to be listed need not be sent. No event before `synced` has an id: a client that is
+disconnected during the listing must not resume.
 """
 
 import asyncio
@@ -25,36 +26,36 @@ Common timeouts are 30 and 60."""
 RETRY: Final = 3_000
 """Milliseconds after which a refused browser connects again, as after a lost connection."""
 KEPT: Final = 2 * 1_048_576
-"""Bytes of changes whose texts are kept: more than the largest batch of writes."""
+"""Bytes of changes whose encoded events are cached: more than the largest batch of writes."""
 BACKLOG: Final = 524_288
 """Bytes of waiting changes that interrupt a listing: an eighth of what may wait."""
 RENEW_AFTER: Final = 10.0
 """Seconds after which a listing is read anew. A web process has it from a connection to the worker,
 which misses its pings while the client reads nothing."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
-"""Words of `Gossip-Stale` under which a listing must not replace what a client has."""
+"""Values of `Gossip-Stale` under which a listing must not replace what a client has."""
 
-_text = msgspec.json.Encoder().encode
+_encode = msgspec.json.Encoder().encode
 
 
-class _Texts:
-    """The texts of the latest events, so that a change is encoded once for all its watchers."""
+class _EventCache:
+    """The latest encoded events, so that a change is encoded once for all its watchers."""
 
     def __init__(self) -> None:
         self._by_id: dict[str, bytes] = {}
         self._size = 0
 
-    def of(self, change: Change) -> bytes:
+    def encoded(self, change: Change) -> bytes:
         text = self._by_id.get(change.id)
         if text is None:
             if self._size > KEPT:
                 self._by_id, self._size = {}, 0
-            text = self._by_id[change.id] = event(change.kind, _about(change), change.id)
+            text = self._by_id[change.id] = event(change.kind, _change_payload(change), change.id)
             self._size += change.size
         return text
 
 
-_texts = _Texts()
+_event_cache = _EventCache()
 
 
 async def stream(
@@ -68,7 +69,7 @@ async def stream(
     beats: bool = False,
     rights: Rights = UNLIMITED,
 ) -> AsyncIterator[bytes]:
-    """Yield the lines of a stream that begins behind the event with the id `after`.
+    """Yield the lines of a stream that begins after the event with the id `after`.
 
     With `current` it begins with the present entries, unless it can resume. Raises `EntryFault`,
     `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
@@ -79,7 +80,7 @@ async def stream(
         kinds=kinds, prefix=prefix, key=key, after=after, end_if_withheld=of_keys
     ) as watch:
         lists = current and not watch.resumed
-        yield await _opening(watch, after, lists=lists)
+        yield await _opening_events(watch, after, lists=lists)
         try:
             with permissions.while_valid(rights, watch):
                 if lists:
@@ -89,11 +90,13 @@ async def stream(
                     changes = await permissions.batch(rights, "read", watch, now() + heartbeat)
                     if not changes:
                         yield comment(beats=beats)
-                    elif len(changes) == 1 and len(text := _texts.of(changes[0])) <= PIECE:
+                    elif (
+                        len(changes) == 1 and len(text := _event_cache.encoded(changes[0])) <= PIECE
+                    ):
                         # The usual case, a thousand times for each change.
                         yield text
                     else:
-                        for piece in pieces(map(_texts.of, changes)):
+                        for piece in pieces(map(_event_cache.encoded, changes)):
                             yield piece
         except services.WatchEnded as ended:
             yield end(ended.reason, str(ended))
@@ -102,13 +105,13 @@ async def stream(
 
 
 def comment(*, beats: bool = False) -> bytes:
-    """Return a heartbeat, with the word of `Gossip-Stale` while the node is in doubt.
+    """Return a heartbeat, with the value of `Gossip-Stale` while the node's data may be stale.
 
     With `beats` it is also an event, since an `EventSource` hides comments.
     """
-    word = mark()
-    text = b": %b\n\n" % word.encode() if word else b":\n\n"
-    return text + event("heartbeat", {"stale": word or None}) if beats else text
+    stale = mark()
+    text = b": %b\n\n" % stale.encode() if stale else b":\n\n"
+    return text + event("heartbeat", {"stale": stale or None}) if beats else text
 
 
 def retry_stream(refusal: Exception) -> bytes:
@@ -121,20 +124,20 @@ def end(reason: str, message: str) -> bytes:
     return event("end", {"reason": reason, "message": message})
 
 
-def event(kind: str, about: object, event_id: str | None = None) -> bytes:
+def event(kind: str, payload: object, event_id: str | None = None) -> bytes:
     """Return the lines of one event."""
     # JSON text has no line breaks, so it fits into one line of `data`.
     named = b"" if event_id is None else b"id: %b\n" % event_id.encode()
-    return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _text(about))
+    return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _encode(payload))
 
 
-async def _opening(watch: Watch, after: str | None, *, lists: bool) -> bytes:
+async def _opening_events(watch: Watch, after: str | None, *, lists: bool) -> bytes:
     now = await services.aoverview()
     if lists:
         _listing_mark()
-    about = {"nodeId": now.me.node_id, "startedAt": iso(now.started), "resumed": watch.resumed}
+    payload = {"nodeId": now.me.node_id, "startedAt": iso(now.started), "resumed": watch.resumed}
     # An empty id makes an `EventSource` forget the one that it has.
-    opened = event("hello", about, "" if lists else watch.start)
+    opened = event("hello", payload, "" if lists else watch.start)
     if after is None or watch.resumed:
         return opened
     message = "Events may be missing: read everything again"
@@ -149,7 +152,9 @@ async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
         renew_at = now() + RENEW_AFTER
         async for page in _pages(watch, rights, last_key):
             _listing_mark()
-            for piece in pieces(event(ChangeKind.DATA_SET, _about_entry(entry)) for entry in page):
+            for piece in pieces(
+                event(ChangeKind.DATA_SET, _entry_payload(entry)) for entry in page
+            ):
                 yield piece
             last_key = page[-1].key
             # If sending never has to wait, no other task would run.
@@ -160,7 +165,7 @@ async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
         else:
             complete = True
         stale = _listing_mark()
-        async for changes in _waiting(watch):
+        async for changes in _pending_changes(watch):
             last_id = changes[-1].id
             due = (
                 change
@@ -168,13 +173,13 @@ async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
                 if change.key is None
                 or ((complete or change.key <= last_key) and rights.allows("read", change.key))
             )
-            for piece in pieces(event(change.kind, _about(change)) for change in due):
+            for piece in pieces(event(change.kind, _change_payload(change)) for change in due):
                 yield piece
     yield event("synced", {"stale": stale}, last_id)
 
 
 async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list[Entry]]:
-    """Yield the entries of interest behind this key."""
+    """Yield the watched entries after this key."""
     prefix, key = watch.interest.prefix, watch.interest.key
     await watch.wait_for_turn()
     if key is None:
@@ -187,8 +192,8 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
                 yield page
 
 
-async def _waiting(watch: Watch) -> AsyncIterator[list[Change]]:
-    """Yield the changes that wait now. Later ones would hold the listing up for ever."""
+async def _pending_changes(watch: Watch) -> AsyncIterator[list[Change]]:
+    """Yield only the changes that are queued now: later ones could starve the listing."""
     left = watch.unread
     while left >= 0 and (changes := await watch.batch(deadline=0)):
         left -= sum(change.size for change in changes)
@@ -196,26 +201,26 @@ async def _waiting(watch: Watch) -> AsyncIterator[list[Change]]:
 
 
 def _listing_mark() -> str | None:
-    """Return the word for the listing just read. Raises `Unavailable` if it is `INCOMPLETE`."""
-    word = mark(listing=True)
-    if word in INCOMPLETE:
-        raise services.Unavailable(f"this node may lack entries of its cluster now ({word})")
-    return word
+    """Return `Gossip-Stale` for the last listing. Raises `Unavailable` if it is `INCOMPLETE`."""
+    stale = mark(listing=True)
+    if stale in INCOMPLETE:
+        raise services.Unavailable(f"this node may lack entries of its cluster now ({stale})")
+    return stale
 
 
-def _about(change: Change) -> dict[str, object]:
+def _change_payload(change: Change) -> dict[str, object]:
     if change.entry is None:
         return {"nodeId": change.subject, "detail": change.detail, "tags": change.tags}
-    return _about_entry(change.entry)
+    return _entry_payload(change.entry)
 
 
-def _about_entry(entry: Entry) -> dict[str, object]:
-    about: dict[str, object] = {"key": entry.key}
+def _entry_payload(entry: Entry) -> dict[str, object]:
+    payload: dict[str, object] = {"key": entry.key}
     if entry.value is not None:
-        about["value"] = msgspec.Raw(entry.value)
+        payload["value"] = msgspec.Raw(entry.value)
         if entry.expires_at is not None:
-            about["expiresAt"] = entry.expires_at
-    about["version"] = entry.version
-    about["timestamp"] = entry.timestamp or entry.version
-    about["origin"] = entry.origin
-    return about
+            payload["expiresAt"] = entry.expires_at
+    payload["version"] = entry.version
+    payload["timestamp"] = entry.timestamp or entry.version
+    payload["origin"] = entry.origin
+    return payload

@@ -1,4 +1,4 @@
-"""Turns errors into answers: all in one form, each with its HTTP status."""
+"""Maps exceptions to error responses: one JSON format, and an HTTP status for each error."""
 
 from typing import Any, ClassVar, cast
 
@@ -68,7 +68,7 @@ class CompressedBody(UnsupportedMediaType):
 
 
 def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse | None:
-    """Return the answer to an error of `EXPECTED`, None for any other."""
+    """Return the response to an error of `EXPECTED`, None for any other."""
     message = str(error)
     headers: dict[str, str] = {}
     match error:

@@ -38,8 +38,8 @@ MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 """Outermost first."""
 
 BODIES: Final = 32 * 1_048_576
-"""Bytes of all bodies under way: more batches than get their turn in time (`gossip.api.throttling`)."""
-PATHS: Final = 64
+"""Bytes of all bodies under way: more than `gossip.api.throttling` lets through in time."""
+ROUTE_CACHE_SIZE: Final = 64
 """Recent paths whose routes are remembered."""
 _KEYS: Final = "/gossip/data/"
 _UPLOAD: Final = "gossip.upload"
@@ -59,7 +59,9 @@ class ApiHandler(ASGIHandler):
         super().__init__()
         self._urlconf = urlconf
         self._budget = UploadBudget(BODIES)
-        self._resolve = lru_cache(PATHS)(partial(resolve, urlconf=urlconf or settings.ROOT_URLCONF))
+        self._resolve = lru_cache(ROUTE_CACHE_SIZE)(
+            partial(resolve, urlconf=urlconf or settings.ROOT_URLCONF)
+        )
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
         """Put `MIDDLEWARE` of this module around the views."""
@@ -71,13 +73,13 @@ class ApiHandler(ASGIHandler):
 
     # Django's stubs have a type for each scope and message; ours are plain mappings.
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        most = MAX_BATCH if _takes_many(scope) else MAX_BODY
-        with Upload(scope, receive, most, self._budget) as upload:
+        max_bytes = MAX_BATCH if _is_batch_request(scope) else MAX_BODY
+        with Upload(scope, receive, max_bytes, self._budget) as upload:
             try:
                 response = await self._respond(scope, upload, receive)
             except asyncio.CancelledError:
-                # A server that ends cancels its last requests, and would answer them with 500.
-                await self.send_response(self._readable(scope, _stopping(scope)), send)
+                # A server that ends cancels its last requests, and would respond with 500.
+                await self.send_response(self._with_cors(scope, _stopping(scope)), send)
                 raise
             if upload.aborted:
                 return
@@ -88,7 +90,7 @@ class ApiHandler(ASGIHandler):
     async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
         request, _refusal = self.create_request(scope, upload.body)
         if request is None:
-            return self._readable(scope, failure(400, "The query string is not valid UTF-8"))
+            return self._with_cors(scope, failure(400, "The query string is not valid UTF-8"))
         # Each request is a task, which begins with Django's defaults for both.
         if prefix := request.META["SCRIPT_NAME"]:
             set_script_prefix(prefix)
@@ -101,16 +103,16 @@ class ApiHandler(ASGIHandler):
         return response
 
     async def _call_view(self, request: HttpRequest) -> HttpResponseBase:
-        """Receive the body only for a request that has passed all checks of its head."""
+        """Receive the body only for a request that has passed all checks of its headers."""
         upload: Upload = request.META[_UPLOAD]
         if (refused := upload.too_large()) is not None:
             return refused
         view, arguments = self._route(request.path_info)
         if (guard := guard_of(view)) is None:
             return failure(403, "This route does not say which rights it needs")
-        # Whoever may only read must not use up the room for bodies.
+        # A client that may only read must not use up the upload budget.
         has_body = request.method in {"POST", "PUT"}
-        # The view asks its guard again: the token may be revoked while the body arrives.
+        # The view runs its guard again: the token may be revoked while the body arrives.
         if has_body and (refused := guard.refusal(request)) is not None:
             return refused
         if (refused := await upload.read(keep=has_body)) is not None:
@@ -126,7 +128,7 @@ class ApiHandler(ASGIHandler):
         found = self._resolve(path)
         return found.func, found.kwargs
 
-    def _readable(self, scope: Scope, response: HttpResponse) -> HttpResponseBase:
+    def _with_cors(self, scope: Scope, response: HttpResponse) -> HttpResponseBase:
         """Add the CORS headers to a refusal that never reaches the middleware."""
         return add_cors_headers(
             self.request_class({**scope, "query_string": b""}, BytesIO()), response
@@ -139,7 +141,7 @@ def _stopping(scope: Scope) -> HttpResponse:
     return failure(503, message, headers=RETRY_AFTER)
 
 
-def _takes_many(scope: Scope) -> bool:
+def _is_batch_request(scope: Scope) -> bool:
     if scope["method"] != "POST":
         return False
     path: str = scope["path"].removeprefix(get_script_prefix(scope).rstrip("/"))
@@ -147,13 +149,13 @@ def _takes_many(scope: Scope) -> bool:
 
 
 async def _send_while_connected(sending: Awaitable[None], receive: Receive) -> None:
-    answer = asyncio.ensure_future(sending)
-    gone = asyncio.ensure_future(receive())
+    sent = asyncio.ensure_future(sending)
+    disconnect = asyncio.ensure_future(receive())
     try:
-        await asyncio.wait((answer, gone), return_when=asyncio.FIRST_COMPLETED)
-        if answer.done():
-            answer.result()
+        await asyncio.wait((sent, disconnect), return_when=asyncio.FIRST_COMPLETED)
+        if sent.done():
+            sent.result()
     finally:
-        answer.cancel()
-        gone.cancel()
-        await asyncio.gather(answer, gone, return_exceptions=True)
+        sent.cancel()
+        disconnect.cancel()
+        await asyncio.gather(sent, disconnect, return_exceptions=True)

@@ -32,13 +32,13 @@ class _Several(msgspec.Struct, forbid_unknown_fields=True):
     messages: list[_Message]
 
 
-class _Form(msgspec.Struct):
-    """Tells the two bodies apart, so that an error names a field of the one that was meant."""
+class _BodyKind(msgspec.Struct):
+    """Distinguishes the two bodies, so that an error names a field of the one that was meant."""
 
     messages: msgspec.Raw = msgspec.Raw()
 
 
-_decode_form = msgspec.json.Decoder(_Form).decode
+_decode_kind = msgspec.json.Decoder(_BodyKind).decode
 _decode_single = msgspec.json.Decoder(_Single).decode
 _decode_several = msgspec.json.Decoder(_Several).decode
 
@@ -53,14 +53,14 @@ class SendBody(NamedTuple):
 
 async def read(request: HttpRequest) -> SendBody:
     """Return the body. Raises DRF's exceptions, and `SendRefused`."""
-    parsers.refuse(request, "A message takes no condition")
+    parsers.refuse_conditions(request, "A message takes no condition")
     for name in _Single.__struct_fields__:
         # An ignored `?to=` would send the message to all.
         if name in request.GET:
             raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
     text = parsers.body(request, MAX_BATCH)
     await throttling.throttle(len(text), services.SendRefused)
-    if parsers.decoded(text, _decode_form).messages:
+    if parsers.decoded(text, _decode_kind).messages:
         several = parsers.decoded(text, _decode_several, _Several, _Message)
         return SendBody(list(map(_outgoing, several.messages)))
     single = parsers.decoded(text, _decode_single, _Single)
@@ -78,8 +78,8 @@ async def stream(
         hello = {"nodeId": node.me.node_id, "startedAt": iso(node.started), "now": now}
         yield events.event("hello", hello)
         with permissions.while_valid(rights, listener):
-            heard = partial(permissions.batch, rights, "listen", listener)
-            async for text in _events(heard, "message", heartbeat, beats):
+            next_batch = partial(permissions.batch, rights, "listen", listener)
+            async for text in _events(next_batch, "message", heartbeat, beats):
                 yield text
 
 
@@ -128,17 +128,17 @@ def _event(kind: str, item: Message | Gap) -> bytes:
 def _message_event(
     kind: str, item: Message, position: tuple[int, ...] | None, deadline: int | None
 ) -> bytes:
-    about: dict[str, object] = {"from": item.sender, "topic": item.topic}
-    about["value"] = msgspec.Raw(item.value)
+    payload: dict[str, object] = {"from": item.sender, "topic": item.topic}
+    payload["value"] = msgspec.Raw(item.value)
     if item.to:
-        about["to"] = item.to
+        payload["to"] = item.to
     if item.reply:
-        about["reply"] = item.reply
+        payload["reply"] = item.reply
     if deadline is not None:
-        about["deadline"] = deadline
+        payload["deadline"] = deadline
     if position:
-        about["position"] = position
-    return events.event(kind, about)
+        payload["position"] = position
+    return events.event(kind, payload)
 
 
 def _outgoing(message: _Message) -> Outgoing:

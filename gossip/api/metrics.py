@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from gossip.services import Distribution, Vitals
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-NAMED = 100
+MAX_SILENT_SERIES = 100
 """Silent members that get a series of their own; further ones are only counted."""
 
 COUNTERS = {
@@ -60,33 +60,33 @@ async def exposition() -> bytes:
     """Return the current metrics of the node and of this process."""
     from prometheus_client import generate_latest
 
-    return generate_latest(_registry(await _read())) + generate_latest(_process())
+    return generate_latest(_registry(await _read())) + generate_latest(_process_registry())
 
 
-class _Reading(NamedTuple):
+class _Snapshot(NamedTuple):
     """All data that the metrics show."""
 
-    now: Overview
+    overview: Overview
     members: list[MemberView]
     vitals: Vitals
 
 
-async def _read() -> _Reading:
+async def _read() -> _Snapshot:
     members = await services.amembers("all")
-    return _Reading(await services.aoverview(), members, await services.avitals())
+    return _Snapshot(await services.aoverview(), members, await services.avitals())
 
 
-def _registry(reading: _Reading) -> CollectorRegistry:
+def _registry(snapshot: _Snapshot) -> CollectorRegistry:
     # Not at the top: only nodes that somebody monitors pay for it.
     from prometheus_client import CollectorRegistry
 
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Node(reading))
+    registry.register(_NodeCollector(snapshot))
     return registry
 
 
 @functools.cache
-def _process() -> CollectorRegistry:
+def _process_registry() -> CollectorRegistry:
     from prometheus_client import CollectorRegistry, GCCollector, ProcessCollector
 
     registry = CollectorRegistry(auto_describe=False)
@@ -95,31 +95,31 @@ def _process() -> CollectorRegistry:
     return registry
 
 
-class _Node:
+class _NodeCollector:
     """A collector for `prometheus_client`, which cannot await: all data was read before."""
 
-    def __init__(self, reading: _Reading) -> None:
-        self._reading = reading
+    def __init__(self, snapshot: _Snapshot) -> None:
+        self._snapshot = snapshot
 
     def describe(self) -> Iterator[Metric]:
         """Describe nothing: no names can clash, because this collector is the only one."""
         return iter(())
 
     def collect(self) -> Iterator[Metric]:
-        now, members, vitals = self._reading
-        yield from _about(now, members)
-        yield from _counted(now)
-        yield from _watched()
-        yield from _around(vitals)
+        overview, members, vitals = self._snapshot
+        yield from _node_metrics(overview, members)
+        yield from _counter_metrics(overview)
+        yield from _subscription_metrics()
+        yield from _runtime_metrics(vitals)
 
 
-def _about(now: Overview, everybody: list[MemberView]) -> Iterator[Metric]:
+def _node_metrics(overview: Overview, all_members: list[MemberView]) -> Iterator[Metric]:
     from prometheus_client.metrics_core import GaugeMetricFamily, InfoMetricFamily
 
-    about = {"version": __version__, "node_id": now.me.node_id, "region": now.me.region}
-    yield InfoMetricFamily("gossip_node", "This node.", about)
+    info = {"version": __version__, "node_id": overview.me.node_id, "region": overview.me.region}
+    yield InfoMetricFamily("gossip_node", "This node.", info)
     members = GaugeMetricFamily("gossip_members", "Other members by status.", labels=["status"])
-    known = [view.status for view in everybody]
+    known = [view.status for view in all_members]
     for status in Status:
         members.add_metric([status], known.count(status))
     yield members
@@ -128,19 +128,19 @@ def _about(now: Overview, everybody: list[MemberView]) -> Iterator[Metric]:
         "Since when a member that is suspected or lost does not answer.",
         labels=["member", "status"],
     )
-    # Two members may have the same name, and Prometheus rejects an answer with a series twice.
+    # Two members may have the same name, and Prometheus rejects a response with a series twice.
     since = {
         (view.record.called, view.status): view.silent_since / 1000
-        for view in everybody
+        for view in all_members
         if view.silent_since is not None
     }
-    for labels, seconds in list(since.items())[:NAMED]:
+    for labels, seconds in list(since.items())[:MAX_SILENT_SERIES]:
         silent.add_metric(labels, seconds)
     yield silent
     reasons = GaugeMetricFamily(
         "gossip_health_reason", "1 for each kind of trouble that health names.", labels=["kind"]
     )
-    for kind in sorted({reason.partition(":")[0] for reason in now.reasons}):
+    for kind in sorted({reason.partition(":")[0] for reason in overview.reasons}):
         reasons.add_metric([kind], 1)
     yield reasons
     linked = GaugeMetricFamily(
@@ -149,8 +149,8 @@ def _about(now: Overview, everybody: list[MemberView]) -> Iterator[Metric]:
         labels=["proof"],
     )
     # The socket of a silent member may stay open for a while.
-    answering = [view for view in everybody if view.status == Status.ACTIVE and view.linked]
-    proofs = Counter(view.proof or "none" for view in answering)
+    connected = [view for view in all_members if view.status == Status.ACTIVE and view.linked]
+    proofs = Counter(view.proof or "none" for view in connected)
     for proof, count in sorted(proofs.items()):
         linked.add_metric([proof], count)
     yield linked
@@ -160,7 +160,7 @@ def _about(now: Overview, everybody: list[MemberView]) -> Iterator[Metric]:
         labels=["encryption"],
     )
     for encryption in get_args(Encryption):
-        encrypted.add_metric([encryption], sum(view.encryption == encryption for view in answering))
+        encrypted.add_metric([encryption], sum(view.encryption == encryption for view in connected))
     yield encrypted
     for name, text, value in (
         ("gossip_ready", "1 while the node can serve.", services.ready().ready),
@@ -169,50 +169,64 @@ def _about(now: Overview, everybody: list[MemberView]) -> Iterator[Metric]:
             "1 where other machines reach the node and need no key of the cluster.",
             settings.GOSSIP.admits_strangers,
         ),
-        ("gossip_health_reasons", "What health names as wrong.", len(now.reasons)),
-        ("gossip_keys", "Keys with a value.", now.live),
-        ("gossip_tombstones", "Deleted keys that are remembered.", now.total - now.live),
-        ("gossip_state_bytes", "Estimated memory of the entries and tombstones.", now.state_bytes),
-        ("gossip_max_state_bytes", "The quota for keys and values.", now.max_state_bytes),
-        ("gossip_quota_used_ratio", "From 1 on, writes that grow the state fail.", now.quota_used),
-        ("gossip_complete", "0 while the node has not caught up, or lacks room.", now.complete),
-        ("gossip_damaged_keys", "Keys whose stored rows failed their check.", now.damaged),
-        ("gossip_withheld_keys", "Old keys that the node keeps to itself.", now.withheld),
+        ("gossip_health_reasons", "What health names as wrong.", len(overview.reasons)),
+        ("gossip_keys", "Keys with a value.", overview.live),
+        ("gossip_tombstones", "Deleted keys that are remembered.", overview.total - overview.live),
+        (
+            "gossip_state_bytes",
+            "Estimated memory of the entries and tombstones.",
+            overview.state_bytes,
+        ),
+        ("gossip_max_state_bytes", "The quota for keys and values.", overview.max_state_bytes),
+        (
+            "gossip_quota_used_ratio",
+            "From 1 on, writes that grow the state fail.",
+            overview.quota_used,
+        ),
+        (
+            "gossip_complete",
+            "0 while the node has not caught up, or lacks room.",
+            overview.complete,
+        ),
+        ("gossip_damaged_keys", "Keys whose stored rows failed their check.", overview.damaged),
+        ("gossip_withheld_keys", "Old keys that the node keeps to itself.", overview.withheld),
         ("gossip_set_aside", "Deprecated, and always 0.", 0),
-        ("gossip_links", "Open links.", now.links),
-        ("gossip_self_doubt", "0 to 8: how slow this node finds itself.", now.self_doubt),
-        ("gossip_answer_timeout_seconds", "What a member has to answer.", now.answer_timeout),
-        ("gossip_updates", "Updates applied since the start, local and remote.", now.version),
+        ("gossip_links", "Open links.", overview.links),
+        ("gossip_self_doubt", "0 to 8: how slow this node finds itself.", overview.self_doubt),
+        ("gossip_answer_timeout_seconds", "What a member has to answer.", overview.answer_timeout),
+        ("gossip_updates", "Updates applied since the start, local and remote.", overview.version),
         (
             "gossip_incarnation_timestamp_seconds",
             "This life of the node.",
-            now.me.incarnation / 1000,
+            overview.me.incarnation / 1000,
         ),
         (
             "gossip_last_round_timestamp_seconds",
             "0: none yet.",
-            (now.stats.last_gossip_time or 0) / 1000,
+            (overview.stats.last_gossip_time or 0) / 1000,
         ),
-        ("gossip_last_update_timestamp_seconds", "0: none yet.", now.last_updated / 1000),
+        ("gossip_last_update_timestamp_seconds", "0: none yet.", overview.last_updated / 1000),
     ):
         yield GaugeMetricFamily(name, text, value)
 
 
-def _counted(now: Overview) -> Iterator[Metric]:
+def _counter_metrics(overview: Overview) -> Iterator[Metric]:
     from prometheus_client.metrics_core import CounterMetricFamily
 
-    counted = now.stats
+    counted = overview.stats
     for field, text in COUNTERS.items():
         name = field if field.startswith("gossip_") else f"gossip_{field}"
         yield CounterMetricFamily(name, text, getattr(counted, field))
-    yield CounterMetricFamily("gossip_heartbeats_sent", "Heartbeats sent.", now.heartbeats_sent)
+    yield CounterMetricFamily(
+        "gossip_heartbeats_sent", "Heartbeats sent.", overview.heartbeats_sent
+    )
     refused = CounterMetricFamily("gossip_refused", "Input refused, by reason.", labels=["reason"])
     for reason, count in sorted(counted.refused.items()):
         refused.add_metric([reason], count)
     yield refused
 
 
-def _watched() -> Iterator[Metric]:
+def _subscription_metrics() -> Iterator[Metric]:
     from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily
 
     counts = services.watch_counts()
@@ -225,7 +239,7 @@ def _watched() -> Iterator[Metric]:
     yield CounterMetricFamily("gossip_listeners_dropped", "Read too slowly.", counts.dropped)
 
 
-def _around(vitals: Vitals) -> Iterator[Metric]:
+def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
     from prometheus_client.metrics_core import (
         CounterMetricFamily,
         GaugeMetricFamily,
@@ -258,8 +272,8 @@ def _around(vitals: Vitals) -> Iterator[Metric]:
     ):
         yield GaugeMetricFamily(name, text, value)
     if vitals.worker:
-        about = {"process": vitals.worker}
-        yield InfoMetricFamily("gossip_worker", "The process that runs the node.", about)
+        info = {"process": vitals.worker}
+        yield InfoMetricFamily("gossip_worker", "The process that runs the node.", info)
     for name in ("resent", "dropped", "failures") if vitals.layer else ():
         zeros = CounterMetricFamily(
             f"gossip_layer_{name}", "Deprecated, and always 0.", labels=["side"]

@@ -22,7 +22,7 @@ from gossip.utils.loopback import is_forwarded, is_loopback_address
 GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
 # A host with or without a port. Django's `split_domain_port` accepts no underscore.
-_NAMED = re.compile(r"([A-Za-z0-9._-]+|\[[A-Fa-f0-9:.]+\])(?::[0-9]*)?", re.ASCII).fullmatch
+_match_host = re.compile(r"([A-Za-z0-9._-]+|\[[A-Fa-f0-9:.]+\])(?::[0-9]*)?", re.ASCII).fullmatch
 
 PROBES = frozenset({"/health", "/healthz", "/readyz", "/ws"})
 """Paths for peers and orchestrators, who come from anywhere, by names that we cannot know."""
@@ -30,12 +30,14 @@ HEALTH = "/gossip/health"
 """It accepts any `Host` too, but only for reads."""
 NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOSSIP_HTTP_ACCESS"
 
-PERMISSIONS = {
+CORS_HEADERS = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, DELETE",
     "Access-Control-Allow-Headers": (
         "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID"
     ),
-    "Access-Control-Expose-Headers": f"Age, ETag, Expires-At, {STALE}, Gossip-Warnings, Retry-After",
+    "Access-Control-Expose-Headers": (
+        f"Age, ETag, Expires-At, {STALE}, Gossip-Warnings, Retry-After"
+    ),
     # Seconds for which a browser may remember a preflight. Chrome's upper bound is 7200.
     "Access-Control-Max-Age": "600",
 }
@@ -72,13 +74,13 @@ class HostCheck(_Middleware):
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         host = request.headers.get("Host")
-        if is_allowed_host(host, settings.GOSSIP) or _reached_by_any_name(request):
+        if is_allowed_host(host, settings.GOSSIP) or _accepts_any_host(request):
             return await self.get_response(request)
         return failure(400, f"Host '{host}' is not ours: name it in GOSSIP_ALLOWED_HOSTS")
 
 
 class Cors(_Middleware):
-    """Lets pages of `GOSSIP_CORS_ORIGINS` read our answers. Without that setting it is not used.
+    """Lets pages of `GOSSIP_CORS_ORIGINS` read our responses. Without that setting it is not used.
 
     It comes before `HostCheck`, so that pages can read refusals too, not just a network error.
     """
@@ -103,26 +105,26 @@ def add_cors_headers(request: HttpRequest, response: HttpResponseBase) -> HttpRe
     origin = request.headers.get("Origin", "")
     if origin in origins:
         response["Access-Control-Allow-Origin"] = origin
-        for name, value in PERMISSIONS.items():
+        for name, value in CORS_HEADERS.items():
             response[name] = value
     return response
 
 
 def is_local(request: HttpRequest) -> bool:
-    """Whether a process of this machine asks for itself."""
+    """Whether the client is a process of this machine, and no proxy."""
     address = request.META.get("REMOTE_ADDR", "")
     return is_loopback_address(address) and not is_forwarded(request.headers)
 
 
 def is_allowed_host(host: str | None, node: NodeSettings) -> bool:
-    """Whether the node answers to this `Host`."""
+    """Whether the node accepts this `Host`."""
     if host is None:
         # Probes that speak HTTP/1.0 may send none; every browser does.
         return True
-    named = _NAMED(host)
+    named = _match_host(host)
     return named is not None and node.answers_to(named[1])
 
 
-def _reached_by_any_name(request: HttpRequest) -> bool:
+def _accepts_any_host(request: HttpRequest) -> bool:
     path = request.path_info.removesuffix("/")
     return path in PROBES or (path == HEALTH and request.method in {"GET", "HEAD"})

@@ -1,6 +1,7 @@
-"""Refuses names in a query that a client relies on, and that the request would ignore.
+"""Refuses query parameters that are misspelt, repeated or meant for another request.
 
-Names that resemble no option stay ignored: browsers and proxies add their own.
+A client relies on them, so they must not be ignored. Names that resemble no option stay ignored:
+browsers and proxies add their own.
 """
 
 from collections.abc import Collection
@@ -11,7 +12,7 @@ from rest_framework.exceptions import ParseError
 
 from gossip.core.spelling import closest_match, suggestion
 
-ELSEWHERE: Final = {
+ACCEPTED_BY: Final = {
     "ttl": "`PUT`, and a field in the body of `POST`",
     "ifVersion": "`PUT` and `DELETE`, and a field in the body of `POST`",
     "copies": "`PUT` and `DELETE` of a key, and a field in the body of a write or a batch",
@@ -20,15 +21,15 @@ ELSEWHERE: Final = {
     "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
 }
 """The options of the data, and the requests that take each."""
-_OF_WRITES: Final = ("ttl", "ifVersion", "copies")
+_WRITE_OPTIONS: Final = ("ttl", "ifVersion", "copies")
 _LISTS: Final = ("tag",)
 """The options that take several values."""
 
 
-def check(request: HttpRequest, known: Collection[str], *, of_data: bool) -> None:
+def check(request: HttpRequest, known: Collection[str], *, checks_data_options: bool) -> None:
     """Raise `ParseError` for a near miss of a `known` name, or for two values of one.
 
-    A write, and a read `of_data`, also refuse the options of other requests.
+    A write also refuses the options of other requests; so does a read with `checks_data_options`.
     """
     # In a read, `?version=3` is a cache buster. In a write it is a condition.
     writes = request.method not in {"GET", "HEAD"}
@@ -38,9 +39,9 @@ def check(request: HttpRequest, known: Collection[str], *, of_data: bool) -> Non
                 raise ParseError(f"`{name}` is given twice: it takes one value")
             continue
         refusal = f"`{name[:40]}` is no option of this request"
-        if name in ELSEWHERE and (writes or of_data):
-            raise ParseError(f"{refusal}: it is one of {ELSEWHERE[name]}")
+        if name in ACCEPTED_BY and (writes or checks_data_options):
+            raise ParseError(f"{refusal}: it is one of {ACCEPTED_BY[name]}")
         if hint := suggestion(name, known):
             raise ParseError(refusal + hint)
-        if writes and (right := closest_match(name, _OF_WRITES)):
-            raise ParseError(f"{refusal}: `{right}` is one of {ELSEWHERE[right]}")
+        if writes and (right := closest_match(name, _WRITE_OPTIONS)):
+            raise ParseError(f"{refusal}: `{right}` is one of {ACCEPTED_BY[right]}")

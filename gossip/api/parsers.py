@@ -1,12 +1,11 @@
-"""Reads the keys, bodies and options of requests for the data.
+"""Parses requests: keys in the path, JSON bodies, write options, preconditions and forms.
 
-These are functions, and no DRF parsers: `request.data` takes a body in chunks for an empty one, and
-a value must stay the text that was sent. They raise DRF's exceptions or `EntryFault`.
+These are functions, not DRF parsers: `request.data` treats a chunked body as empty, and a value
+must stay the text that was sent. They raise DRF's exceptions or `EntryFault`.
 
-Reads the form that legacy nodes take for `POST /gossip/data`: `curl -d 'key=a&value=1'`.
-
-A page of any site can make a browser post a form, but never with a bearer token. So a form needs
-one, also on loopback, where JSON needs none.
+The form is the one that legacy nodes accept for `POST /gossip/data`: `curl -d 'key=a&value=1'`. A
+page of any site can make a browser post a form, but never with a bearer token. So a form needs a
+token even on loopback, where JSON needs none.
 """
 
 import re
@@ -30,6 +29,9 @@ ENVELOPE = 4_096
 """Bytes of a body besides the value: a key of 512 bytes takes 3,072 if each byte is escaped."""
 MAX_BODY = LIMITS.value + ENVELOPE
 NOT_JSON = "The body must have Content-Type: application/json"
+CONDITION_HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
+FORM_MEDIA_TYPE: Final = "application/x-www-form-urlencoded"
+_FORM_CHARSETS: Final = ("utf-8", "iso-8859-1")
 
 T = TypeVar("T")
 CopiesField: TypeAlias = int | float | str | msgspec.UnsetType
@@ -37,6 +39,7 @@ CopiesField: TypeAlias = int | float | str | msgspec.UnsetType
 
 _is_count = re.compile(r"[0-9]{1,18}").fullmatch
 _unknown_field = re.compile(r"unknown field `([^`]*)`").search
+_find_etags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
 _unit = re.compile(rb"%[0-9A-Fa-f]{2}|.", re.DOTALL).finditer
 # Skips plain text, whole surrogate pairs and other escapes, and finds half a pair.
 # The atomic group is for early releases of Python 3.11, whose `*+` misplaces the end of a failed
@@ -72,6 +75,7 @@ class WriteBody(WriteOptions, forbid_unknown_fields=True, kw_only=True):
     copies: CopiesField = msgspec.UNSET
 
 
+_FORM_FIELDS: Final = frozenset(WriteBody.__struct_encode_fields__)
 _decode_write = msgspec.json.Decoder(WriteBody).decode
 _decode_text = msgspec.json.Decoder(str).decode
 
@@ -92,25 +96,35 @@ def key_in_path(request: HttpRequest, decoded: str) -> str:
         raise ParseError("The key in the path is not valid UTF-8") from None
 
 
+def _end_of(count: int, raw: bytes) -> int:
+    """Return where the first `count` decoded bytes end in a percent-encoded path."""
+    if b"%" not in raw[:count]:
+        return count
+    position = 0
+    for _, unit in zip(range(count), _unit(raw), strict=False):
+        position = unit.end()
+    return position
+
+
 def media_type(request: HttpRequest) -> str:
     """Return the type of the body in lower case, without parameters."""
     return request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
 
 
-def raw_body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
+def raw_body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     """Return the body as it was sent, limited in size."""
     coding = request.headers.get("Content-Encoding", "")
     if coding.strip().lower() not in {"", "identity"}:
         raise CompressedBody(coding, f"The body has Content-Encoding: {coding}: send it without")
-    sent = request.read(most + 1)
-    if len(sent) > most:
-        raise BodyTooLarge(f"The body is larger than {most} bytes")
+    sent = request.read(max_bytes + 1)
+    if len(sent) > max_bytes:
+        raise BodyTooLarge(f"The body is larger than {max_bytes} bytes")
     return sent
 
 
-def body(request: HttpRequest, most: int = MAX_BODY) -> bytes:
+def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     """Return the JSON text of the body in UTF-8, limited in size and not parsed."""
-    text = raw_body(request, most)
+    text = raw_body(request, max_bytes)
     if media_type(request) != "application/json":
         raise UnsupportedMediaType(media_type(request), NOT_JSON)
     try:
@@ -138,7 +152,7 @@ def text(request: HttpRequest) -> str:
 
 
 def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Struct]) -> T:
-    """Return what a decoder of msgspec makes of a body. `shapes` are those of `describe_error`."""
+    """Decode a body with a msgspec decoder. `shapes` are passed to `describe_error`."""
     try:
         return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -148,7 +162,7 @@ def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Str
 
 
 def describe_error(error: Exception, *shapes: type[msgspec.Struct]) -> str:
-    """Return a decoder's error as text, with the field of `shapes` that an unknown one meant."""
+    """Return a decoder's error as text, suggesting a field of `shapes` for an unknown one."""
     found = _unknown_field(str(error))
     known = [name for shape in shapes for name in shape.__struct_encode_fields__]
     return f"{error}{suggestion(found[1], known) if found and found[1] not in known else ''}"
@@ -181,24 +195,9 @@ def none_if_unset(field: T | msgspec.UnsetType) -> T | None:
     return None if isinstance(field, msgspec.UnsetType) else field
 
 
-def _end_of(count: int, raw: bytes) -> int:
-    """Return where the first `count` decoded bytes end in a percent-encoded path."""
-    if b"%" not in raw[:count]:
-        return count
-    position = 0
-    for _, unit in zip(range(count), _unit(raw), strict=False):
-        position = unit.end()
-    return position
-
-
-HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
-
-_our_tags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
-
-
-def refuse(request: HttpRequest, why: str) -> None:
+def refuse_conditions(request: HttpRequest, why: str) -> None:
     """Raise `ParseError` if a header has a condition, which this request would ignore."""
-    if any(name in request.headers for name in HEADERS):
+    if any(name in request.headers for name in CONDITION_HEADERS):
         raise ParseError(why)
 
 
@@ -236,28 +235,23 @@ def at_version(number: float | msgspec.UnsetType) -> Simple | None:
 
 def _matching(header: str) -> Simple:
     # Tags that are not ours never match.
-    return Present() if header.strip() == "*" else OneOf(tags(header))
+    return Present() if header.strip() == "*" else OneOf(etags(header))
 
 
-def tags(header: str) -> frozenset[str]:
-    """Return our tags in `If-Match` or `If-None-Match`, without quotes.
+def etags(header: str) -> frozenset[str]:
+    """Return our ETags in `If-Match` or `If-None-Match`, without quotes.
 
-    A proxy that compresses an answer marks its tag: nginx as weak (`W/"…"`), Apache and Caddy with
+    A proxy that compresses a response marks its tag: nginx as weak (`W/"…"`), Apache and Caddy with
     `-gzip` at its end. `If-Match` has to ignore weak tags (RFC 9110, 13.1.1), because the content
-    may differ. Our tags name a version of the value, not the bytes of an answer, so they are valid
+    may differ. Our tags name a version of the value, not the bytes of a response, so they are valid
     with these marks as well.
     """
-    return frozenset(_our_tags(header))
-
-
-MEDIA_TYPE: Final = "application/x-www-form-urlencoded"
-_CHARSETS: Final = ("utf-8", "iso-8859-1")
-_FIELDS: Final = frozenset(WriteBody.__struct_encode_fields__)
+    return frozenset(_find_etags(header))
 
 
 def is_form(request: HttpRequest) -> bool:
     """Whether the request declares its body as a form."""
-    return media_type(request) == MEDIA_TYPE
+    return media_type(request) == FORM_MEDIA_TYPE
 
 
 def form_write(request: HttpRequest) -> WriteBody:
@@ -265,12 +259,12 @@ def form_write(request: HttpRequest) -> WriteBody:
     body = raw_body(request)
     if body.lstrip().startswith(b"{"):
         # curl declares every body as a form unless it is told otherwise.
-        raise UnsupportedMediaType(MEDIA_TYPE, NOT_JSON)
+        raise UnsupportedMediaType(FORM_MEDIA_TYPE, NOT_JSON)
     # With tokens, the guard has let only a bearer token through.
     if not settings.GOSSIP.has_tokens:
         why = f"{NOT_JSON}; a form needs a bearer token of GOSSIP_API_TOKENS"
-        raise UnsupportedMediaType(MEDIA_TYPE, why)
-    fields = _fields(body, (request.content_params or {}).get("charset", "utf-8").lower())
+        raise UnsupportedMediaType(FORM_MEDIA_TYPE, why)
+    fields = _form_fields(body, (request.content_params or {}).get("charset", "utf-8").lower())
     for name in ("key", "value"):
         if name not in fields:
             raise ParseError(f"Invalid form: the field `{name}` is missing")
@@ -283,9 +277,11 @@ def form_write(request: HttpRequest) -> WriteBody:
     )
 
 
-def _fields(body: bytes, charset: str) -> dict[str, str]:
-    if charset not in _CHARSETS:
-        raise UnsupportedMediaType(MEDIA_TYPE, f"A form must be in {' or '.join(_CHARSETS)}")
+def _form_fields(body: bytes, charset: str) -> dict[str, str]:
+    if charset not in _FORM_CHARSETS:
+        raise UnsupportedMediaType(
+            FORM_MEDIA_TYPE, f"A form must be in {' or '.join(_FORM_CHARSETS)}"
+        )
     # Legacy nodes make a list of a repeated field, and an object of `value[name]`.
     unexpected = ParseError(
         "Invalid form: expected `key` and `value`, and optionally `ttl`, `ifVersion` and `copies`,"
@@ -298,13 +294,13 @@ def _fields(body: bytes, charset: str) -> dict[str, str]:
             encoding=charset,
             errors="strict",
             # A final `&` counts as a field.
-            max_num_fields=len(_FIELDS) + 1,
+            max_num_fields=len(_FORM_FIELDS) + 1,
         )
     except UnicodeDecodeError:
         raise ParseError(f"Invalid form: it is not in {charset}") from None
     except ValueError:
         raise unexpected from None
     fields = dict(pairs)
-    if len(fields) < len(pairs) or fields.keys() - _FIELDS:
+    if len(fields) < len(pairs) or fields.keys() - _FORM_FIELDS:
         raise unexpected
     return fields

@@ -1,14 +1,15 @@
-"""Who may do what over HTTP: the one check that every route passes.
+"""Authentication and authorization of HTTP requests: tokens, their scopes, and loopback clients.
 
-A route says what each of its methods needs, and `RouteGuard` lets no other method through. It decides by
-the head of a request, so a refused body is never kept. The view then asks `require_right` for each key,
-topic or tag that the request names, and leaves out of its lists what `rights_of` does not cover.
+Each route declares an `AccessLevel` for each method, and `RouteGuard` refuses all other methods. It
+decides by the headers alone, so a refused body is never kept. The view then calls `require_right`
+for each key, topic or tag that the request names. `slices` and `batch` filter listings and streams
+by the token's scope, and `while_valid` ends a stream when its token is revoked.
 
-Writing needs a token once the node has any. Without, only this machine may write, and only while
-no other machine reaches the interface. So a first try with curl just works, and an exposed node, or
-one behind a proxy, is not open to the world. Pages of other sites may not write, even with a token,
-unless `GOSSIP_CORS_ORIGINS` has their origin. Listening follows the rules of writing: messages are
-meant for the programs of the cluster.
+Writing needs a token once the node has any. Without tokens, only this machine may write, and only
+while no other machine reaches the interface. So a first try with curl just works, and an exposed
+node, or one behind a proxy, is not open to the world. Pages of other sites may not write, even with
+a token, unless `GOSSIP_CORS_ORIGINS` has their origin. Listening follows the rules of writing:
+messages are meant for the programs of the cluster.
 
 Everybody may read everything, unless `GOSSIP_READ_ACCESS=token`.
 """
@@ -38,13 +39,16 @@ from gossip.core.errors import ConfigurationError
 from gossip.services import LIMITS, Change, Entry, Gap, Message, Subscription, WatchEnded
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
-CHALLENGE = 'Bearer realm="gossip"'
-LOGIN = 'Basic realm="gossip", charset="UTF-8"'
+BEARER_CHALLENGE = 'Bearer realm="gossip"'
+BASIC_CHALLENGE = 'Basic realm="gossip", charset="UTF-8"'
 """The challenge for reads. A browser asks for the password and sends it with all that our pages
 load, events included: scripts cannot set a header on an `EventSource`. A cookie would need a login
 page, and browsers would send it with requests from other sites."""
 
+REVOKED: Final = "the token was removed, or its rights have changed"
+
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
+T = TypeVar("T", bound=Change | Message | Gap)
 
 
 class AccessLevel(StrEnum):
@@ -67,14 +71,14 @@ class AccessLevel(StrEnum):
 _OPEN: Final = frozenset({AccessLevel.PROBE, AccessLevel.NOTHING})
 _UNSCOPED: Final = frozenset({AccessLevel.READ_ALL, AccessLevel.WRITE_ALL})
 _READS: Final = frozenset({AccessLevel.READ, AccessLevel.READ_ALL})
-_ONE_OF: Final[Mapping[AccessLevel, tuple[Right, ...]]] = {
+_REQUIRED_RIGHTS: Final[Mapping[AccessLevel, tuple[Right, ...]]] = {
     AccessLevel.WRITE: ("write",),
     # A listener may reply.
     AccessLevel.SEND: ("send", "listen"),
     AccessLevel.LISTEN: ("listen",),
     AccessLevel.TAGS: ("tags",),
 }
-_ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
+_METHOD_ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
 _RIGHTS: Final = "gossip.rights"
 """The key in `META`. No header can set it: those begin with `HTTP_`."""
 _ADMITTED: Final = "gossip.admitted"
@@ -90,12 +94,12 @@ class RouteGuard:
         self._headers = {"Cache-Control": "no-cache", **headers}
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
-        """Return the answer if the request may not go on. Otherwise `rights_of` has its rights."""
+        """Return the error response, or None if the request is allowed and `rights_of` is set."""
         node = settings.GOSSIP
-        # The handler asks before the body, and the view after it. Meanwhile only the settings and
+        # The handler checks before the body, the view after it. Meanwhile only the settings and
         # the file of tokens can change.
-        guard, judged_by = request.META.get(_ADMITTED, (None, None))
-        if guard is self and judged_by is node and not node.tokens_file:
+        guard, checked_with = request.META.get(_ADMITTED, (None, None))
+        if guard is self and checked_with is node and not node.tokens_file:
             return None
         return self._check(request, node)
 
@@ -104,12 +108,14 @@ class RouteGuard:
         if node.local_http and need is not AccessLevel.PROBE and not is_local(request):
             return self._refuse(request, 403, NOT_LOCAL)
         if need is None:
-            allowed = {"Allow": ", ".join(sorted(self._needs, key=_ORDER.index))}
+            allowed = {"Allow": ", ".join(sorted(self._needs, key=_METHOD_ORDER.index))}
             return self._refuse(request, 405, f'Method "{request.method}" not allowed.', allowed)
         try:
-            request.META[_RIGHTS] = _admit(request, need, node)
+            request.META[_RIGHTS] = _authorize(request, need, node)
         except NotAuthenticated as error:
-            challenge = {"WWW-Authenticate": LOGIN if need in _READS else CHALLENGE}
+            challenge = {
+                "WWW-Authenticate": BASIC_CHALLENGE if need in _READS else BEARER_CHALLENGE
+            }
             return self._refuse(request, 401, str(error), challenge)
         except PermissionDenied as error:
             return self._refuse(request, 403, str(error))
@@ -147,7 +153,7 @@ def guarded(
 
 
 def guard_of(view: Callable[..., Any]) -> RouteGuard | None:
-    """Return the guard of a view; None if it does not say what it needs."""
+    """Return the guard of a view; None if it declares no access levels."""
     return getattr(view, "guard", None)
 
 
@@ -168,75 +174,80 @@ def require_right(request: HttpRequest, right: Right, subject: str) -> None:
 
 def require_unscoped(request: HttpRequest) -> None:
     """Raise `OutOfScope` if the token of the request has a scope."""
-    _unscoped(rights_of(request))
+    _check_unscoped(rights_of(request))
 
 
-def _admit(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Rights:
+def _authorize(request: HttpRequest, need: AccessLevel, node: NodeSettings) -> Rights:
     if need in _OPEN:
         return UNLIMITED
     if need in _READS:
-        rights = _reader(request, node)
+        rights = _reader_rights(request, node)
     else:
-        rights = _listener(request, node) if need is AccessLevel.LISTEN else _writer(request, node)
+        rights = (
+            _listener_rights(request, node)
+            if need is AccessLevel.LISTEN
+            else _writer_rights(request, node)
+        )
     if need in _UNSCOPED:
-        _unscoped(rights)
-    if need in _ONE_OF and not any(map(rights.has, _ONE_OF[need])):
-        raise OutOfScope(f"Token '{rights.name}' lacks the right `{_ONE_OF[need][0]}`")
+        _check_unscoped(rights)
+    if need in _REQUIRED_RIGHTS and not any(map(rights.has, _REQUIRED_RIGHTS[need])):
+        raise OutOfScope(f"Token '{rights.name}' lacks the right `{_REQUIRED_RIGHTS[need][0]}`")
     return rights
 
 
-def _unscoped(rights: Rights) -> None:
+def _check_unscoped(rights: Rights) -> None:
     if rights.scope is not None:
         raise OutOfScope(f"Token '{rights.name}' has a scope: this needs a token without one")
 
 
-def _reader(request: HttpRequest, node: NodeSettings) -> Rights:
+def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     if not node.reads_need_token:
         return UNLIMITED
     token = _bearer(request) or _password(request)
     if _is_one_of(token, node.api_tokens | node.read_tokens):
         return UNLIMITED
-    if rights := _scoped(token, node):
+    if rights := _scoped_rights(token, node):
         return rights
     raise NotAuthenticated(
         f"Reading needs a token of GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS{_or_file(node)}, as"
-        f" bearer token or as the password of any user{_instead(request)}"
+        f" bearer token or as the password of any user{_authorization_hint(request)}"
     )
 
 
-def _listener(request: HttpRequest, node: NodeSettings) -> Rights:
+def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     # A browser sends no `Origin` for an image or a frame. The page could not read the stream, but
     # it would take the place of a listener.
     foreign = request.headers.get("Sec-Fetch-Site") in {"cross-site", "same-site"}
     if foreign and "Origin" not in request.headers:
         raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
     try:
-        return _writer(request, node)
+        return _writer_rights(request, node)
     except (NotAuthenticated, PermissionDenied) as refusal:
         raise type(refusal)(f"Listening needs the right to write. {refusal.detail}") from None
 
 
-def _writer(request: HttpRequest, node: NodeSettings) -> Rights:
+def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     """A password is not enough here: browsers send it by themselves, for pages of any site."""
     origin = request.headers.get("Origin")
-    if origin is not None and not _is_ours(origin, request, node):
+    if origin is not None and not _is_allowed_origin(origin, request, node):
         raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
     if not node.has_tokens:
-        _admit_without_token(request, node)
+        _check_tokenless_write(request, node)
         return UNLIMITED
     token = _bearer(request)
     if _is_one_of(token, node.api_tokens):
         return UNLIMITED
     if _is_one_of(token, node.read_tokens):
         raise PermissionDenied("This token can only read: writing needs one of GOSSIP_API_TOKENS")
-    if rights := _scoped(token, node):
+    if rights := _scoped_rights(token, node):
         return rights
     raise NotAuthenticated(
-        f"Writing needs a bearer token of GOSSIP_API_TOKENS{_or_file(node)}{_instead(request)}"
+        f"Writing needs a bearer token of GOSSIP_API_TOKENS{_or_file(node)}"
+        f"{_authorization_hint(request)}"
     )
 
 
-def _admit_without_token(request: HttpRequest, node: NodeSettings) -> None:
+def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
     if not (node.local_http or node.binds_itself or node.host_given or node.embedded):
         raise PermissionDenied(
             "This server does not tell where it listens: set HOST to the address that it binds,"
@@ -256,7 +267,7 @@ def _admit_without_token(request: HttpRequest, node: NodeSettings) -> None:
         raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
 
 
-def _scoped(token: bytes, node: NodeSettings) -> Rights | None:
+def _scoped_rights(token: bytes, node: NodeSettings) -> Rights | None:
     file = tokens_file(node)
     return file.find(token) if file else None
 
@@ -265,7 +276,7 @@ def _or_file(node: NodeSettings) -> str:
     return " or GOSSIP_TOKENS_FILE" if node.tokens_file else ""
 
 
-def _is_ours(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
+def _is_allowed_origin(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
     # `HostCheck` has checked the `Host` of every write. A request over TLS came through a proxy,
     # which may not say so: hence `https` in any case.
     host = request.headers.get("Host", "")
@@ -273,8 +284,8 @@ def _is_ours(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
     return origin in node.cors_origins | own
 
 
-def _instead(request: HttpRequest) -> str:
-    """Return what `Authorization` has instead of a valid token, if anything."""
+def _authorization_hint(request: HttpRequest) -> str:
+    """Return the end of an error message: what `Authorization` has instead of a valid token."""
     match _authorization(request)[0]:
         case "":
             return ""
@@ -309,16 +320,11 @@ def _is_one_of(given: bytes, tokens: frozenset[str]) -> bool:
     return any(equal)
 
 
-T = TypeVar("T", bound=Change | Message | Gap)
-
-REVOKED: Final = "the token was removed, or its rights have changed"
-
-
 def slices(rights: Rights, *, prefix: str = "", **options: Any) -> AsyncIterator[list[Entry]]:
     """`services.aslices` of the keys that the client may read. `limit` counts only those."""
     if rights.scope is None:
         return services.aslices(prefix=prefix, **options)
-    return _within(rights, prefix, **options)
+    return _scoped_slices(rights, prefix, **options)
 
 
 async def batch(
@@ -340,7 +346,7 @@ def while_valid(rights: Rights, subscription: Subscription[Any]) -> AbstractCont
     return rights.on_revoke(lambda: subscription.end(WatchEnded("refused", REVOKED)))
 
 
-async def _within(
+async def _scoped_slices(
     rights: Rights, prefix: str, limit: int | None = None, **options: Any
 ) -> AsyncIterator[list[Entry]]:
     for each in rights.within("read", prefix):

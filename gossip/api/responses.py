@@ -1,4 +1,4 @@
-"""JSON answers, whole or as a stream."""
+"""Builds responses: whole JSON bodies, chunked streams, and the renderer for DRF."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
@@ -17,19 +17,11 @@ from rest_framework.request import Request
 from gossip.core.replica.entries import Entry
 from gossip.services import Written
 
-
-def own_sources() -> str:
-    """Return the sources of such a policy: this server, and the server of the static files."""
-    files = urlsplit(settings.STATIC_URL or "")
-    scheme = files.scheme and f"{files.scheme}://"
-    return f"'self' {scheme}{files.netloc}".rstrip()
-
-
 CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
-"""The header with the word of `gossip.services.cluster.mark`."""
+"""The header with the value of `gossip.services.cluster.mark`."""
 CHUNK = 65_536
-"""Bytes of a list after which other tasks get their turn."""
+"""Bytes of a list after which a stream yields to the event loop."""
 PIECE = 16_384
 """Bytes that a stream hands to the server at once. Each client that does not read holds a few."""
 
@@ -63,7 +55,7 @@ def success(
 
 
 def acknowledged(written: Written[Any], *, status: int = 200, **fields: object) -> HttpResponse:
-    """Return the answer to a write. It states the copies if any were asked for."""
+    """Return the response to a write. It states the copies if the client requested any."""
     if written.copies is not None:
         fields["copies"] = written.copies
     return json_text(_encode({"success": True, **fields}), status)
@@ -79,7 +71,7 @@ def failure(
 def json_text(
     body: bytes, status: int = 200, headers: Mapping[str, str] | None = None
 ) -> HttpResponse:
-    """Return an answer with this JSON text."""
+    """Return a response with this JSON text."""
     # Without a length the server would have to send chunks.
     return HttpResponse(
         body,
@@ -89,7 +81,7 @@ def json_text(
 
 
 def empty(status: int, headers: Mapping[str, str]) -> HttpResponse:
-    """Return an answer with these headers and no body."""
+    """Return a response with these headers and no body."""
     response = HttpResponse(status=status, headers=headers)
     if "Content-Type" not in headers:
         del response["Content-Type"]
@@ -112,7 +104,7 @@ def stream(
 def chunked(steps: AsyncIterator[Iterable[bytes]], content_type: str) -> StreamingHttpResponse:
     """Stream the texts of all steps, without blocking the event loop.
 
-    An error in a later step breaks off the answer.
+    An error in a later step breaks off the response.
     """
     return StreamingHttpResponse(_chunks(steps), content_type=content_type)
 
@@ -125,17 +117,17 @@ def pieces(texts: Iterable[bytes]) -> Iterator[bytes]:
         if len(buffer) + len(text) >= PIECE:
             start = PIECE - len(buffer)
             buffer += text[:start]
-            yield _taken(buffer)
+            yield _drain(buffer)
             while len(text) - start >= PIECE:
                 yield text[start : start + PIECE]
                 start += PIECE
             rest = text[start:]
         buffer += rest
     if buffer:
-        yield _taken(buffer)
+        yield _drain(buffer)
 
 
-def _taken(buffer: bytearray) -> bytes:
+def _drain(buffer: bytearray) -> bytes:
     content = bytes(buffer)
     buffer.clear()
     return content
@@ -147,6 +139,13 @@ def iso(millis: int | None) -> str | None:
         return None
     moment = datetime.fromtimestamp(millis // 1000, UTC)
     return f"{moment:%Y-%m-%dT%H:%M:%S}.{millis % 1000:03}Z"
+
+
+def own_sources() -> str:
+    """Return the sources for a Content-Security-Policy: this server and that of static files."""
+    files = urlsplit(settings.STATIC_URL or "")
+    scheme = files.scheme and f"{files.scheme}://"
+    return f"'self' {scheme}{files.netloc}".rstrip()
 
 
 async def _members(

@@ -1,10 +1,12 @@
-"""What queries may ask, and the objects in our answers.
+"""DRF serializers for query parameters and for the objects in responses.
 
 Clients of legacy nodes rely on the names and the order of the fields.
 
 Each view keeps one instance of its serializers, and calls only methods that store nothing. A new
 instance copies all its fields, which costs more than the rest of a request.
 """
+
+# ruff: noqa: N815  (the fields have the names of the JSON)
 
 import re
 from collections.abc import Callable
@@ -24,6 +26,16 @@ from gossip.core.stats import MemberView, Overview
 from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
 
 DIGITS: Final = 18
+HISTORY_DEFAULT_LIMIT: Final = 100
+"""Records in a response to `GET /gossip/history`, if the request has no limit."""
+HISTORY_MAX_LIMIT: Final = 1_440
+"""The samples of one day."""
+
+MEMBER_STATUSES: Final = tuple(map(str, Status))
+HEALTH_STATUSES: Final = ("healthy", "degraded", "isolated")
+FORMATS: Final = ("json", "prometheus")
+
+T = TypeVar("T")
 
 
 class TimeField(serializers.DateTimeField):
@@ -76,21 +88,6 @@ class PositiveParameter(serializers.IntegerField):
         return int(data)
 
 
-# ruff: noqa: N815  (the fields have the names of the JSON)
-
-
-PAGE: Final = 100
-"""Records of an answer to `GET /gossip/history`, if the request has no limit."""
-MOST: Final = 1_440
-"""At most: the samples of a day."""
-
-MEMBER_STATUSES: Final = tuple(map(str, Status))
-HEALTH_STATUSES: Final = ("healthy", "degraded", "isolated")
-FORMATS: Final = ("json", "prometheus")
-
-T = TypeVar("T")
-
-
 class QueryParamsSerializer(serializers.Serializer[Any]):
     """The parameters of a query. An error message continues the name of its parameter."""
 
@@ -107,7 +104,7 @@ class QueryParamsSerializer(serializers.Serializer[Any]):
 
 class PageQuerySerializer(QueryParamsSerializer):
     prefix = TextParameter(help_text="Only keys that begin with this")
-    after = TextParameter(help_text="Only keys behind this one: the last of the previous page")
+    after = TextParameter(help_text="Only keys after this one: the last of the previous page")
     limit = PositiveParameter(help_text="At most this many keys")
 
 
@@ -181,10 +178,17 @@ class PeersQuerySerializer(QueryParamsSerializer):
 class HistoryQuerySerializer(QueryParamsSerializer):
     kind = TextParameter(help_text="Only records of this kind; `sample` for minute averages")
     before = PositiveParameter(help_text="Only records older than the one with this number")
-    limit = PositiveParameter(default=PAGE, help_text=f"At most this many, and never over {MOST:,}")
+    limit = PositiveParameter(
+        default=HISTORY_DEFAULT_LIMIT,
+        help_text=f"At most this many, and never over {HISTORY_MAX_LIMIT:,}",
+    )
 
     def validate_limit(self, limit: int) -> int:
-        return min(limit, MOST)
+        return min(limit, HISTORY_MAX_LIMIT)
+
+
+class SchemaQuerySerializer(QueryParamsSerializer):
+    omitDeprecated = FlagParameter(help_text="Leave out deprecated requests and fields")
 
 
 class ObjectSerializer(serializers.Serializer[T]):
@@ -197,7 +201,7 @@ class ObjectSerializer(serializers.Serializer[T]):
     @cached_property
     def _readers(self) -> list[tuple[str, Callable[[T], Any], Any]]:
         return [
-            (name, _whole if field.source == "*" else attrgetter(str(field.source)), field)
+            (name, _identity if field.source == "*" else attrgetter(str(field.source)), field)
             for name, field in self.fields.items()
         ]
 
@@ -210,7 +214,7 @@ class ObjectSerializer(serializers.Serializer[T]):
         return data
 
 
-def _whole(instance: T) -> T:
+def _identity(instance: T) -> T:
     return instance
 
 
@@ -257,7 +261,7 @@ class PeerSerializer(ObjectSerializer[MemberView]):
 
 
 class OldPeerSerializer(ObjectSerializer[MemberView]):
-    """A member, for clients older than gossip."""
+    """A member, in the format of the deprecated `/p2p/peers`."""
 
     nodeId = serializers.CharField(source="record.node_id")
     publicKey = serializers.CharField(source="record.public_key")
@@ -273,7 +277,7 @@ class OldPeerSerializer(ObjectSerializer[MemberView]):
 
 
 class RecordSerializer(ObjectSerializer[Record]):
-    """Something that happened to this node."""
+    """An event in the history of this node."""
 
     number = serializers.IntegerField(min_value=1)
     at = TimeField(allow_null=True)
@@ -359,7 +363,7 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
 
 
 class OldStatsSerializer(serializers.Serializer[dict[str, Any]]):
-    """Counters, for clients older than gossip."""
+    """Counters, in the format of the deprecated `/p2p/stats`."""
 
     activePeers = CountField(source="overview.active")
     activeConnections = CountField(source="overview.links")

@@ -1,7 +1,7 @@
-"""Lets large batches of writes and of messages take turns, so that they leave time for the node.
+"""Throttles large batches of writes and of messages, so that they do not starve the node.
 
-Checking a megabyte of values is slow, and happens in the event loop of the node.
-Many such requests in one turn of the loop would keep it from answering its peers.
+Validating a megabyte of values is slow, and happens in the event loop of the node. Many such
+requests in one iteration of the loop would keep it from responding to its peers.
 """
 
 import asyncio
@@ -11,9 +11,9 @@ from weakref import WeakKeyDictionary
 from gossip.services import SendRefused, WriteRefused
 
 SMALL: Final = 16_384
-"""Bytes of a body that needs no turn: milliseconds of work at worst."""
+"""Bytes of a body that is not throttled: milliseconds of work at worst."""
 THROTTLE_TIMEOUT: Final = 3.0
-"""Seconds that a request waits for its turn: well below the time-outs of clients."""
+"""Seconds that a request may be delayed: well below the timeouts of clients."""
 
 _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
 

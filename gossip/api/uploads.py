@@ -31,13 +31,15 @@ class UploadBudget:
 
 
 class Upload:
-    """The body of one request. It takes its share of the budget until the block ends."""
+    """The body of one request. It reserves its size in the budget until the block ends."""
 
-    def __init__(self, scope: Scope, receive: Receive, most: int, budget: UploadBudget) -> None:
+    def __init__(
+        self, scope: Scope, receive: Receive, max_bytes: int, budget: UploadBudget
+    ) -> None:
         self._receive = receive
-        self._most = most
+        self._max_bytes = max_bytes
         self._budget = budget
-        self._size = self._share = 0
+        self._size = self._reserved = 0
         headers = dict(scope["headers"])
         length = headers.get(b"content-length", b"")
         self._announced = float(length) if length.isdigit() else 0
@@ -55,16 +57,16 @@ class Upload:
 
     def too_large(self) -> HttpResponse | None:
         """Return 413 if `Content-Length`, or what has arrived, is over the limit."""
-        if max(self._announced, self._size) <= self._most:
+        if max(self._announced, self._size) <= self._max_bytes:
             return None
-        message = f"The body is larger than {self._most} bytes"
+        message = f"The body is larger than {self._max_bytes} bytes"
         return failure(413, message, headers={"Connection": "close"})
 
     async def read(self, *, keep: bool = True) -> HttpResponse | None:
         """Receive the body, or return the refusal as soon as there is one."""
         refused = self.too_large()
         while refused is None:
-            refused = self._take(await self._receive(), keep=keep)
+            refused = self._on_message(await self._receive(), keep=keep)
             if not self._unread:
                 break
         if refused is not None:
@@ -74,10 +76,10 @@ class Upload:
         return refused
 
     def sender(self, response: HttpResponseBase, send: Send) -> Send:
-        """Return the `send` for this answer. Before the end of the body, the answer is the last.
+        """Return the `send` for this response. It closes the connection if the body is unread.
 
-        Otherwise the rest of the body would be a request. The whole answer goes out at once, but
-        ends only behind the body.
+        Otherwise the rest of the body would be parsed as a request. The whole response goes out at
+        once, but ends only after the body is drained.
         """
         if not self._unread:
             return send
@@ -95,8 +97,8 @@ class Upload:
 
         return sending
 
-    def _take(self, message: Message, *, keep: bool) -> HttpResponse | None:
-        """Not part of the loops, which would hold the last chunk of a client that stalls."""
+    def _on_message(self, message: Message, *, keep: bool) -> HttpResponse | None:
+        """Take one chunk. Inlined, the loops would hold the last one of a client that stalls."""
         self._unread = message.get("more_body", False)
         if message["type"] == "http.disconnect":
             self.aborted = True
@@ -105,21 +107,21 @@ class Upload:
         self._size += len(chunk)
         if (refused := self.too_large()) is not None or not keep:
             return refused
-        more = max(0, self._size - SMALL) - self._share
+        more = max(0, self._size - SMALL) - self._reserved
         if more > self._budget.left:
             why = "Too many large requests are under way: nothing was written or sent"
             return failure(503, why, headers=RETRY_AFTER)
         self._budget.left -= more
-        self._share += more
+        self._reserved += more
         self.body.write(chunk)
         return None
 
     async def _drop_rest(self) -> None:
         end = self._size + LINGER_BYTES
         while self._unread and self._size < end:
-            self._take(await self._receive(), keep=False)
+            self._on_message(await self._receive(), keep=False)
 
     def _release(self) -> None:
-        self._budget.left += self._share
-        self._share = 0
+        self._budget.left += self._reserved
+        self._reserved = 0
         self.body.close()

@@ -46,7 +46,7 @@ def _pattern(route: str) -> str:
 
 
 def unnamed_path(route: str, view: type[NodeView]) -> URLPattern:
-    """Return a pattern without a name, which could replace the same name in a host project."""
+    """Return a guarded pattern. It has no name, since one could clash in a host project."""
     options = AccessLevel.PROBE if AccessLevel.PROBE in view.needs.values() else AccessLevel.READ
     checked = guarded(view.as_view(), {"OPTIONS": options, **view.needs})
     return re_path(_pattern(route), outside_transactions(checked))

@@ -8,12 +8,12 @@ import msgspec
 from gossip.core.errors import WriteUnconfirmed
 from gossip.core.replica.canonical_json import Reason, losses
 
-MOST: Final = 100
+MAX_WARNINGS: Final = 100
 """Warnings that a response lists. One more for each reason, without a key, counts the rest."""
 
 
 class Unconfirmed(WriteUnconfirmed):
-    """A write with too few copies. It is made, so its response has the `field` of `warnings_field` too."""
+    """A write with too few copies. It is applied, so its response has the warnings too."""
 
     def __init__(self, error: WriteUnconfirmed, field: dict[str, Any]) -> None:
         super().__init__(error.copies, str(error))
@@ -32,7 +32,7 @@ def warnings_field(
     omitted: dict[Reason, int] = {}
     for key, given, stored in values:
         for loss in losses(bytes(given), stored):
-            if len(listed) < MOST:
+            if len(listed) < MAX_WARNINGS:
                 listed.append(({} if key is None else {"key": key}) | loss._asdict())
             else:
                 omitted[loss.reason] = omitted.get(loss.reason, 0) + 1

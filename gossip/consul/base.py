@@ -1,4 +1,4 @@
-"""What all views below `/v1/` share: options, refusals, and the response to a query."""
+"""Base classes of the views below `/v1/`: option checks, errors and Consul's response headers."""
 
 import re
 from collections.abc import AsyncIterator, Mapping
@@ -19,7 +19,7 @@ DATACENTER: Final = "dc1"
 DEFAULT_WAIT, LONGEST_WAIT = 300.0, 600.0
 """Seconds, as in Consul."""
 
-_OF_QUERIES: Final = frozenset({"index", "wait", "consistent", "stale", "cached"})
+_BLOCKING_OPTIONS: Final = frozenset({"index", "wait", "consistent", "stale", "cached"})
 _SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 _SPAN: Final = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,18}})?)({'|'.join(_SECONDS)})"
 
@@ -41,7 +41,11 @@ class ConsulView(NodeView):
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         super().initial(request, *args, **kwargs)
         method = "GET" if request.method == "HEAD" else request.method or ""
-        known = {"dc", *self.parameters.get(method, ()), *(_OF_QUERIES if method == "GET" else ())}
+        known = {
+            "dc",
+            *self.parameters.get(method, ()),
+            *(_BLOCKING_OPTIONS if method == "GET" else ()),
+        }
         for name, values in request.GET.lists():
             if name in {"acquire", "release"}:
                 raise UnsupportedFeature("sessions and locks")
@@ -89,7 +93,9 @@ class QueryView(ConsulView):
 
     async def get(self, request: Request, **_path: str) -> HttpResponseBase:
         index, wait = integer(request, "index") or 0, _wait(request.GET.get("wait", ""))
-        options = tuple((n, *v) for n, v in sorted(request.GET.lists()) if n not in _OF_QUERIES)
+        options = tuple(
+            (n, *v) for n, v in sorted(request.GET.lists()) if n not in _BLOCKING_OPTIONS
+        )
         # One token has one object, which lives as long as its requests.
         query = blocking.BlockingQuery((request.path, options, id(rights_of(request))), self.body)
         if index:

@@ -5,11 +5,11 @@ counter could serve: a late write may have a smaller version, an expiry has none
 one node means nothing to another. Nodes with equal data have equal hashes, so a client keeps
 waiting across restarts and behind a balancer.
 
-The high bits count the changes that this client has seen: it brings the count in its `index`. So
+The high bits count the changes that this client has seen: it sends the count in its `index`. So
 its index grows, although no node remembers it. Many clients ignore a response with a smaller one.
 
 A waiting request is a watcher, and holds no body. Equal queries share a read, if it began after
-they asked for it. So a change costs one listing, however many clients wait for it.
+they requested it. So a change costs one listing, however many clients wait for it.
 """
 
 import asyncio
@@ -92,10 +92,10 @@ class BlockingQuery:
 
     async def read(self, pause: float = 0.0) -> Result:
         """Return a result that is not older than this call. Raises `Unavailable`, `NoEngine`."""
-        asked, shared = next(_clock), _reads.setdefault(self._identity, _SharedRead())
+        requested, shared = next(_clock), _reads.setdefault(self._identity, _SharedRead())
         await asyncio.sleep(pause)
         async with shared.lock:
-            if shared.began < asked:
+            if shared.began < requested:
                 # The former result makes room first.
                 began, shared.began, shared.outcome = next(_clock), 0, ""
                 shared.outcome, shared.began = await self._outcome(), began
@@ -108,8 +108,8 @@ class BlockingQuery:
         loop, rights = asyncio.get_running_loop(), rights_of(request)
         deadline = loop.time() + timeout
         # Django's own handler cancels the view instead.
-        gone = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
-        gone.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
+        disconnect = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
+        disconnect.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
             with permissions.while_valid(rights, watch):
                 while (result := await self.read(PAUSE)).index(index) == index:
@@ -126,7 +126,7 @@ class BlockingQuery:
                 raise Unavailable(str(ended)) from None
             result = await self.read(PAUSE)
         finally:
-            gone.cancel()
+            disconnect.cancel()
         if rights.revoked.is_set():
             raise Unavailable(permissions.REVOKED)
         return result
@@ -144,10 +144,10 @@ class BlockingQuery:
 
 
 def require_complete() -> None:
-    """Raise `Unavailable` if what the node just said may lack keys or members.
+    """Raise `Unavailable` if the last read may lack keys or members.
 
     Consul's clients do not know `Gossip-Stale`, and a proxy would drop its routes. A node in the
     minority goes on: it has the state, and its catalog keeps the services of the silent members.
     """
-    if (word := mark()) not in {None, "minority"}:
-        raise Unavailable(f"this node may lack keys or members ({word}): ask another one")
+    if (stale := mark()) not in {None, "minority"}:
+        raise Unavailable(f"this node may lack keys or members ({stale}): ask another one")

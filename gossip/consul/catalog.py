@@ -1,4 +1,4 @@
-"""The members as Consul's nodes, and their tags as its services.
+"""Consul's catalog, health and agent API: members are its nodes, and their tags its services.
 
 A tag whose value is a URL or `host:port` is an instance of the service with the tag's name. The tag
 `NAME.tags` holds the Consul tags of that instance, separated by commas.
@@ -24,7 +24,7 @@ from gossip.services.cluster import mark
 
 _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}
-_TOGETHER: Final = 60_000
+_SAME_FAILURE_WINDOW: Final = 60_000
 """Milliseconds within which members fall silent for one cause. Earlier ones had failed before."""
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
@@ -180,7 +180,9 @@ def _cut_off(members: list[MemberView]) -> list[MemberView]:
     """Return the members that fell silent last."""
     silent = [member for member in members if member.status in {"suspected", "lost"}]
     last = max((member.silent_since or 0 for member in silent), default=0)
-    return [member for member in silent if (member.silent_since or 0) >= last - _TOGETHER]
+    return [
+        member for member in silent if (member.silent_since or 0) >= last - _SAME_FAILURE_WINDOW
+    ]
 
 
 def _instances(members: list[MemberView], only: str | None) -> Iterator[Instance]:

@@ -1,4 +1,4 @@
-"""`/v1/kv/:key`."""
+"""Consul's key-value API, `/v1/kv/:key`, over the replicated data."""
 
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import AbstractAsyncContextManager
@@ -113,7 +113,7 @@ class KvView(QueryView):
             yield [_pair(entry) for entry in step]
 
     async def _names(self) -> AsyncIterator[list[object]]:
-        """Yield the keys, each cut behind its first separator after the prefix."""
+        """Yield the keys, each cut after its first separator after the prefix."""
         separator, last = self.request.GET.get("separator", ""), None
         async for step in permissions.slices(rights_of(self.request), prefix=self.key):
             names: list[object] = []
@@ -144,7 +144,7 @@ def _pair(entry: Entry) -> dict[str, object]:
 
 
 def _condition(request: Request) -> Condition | None:
-    parsers.refuse(request, "Conditions in headers are not supported here: use `cas`")
+    parsers.refuse_conditions(request, "Conditions in headers are not supported here: use `cas`")
     if (version := integer(request, "cas")) is None:
         return None
     # A key that has expired keeps its version for a while.

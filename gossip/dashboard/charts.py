@@ -1,4 +1,4 @@
-"""A picture of the links between nodes, for clusters small enough to draw."""
+"""The graphics of the status page: summaries of the time series, and the topology diagram."""
 
 from itertools import combinations
 from math import cos, pi, sin
@@ -14,6 +14,9 @@ from gossip.services import Record, Sample
 
 MINUTES: Final = 180
 """Minutes that the numbers sum up; the charts go back further."""
+LABELLED: Final = 16
+"""Most nodes whose names fit; in a larger picture, a name appears under the pointer."""
+RADIUS: Final = 100
 
 
 class Series(NamedTuple):
@@ -60,11 +63,6 @@ def _shown(value: float | None) -> str:
     return "–" if value is None else f"{value:,.10g}"
 
 
-LABELLED: Final = 16
-"""Most nodes whose names fit; in a larger picture, a name appears under the pointer."""
-RADIUS: Final = 100
-
-
 class Dot(NamedTuple):
     name: str
     status: str
@@ -90,9 +88,9 @@ class Picture(NamedTuple):
     labelled: bool
 
 
-def picture(me: PeerRecord, everybody: list[MemberView]) -> Picture | None:
-    """Return the picture; None if there are no other members, or too many."""
-    others = [view for view in everybody if view.status != "inactive"]
+def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
+    """Return the diagram of the links; None if there are no other members, or too many."""
+    others = [view for view in all_members if view.status != "inactive"]
     if not 0 < len(others) < DRAWN:
         return None
     # A silent member gets a dot but no lines: its sockets may stay open, and its report is old.
@@ -106,9 +104,9 @@ def picture(me: PeerRecord, everybody: list[MemberView]) -> Picture | None:
         node_id: _dot(names[node_id], statuses.get(node_id, "here"), place / len(names))
         for place, node_id in enumerate(sorted(names, key=lambda each: names[each].lower()))
     }
-    answering = {me.node_id, *active}
+    responsive = {me.node_id, *active}
     lines, gaps = list[TopologyEdge](), list[str]()
-    for one, other in combinations((each for each in dots if each in answering), 2):
+    for one, other in combinations((each for each in dots if each in responsive), 2):
         linked = other in links.get(one, ()) or one in links.get(other, ())
         # A link can only be missing if both nodes report their links.
         known = one in links and other in links
@@ -120,7 +118,7 @@ def picture(me: PeerRecord, everybody: list[MemberView]) -> Picture | None:
     return Picture(list(dots.values()), lines, gaps, len(names) <= LABELLED)
 
 
-def _dot(name: str, status: str, turn: float) -> Dot:
-    x, y = sin(2 * pi * turn), -cos(2 * pi * turn)
+def _dot(name: str, status: str, fraction: float) -> Dot:
+    x, y = sin(2 * pi * fraction), -cos(2 * pi * fraction)
     anchor = "middle" if abs(x) < 0.3 else "start" if x > 0 else "end"
     return Dot(name, status, round(RADIUS * x), round(RADIUS * y), anchor)

@@ -68,7 +68,7 @@ class MembersPage(NamedTuple):
 class DataPage(NamedTuple):
     rows: list[EntryTableRow]
     next_after: str
-    """The key behind which the next page begins; empty on the last page."""
+    """The key after which the next page begins; empty on the last page."""
     refusal: str = ""
     """Why the node lists nothing now."""
 
@@ -86,9 +86,9 @@ def parse(given: QueryDict) -> PageParams:
     )
 
 
-def members(query: PageParams, everybody: list[MemberView], now: int) -> MembersPage:
+def members(query: PageParams, all_members: list[MemberView], now: int) -> MembersPage:
     """Return one page of the members whose name, id, address or one tag contains the text."""
-    found = [view for view in everybody if _matches(view, query)]
+    found = [view for view in all_members if _matches(view, query)]
     found.sort(key=lambda view: display_name(view.record).lower())
     found.sort(key=_ORDERS[query.sort])  # type: ignore[arg-type]  # each order compares with itself
     pages = max(1, -(-len(found) // ROWS))

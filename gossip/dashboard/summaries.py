@@ -1,4 +1,4 @@
-"""The one sentence at the top of the page: what is wrong, or that nothing is."""
+"""Sentences for the status page: the headline about health, and the lines of the history."""
 
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
@@ -11,7 +11,7 @@ from gossip.dashboard.texts import LOST, SUSPECTED, Explanation, explain_reason,
 from gossip.services import Health, Record
 from gossip.utils.escaping import in_line
 
-FIRST = (
+PRIORITY_REASONS = (
     "offline",
     "worker",
     "journal",
@@ -22,58 +22,10 @@ FIRST = (
     "damaged",
 )
 """Reasons that matter more than a silent member: something is wrong with the node itself."""
-NAMED = 2
+MAX_NAMED = 2
 """Silent members that the sentence names; if there are more, it only counts them."""
 
-
-class Headline(NamedTuple):
-    text: str
-    since: int | None
-    """When it began, in milliseconds; completes the sentence."""
-    word: Explanation
-    """What it means, and what to do."""
-    tone: str
-    """`good`, `warn` or `alone`."""
-
-
-def headline(health: Health, members: list[MemberView], began: Mapping[str, int]) -> Headline:
-    """Return the worst that is wrong, or that all is well.
-
-    `began`: when each kind of trouble last began, in milliseconds.
-    """
-    reasons = {reason.partition(":")[0] for reason in health.overview.reasons}
-    for word in FIRST:
-        if word in reasons:
-            return _named(word, began)
-    silent = [view for view in members if view.silent_since is not None]
-    if silent:
-        return _silent(silent)
-    if others := sorted(reasons - {"lost"}):
-        return _named(others[0], began)
-    status = explain_status(health.status)
-    if health.status == "isolated":
-        return Headline("No other node is connected", None, status, "alone")
-    active = health.peers.active
-    text = "The other node answers" if active == 1 else f"All {active:,} other nodes answer"
-    return Headline(text, None, status, "good")
-
-
-def _named(reason: str, began: Mapping[str, int]) -> Headline:
-    word = explain_reason(reason)
-    return Headline(word.title, began.get(reason), word, "warn")
-
-
-def _silent(silent: list[MemberView]) -> Headline:
-    silent = sorted(silent, key=lambda view: view.silent_since or 0)
-    word = LOST if any(view.status == "lost" for view in silent) else SUSPECTED
-    since, names = silent[0].silent_since, [display_name(view.record) for view in silent]
-    if len(names) == 1:
-        return Headline(f"{names[0]} has not answered", since, word, "warn")
-    who = " and ".join(names) if len(names) <= NAMED else f"{len(names):,} members"
-    return Headline(f"{who} have not answered, the first", since, word, "warn")
-
-
-ABOUT_MEMBERS: Final = {
+MEMBER_EVENTS: Final = {
     "peer_joined": "joined",
     "peer_suspected": "stopped answering",
     "peer_refuted": "answers again",
@@ -86,13 +38,11 @@ ABOUT_MEMBERS: Final = {
     "id_taken": "has this node's id",
 }
 """What follows the name or the address of a member in a line."""
-TROUBLE: Final = {
+PROBLEM_KINDS: Final = {
     "peer_suspected", "peer_removed", "trouble", "writes_refused", "paused",
     "fetch_failed", "id_taken", "link_faulted", "not_admitted",
 }  # fmt: skip
-
-
-_OF_THIS_NODE: Final[dict[str, Callable[[Record], tuple[str, str]]]] = {
+_NODE_EVENTS: Final[dict[str, Callable[[Record], tuple[str, str]]]] = {
     "started": lambda it: (f"This node started, with gossipnode {it.subject}", it.detail),
     "stopped": lambda _: ("This node stopped", ""),
     "paused": lambda it: (f"This process stood still for {duration(int(it.detail))}", ""),
@@ -101,6 +51,16 @@ _OF_THIS_NODE: Final[dict[str, Callable[[Record], tuple[str, str]]]] = {
     "trouble_over": lambda it: (f"Over: {explain_reason(it.subject).title}", ""),
     "writes_refused": lambda it: (f"Refused: {_counted(it, 'write')}", it.subject),
 }
+
+
+class Headline(NamedTuple):
+    text: str
+    since: int | None
+    """When it began, in milliseconds; completes the sentence."""
+    word: Explanation
+    """What it means, and what to do."""
+    tone: str
+    """`good`, `warn` or `alone`."""
 
 
 class HistoryLine(NamedTuple):
@@ -113,20 +73,57 @@ class HistoryLine(NamedTuple):
     trouble: bool
 
 
-def _counted(record: Record, what: str) -> str:
-    return f"{int(record.detail):,} {what}{pluralize(int(record.detail))}"
+def headline(health: Health, members: list[MemberView], began: Mapping[str, int]) -> Headline:
+    """Return the headline for the worst problem, or one that says that all is well.
+
+    `began`: when each kind of problem last began, in milliseconds.
+    """
+    reasons = {reason.partition(":")[0] for reason in health.overview.reasons}
+    for word in PRIORITY_REASONS:
+        if word in reasons:
+            return _reason_headline(word, began)
+    silent = [view for view in members if view.silent_since is not None]
+    if silent:
+        return _silence_headline(silent)
+    if others := sorted(reasons - {"lost"}):
+        return _reason_headline(others[0], began)
+    status = explain_status(health.status)
+    if health.status == "isolated":
+        return Headline("No other node is connected", None, status, "alone")
+    active = health.peers.active
+    text = "The other node answers" if active == 1 else f"All {active:,} other nodes answer"
+    return Headline(text, None, status, "good")
+
+
+def _reason_headline(reason: str, began: Mapping[str, int]) -> Headline:
+    word = explain_reason(reason)
+    return Headline(word.title, began.get(reason), word, "warn")
+
+
+def _silence_headline(silent: list[MemberView]) -> Headline:
+    silent = sorted(silent, key=lambda view: view.silent_since or 0)
+    word = LOST if any(view.status == "lost" for view in silent) else SUSPECTED
+    since, names = silent[0].silent_since, [display_name(view.record) for view in silent]
+    if len(names) == 1:
+        return Headline(f"{names[0]} has not answered", since, word, "warn")
+    who = " and ".join(names) if len(names) <= MAX_NAMED else f"{len(names):,} members"
+    return Headline(f"{who} have not answered, the first", since, word, "warn")
 
 
 def line(record: Record) -> HistoryLine:
-    text, detail = map(in_line, _told(record))
-    trouble = record.kind in TROUBLE or bool(record.kind == "started" and record.detail)
+    text, detail = map(in_line, _describe(record))
+    trouble = record.kind in PROBLEM_KINDS or bool(record.kind == "started" and record.detail)
     return HistoryLine(record.number, iso(record.at), moment(record.at), text, detail, trouble)
 
 
-def _told(record: Record) -> tuple[str, str]:
+def _describe(record: Record) -> tuple[str, str]:
     """Return what happened, and its details."""
-    if record.kind in _OF_THIS_NODE:
-        return _OF_THIS_NODE[record.kind](record)
+    if record.kind in _NODE_EVENTS:
+        return _NODE_EVENTS[record.kind](record)
     is_url = "://" in record.subject
     who = record.name or (record.subject if is_url else short_id(record.subject))
-    return f"{who} {ABOUT_MEMBERS.get(record.kind, record.kind)}", record.detail
+    return f"{who} {MEMBER_EVENTS.get(record.kind, record.kind)}", record.detail
+
+
+def _counted(record: Record, what: str) -> str:
+    return f"{int(record.detail):,} {what}{pluralize(int(record.detail))}"

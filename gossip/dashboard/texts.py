@@ -1,4 +1,4 @@
-"""The texts of the page: what a state means, and what to do about it."""
+"""The texts of the status page: explanations of health, and labels of counters and refusals."""
 
 from typing import NamedTuple
 
@@ -11,6 +11,21 @@ class Explanation(NamedTuple):
     title: str
     meaning: str
     advice: str = ""
+
+
+class Counter(NamedTuple):
+    """One number of `GET /gossip/stats`."""
+
+    name: str
+    """The name in that response."""
+    label: str
+    gauge: bool = False
+    """Whether it is a current value, which has no rate."""
+
+
+class Group(NamedTuple):
+    title: str
+    counters: tuple[Counter, ...]
 
 
 STATUSES = (
@@ -252,31 +267,6 @@ REASONS = (
 )
 
 
-def explain_status(name: str) -> Explanation:
-    return next(word for word in STATUSES if word.name == name)
-
-
-def explain_reason(reason: str) -> Explanation:
-    """Return the explanation of a reason, which begins with the name of its kind."""
-    name = reason.partition(":")[0]
-    return next((word for word in REASONS if word.name == name), OTHER)
-
-
-class Counter(NamedTuple):
-    """One number of `GET /gossip/stats`."""
-
-    name: str
-    """The name in that answer."""
-    label: str
-    gauge: bool = False
-    """Whether it is a current value, which has no rate."""
-
-
-class Group(NamedTuple):
-    title: str
-    counters: tuple[Counter, ...]
-
-
 COUNTERS = (
     Group(
         "Data",
@@ -369,3 +359,13 @@ REFUSED = {
     "version": "Versions that are no versions",
 }
 """The texts for reasons of refusals; any other reason is shown by its name."""
+
+
+def explain_status(name: str) -> Explanation:
+    return next(word for word in STATUSES if word.name == name)
+
+
+def explain_reason(reason: str) -> Explanation:
+    """Return the explanation of a reason, which begins with the name of its kind."""
+    name = reason.partition(":")[0]
+    return next((word for word in REASONS if word.name == name), OTHER)

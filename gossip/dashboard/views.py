@@ -37,15 +37,15 @@ HEADERS: Final = {
 }
 
 WITHIN: Final = 1.0
-"""Seconds for the process that runs the node to tell its history."""
+"""Seconds for the process that runs the node to return its history."""
 TROUBLES: Final = 100
-"""Latest troubles among which the page looks for the beginning of the present one."""
+"""Latest records of problems that the page searches for the start of the current one."""
 PIPS: Final = 120
 """Members drawn as dots: as many as a phone shows without scrolling."""
 AT_ONCE: Final = 8
-"""Pages that are built at once. A request that waits for its turn holds no data yet."""
+"""Pages that are built at once. A request that waits holds no data yet."""
 
-_turns: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore]()
+_semaphores: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore]()
 
 
 async def status(request: HttpRequest) -> HttpResponseBase:
@@ -53,20 +53,20 @@ async def status(request: HttpRequest) -> HttpResponseBase:
     if request.method == "OPTIONS":
         # The health check of HAProxy, unless another is configured.
         return HttpResponse(status=204, headers={"Allow": "GET, HEAD"})
-    async with _turns.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE)):
+    async with _semaphores.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE)):
         try:
-            reading = await _read(queries.parse(request.GET))
+            snapshot = await _read(queries.parse(request.GET))
         except (services.NoEngine, services.Unavailable) as error:
             cause = {"cause": str(error) if isinstance(error, services.Unavailable) else ""}
             return _page(request, "gossip/no_node.html", cause, 503, {"Retry-After": "1"})
         # In a thread: rendering takes too long for the event loop.
         return await asyncio.to_thread(
-            lambda: _page(request, "gossip/status.html", _context(*reading))
+            lambda: _page(request, "gossip/status.html", _context(*snapshot))
         )
 
 
-async def explained(request: HttpRequest) -> HttpResponseBase:
-    """`GET /help`: every kind of trouble, with what to do."""
+async def help_page(request: HttpRequest) -> HttpResponseBase:
+    """`GET /help`: every kind of problem, with advice."""
     context = {"reasons": (texts.SUSPECTED, *texts.REASONS)}
     return _page(request, "gossip/help.html", context)
 
@@ -98,7 +98,7 @@ def _page(
 
 
 class HistoryPage(NamedTuple):
-    """What happened, newest first."""
+    """Records of the node's history, newest first."""
 
     records: list[Record]
     samples: list[Record]
@@ -106,7 +106,7 @@ class HistoryPage(NamedTuple):
     ends: list[Record]
 
     def began(self) -> dict[str, int]:
-        """When each kind of trouble that lasts began."""
+        """When each kind of unresolved problem began."""
         over = {end.subject: end.number for end in self.ends[::-1]}
         # The newest beginning counts: a node that crashed recorded no end of the one before.
         troubles = self.troubles[::-1]
@@ -114,25 +114,25 @@ class HistoryPage(NamedTuple):
         return {trouble.subject: trouble.at for trouble in lasting}
 
 
-_Reading = tuple[
+_Snapshot = tuple[
     queries.PageParams, Health, list[MemberView], queries.DataPage, HistoryPage | None, int
 ]
 
 
-async def _read(query: queries.PageParams) -> _Reading:
-    health, everybody = await services.ahealth(), await services.amembers("all")
-    data, past = await _data(query, health.overview), None
+async def _read(query: queries.PageParams) -> _Snapshot:
+    health, all_members = await services.ahealth(), await services.amembers("all")
+    data, history = await _data(query, health.overview), None
     # Only the process that runs the node knows the history. The page shows the rest without it.
     with suppress(TimeoutError, services.NoEngine, services.Unavailable):
         async with asyncio.timeout(WITHIN):
             await services.ask_for_links()
-            past = HistoryPage(
+            history = HistoryPage(
                 await services.ahistory(before=query.before or None, limit=queries.ROWS + 1),
                 await services.ahistory(SAMPLE, limit=charts.MINUTES),
                 await services.ahistory("trouble", limit=TROUBLES),
                 await services.ahistory("trouble_over", limit=TROUBLES),
             )
-    return query, health, everybody, data, past, services.watch_counts().watching
+    return query, health, all_members, data, history, services.watch_counts().watching
 
 
 async def _data(query: queries.PageParams, now: Overview) -> queries.DataPage:
@@ -149,16 +149,16 @@ async def _data(query: queries.PageParams, now: Overview) -> queries.DataPage:
 def _context(
     query: queries.PageParams,
     health: Health,
-    everybody: list[MemberView],
+    all_members: list[MemberView],
     data: queries.DataPage,
-    past: HistoryPage | None,
+    history: HistoryPage | None,
     watching: int,
 ) -> dict[str, Any]:
     now = health.overview.me.last_seen
-    members = queries.members(query, everybody, now)
-    records, samples = (past.records, past.samples) if past else ([], [])
-    head = headline(health, everybody, past.began() if past else {})
-    listed = [view.status for view in everybody if view.status != "inactive"]
+    members = queries.members(query, all_members, now)
+    records, samples = (history.records, history.samples) if history else ([], [])
+    head = headline(health, all_members, history.began() if history else {})
+    listed = [view.status for view in all_members if view.status != "inactive"]
     listed.sort(key=("lost", "suspected", "active").index)
     more = len(records) > queries.ROWS
     return {
@@ -169,8 +169,8 @@ def _context(
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
         "reasons": [(reason, texts.explain_reason(reason)) for reason in health.overview.reasons],
-        "silent": sum(view.silent_since is not None for view in everybody),
-        "picture": picture(health.overview.me, everybody),
+        "silent": sum(view.silent_since is not None for view in all_members),
+        "picture": picture(health.overview.me, all_members),
         "members": members,
         "sorts": {name: query.link(sort=name, page=1) for name in queries.SORTS},
         "members_before": query.link(page=query.page - 1) if members.first > 1 else "",
@@ -184,7 +184,7 @@ def _context(
         "lines": [summaries.line(record) for record in records[: queries.ROWS]],
         "history_behind": query.link(before=records[queries.ROWS - 1].number) if more else "",
         "history_first": query.link(before=0) if query.before else "",
-        "history_known": past is not None,
+        "history_known": history is not None,
         "figures": charts.figures(samples),
         "minutes": len(samples),
         "groups": _groups(health, watching),

@@ -1,5 +1,7 @@
 """`/gossip/aside`, which is deprecated: a node defers nothing."""
 
+import re
+
 import httpx
 
 from gossip.api.schema import document
@@ -33,3 +35,16 @@ async def test_the_counter_of_deferred_updates_stays_at_zero(client: httpx.Async
 async def test_deferred_updates_can_only_be_listed_and_dropped(client: httpx.AsyncClient) -> None:
     assert (await client.post("/gossip/aside", json={})).status_code == 405
     assert (await client.get("/gossip/aside/k")).status_code == 405
+
+
+async def test_the_api_page_shows_nothing_that_is_deprecated(client: httpx.AsyncClient) -> None:
+    [url] = re.findall('data-schema="([^"]*)"', (await client.get("/api/docs")).text)
+    response = await client.get(url)
+    for word in ("aside", "setAside", "Aside", "Deferred", "p2p", "OldPeer", '"old"'):
+        assert word not in response.text
+    shown, whole = response.json(), (await client.get("/api/schema")).json()
+    assert whole["paths"].keys() - shown["paths"].keys() == {
+        *("/gossip/aside", "/gossip/aside/{key}", "/p2p/peers", "/p2p/stats")
+    }
+    used = re.findall(r"#/components/schemas/(\w+)", response.text)
+    assert {"ChangeEvents", *used} <= shown["components"]["schemas"].keys()

@@ -13,7 +13,7 @@ from gossip.api import urls
 from gossip.api.events import HEARTBEAT
 from gossip.api.parsers import MAX_BODY
 from gossip.api.schema import document
-from gossip.api.serializers import MOST, PAGE
+from gossip.api.serializers import HISTORY_DEFAULT_LIMIT, HISTORY_MAX_LIMIT
 from gossip.runtime.feed import RING
 from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
@@ -95,7 +95,7 @@ def test_the_manual_states_the_limits_of_the_code() -> None:
     manual = (PROJECT / "docs" / "http-api.md").read_text()
     for text in (
         f"the value is over {LIMITS.value // 1_024} KiB, or the body over {MAX_BODY // 1_024} KiB",
-        f"`?limit=` ({PAGE}, at most {MOST:,})",
+        f"`?limit=` ({HISTORY_DEFAULT_LIMIT}, at most {HISTORY_MAX_LIMIT:,})",
         f"`slow` ({QUEUED // 1_048_576} MiB waited for this client)",
         f"the latest {RING // 1_048_576} MiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",

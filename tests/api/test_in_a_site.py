@@ -68,7 +68,7 @@ import asyncio, io, json, sys, django
 django.setup()
 from django.core.management import call_command
 from django.test import AsyncClient
-from gossip.runtime import serving
+from gossip.runtime import registry
 from tests.api.conftest import FakeNode
 from tests.support.fake_port import NOW, FakePort
 
@@ -76,7 +76,7 @@ async def ask(lines):
     port = FakePort()
     port.know("0xa", name="Zürich")
     port.past.add(NOW, "started")
-    serving.register(FakeNode(port))
+    registry.register(FakeNode(port))
     answers = {}
     for line in lines:
         method, path = line.split()

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from gossip import services
-from gossip.api.warnings import MOST
+from gossip.api.warnings import MAX_WARNINGS
 from tests.support.fake_port import NOW, FakePort
 
 JSON = {"Content-Type": "application/json"}
@@ -80,14 +80,16 @@ async def test_other_responses_lack_the_field(client: httpx.AsyncClient, way: st
 
 @pytest.mark.parametrize("more", [0, 1, 900])
 async def test_a_list_that_is_cut_says_so(client: httpx.AsyncClient, more: int) -> None:
-    writes = [{"key": f"k{n}", "value": 2**53 + 1} for n in range(MOST + more)]
+    writes = [{"key": f"k{n}", "value": 2**53 + 1} for n in range(MAX_WARNINGS + more)]
     response = await client.post(
         "/gossip/batch", content=json.dumps({"writes": writes}), headers=JSON
     )
     warnings = response.json()["warnings"]
-    assert [each["key"] for each in warnings[:MOST]] == [f"k{n}" for n in range(MOST)]
+    assert [each["key"] for each in warnings[:MAX_WARNINGS]] == [
+        f"k{n}" for n in range(MAX_WARNINGS)
+    ]
     message = f"The list is cut: it omits {more} more with the reason `rounded`"
-    assert warnings[MOST:] == ([{"reason": "rounded", "message": message}] if more else [])
+    assert warnings[MAX_WARNINGS:] == ([{"reason": "rounded", "message": message}] if more else [])
 
 
 async def test_the_services_warn_at_the_line_of_their_caller(port: FakePort) -> None:

@@ -37,6 +37,7 @@ def test_the_api_page_lists_every_request_and_can_send_one(visit: Visit, node: N
         method in {"get", "post", "put", "delete"}
         for path in document()["paths"].values()
         for method in path
+        if not path[method].get("deprecated")
     )
     expect(page.locator(".opblock")).to_have_count(operations)
     health = page.locator("#operations-cluster-get_gossip_health")
@@ -66,6 +67,8 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
     assert node.client.data()["by/hand"] == {"a": [1, 2]}
     page.get_by_role("link", name="Members").first.click()
     expect(page.get_by_text("Nobody.")).to_be_visible()
+    page.get_by_role("link", name="Stored peers").click()
+    expect(page.get_by_text("0 peers")).to_be_visible()
 
 
 def test_fields_of_a_user_have_names_for_screen_readers(visit: Visit) -> None:

@@ -1,1 +1,4 @@
-"""The views. Each checks its request, calls `gossip.services` and serialises the result."""
+"""The views. Each checks its request, calls `gossip.services` and serialises the result.
+
+`base` has their base class; they are in `data`, `cluster`, `streams`, `monitoring` and `docs`.
+"""

@@ -59,12 +59,12 @@ class NodeView(APIView):
     """The names that each method takes in its query. `GET` takes the fields of `query`."""
     checks_query = True
     """Whether near misses of these names are refused. A probe takes any query."""
-    of_data = False
+    checks_data_options = False
     """Whether `GET` refuses the options of the data that it does not take, such as `limit`."""
-    tells_age = True
-    """Whether the answer is data of the node, which may be old in another process."""
-    marked = True
-    """Whether answers are about keys or members, and say so if the node is in doubt."""
+    sends_age = True
+    """Whether responses get `Age`: in another process, the node's data may be old."""
+    sends_stale = True
+    """Whether responses are about keys or members, and get `Gossip-Stale` if that applies."""
     lists_keys = False
     """Whether `GET` lists keys, and may omit some."""
 
@@ -83,18 +83,18 @@ class NodeView(APIView):
                 response = _rendered(self.finalize_response(self.request, response))
             elif isinstance(response, StreamingHttpResponse):
                 response = await _deliverable(request, response)
-            if self.tells_age and request.method in {"GET", "HEAD"}:
-                _tell_age(response)
+            if self.sends_age and request.method in {"GET", "HEAD"}:
+                _add_age(response)
         except EXPECTED as error:
             response = self.handle_exception(error)
         # Without these cycles the request is freed at once, and not by the garbage collector.
         self.request.parser_context = {}
         vars(self).pop("head", None)
-        if self.marked:
+        if self.sends_stale:
             listing = self.lists_keys and request.method in {"GET", "HEAD"}
-            if word := mark(listing=listing):
-                response.headers[STALE] = word
-        # Otherwise caches may keep any answer for as long as they like, even a 404.
+            if stale := mark(listing=listing):
+                response.headers[STALE] = stale
+        # Otherwise caches may keep any response for as long as they like, even a 404.
         response.headers.setdefault("Cache-Control", "no-cache")
         if request.method == "HEAD":
             return empty(response.status_code, response.headers)
@@ -142,7 +142,7 @@ class NodeView(APIView):
         known = self.parameters.get(request.method or "", ())
         if request.method in {"GET", "HEAD"} and (query := getattr(self, "query", None)):
             known = query.fields
-        options.check(request, known, of_data=self.of_data)
+        options.check(request, known, checks_data_options=self.checks_data_options)
 
 
 def _rendered(response: Response) -> HttpResponse:
@@ -162,8 +162,8 @@ async def _deliverable(request: HttpRequest, response: StreamingHttpResponse) ->
     return HttpResponse(b"".join([part async for part in parts]), headers=response.headers)
 
 
-def _tell_age(response: HttpResponseBase) -> None:
-    """Add the `Age` of an answer that is older than `FRESH` (RFC 9111, 5.1)."""
+def _add_age(response: HttpResponseBase) -> None:
+    """Add the `Age` of a response that is older than `FRESH` (RFC 9111, 5.1)."""
     age = services.stale_for()
     if age > FRESH:
         response.headers["Age"] = str(int(age))

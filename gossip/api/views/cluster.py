@@ -1,8 +1,7 @@
-"""The members of the cluster, and the health and history of this node.
+"""Views of the cluster: members, tags, and the counters, health and history of this node.
 
-The members as targets for the HTTP service discovery of Prometheus.
-
-https://prometheus.io/docs/prometheus/latest/http_sd/ defines the format.
+`/gossip/peers?format=prometheus` lists the members as targets for the HTTP service discovery of
+Prometheus: https://prometheus.io/docs/prometheus/latest/http_sd/.
 """
 
 import asyncio
@@ -25,55 +24,18 @@ from gossip.api.views.base import NodeView
 from gossip.core.members.record import NATIVE
 from gossip.core.stats import MemberView
 
+SERIALIZE_STEP: Final = 250
+"""Objects of a list that are serialised before the view yields to the event loop."""
+
+# RFC 9745: the old requests are deprecated since 2026-11-22.
+_DEPRECATED = "@1795305600"
+
 _META: Final = "__meta_gossip_"
 _WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
 """Nodes of version 0.1 count as legacy nodes, but have metrics."""
 _PORTS: Final = {"http": 80, "https": 443}
 
 _not_in_label = re.compile("[^A-Za-z0-9_]").sub
-
-
-def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
-    """Return a group for each member that has metrics; TypeScript nodes have none."""
-    return [
-        _group(member, member.record.api_endpoint)
-        for member in members
-        if member.record.api_endpoint and not _WITH_METRICS.isdisjoint(member.record.capabilities)
-    ]
-
-
-def _group(member: MemberView, endpoint: str) -> dict[str, object]:
-    record, url = member.record, urlsplit(endpoint)
-    host = f"[{url.hostname}]" if ":" in (url.hostname or "") else url.hostname
-    about = {
-        "node_id": record.node_id,
-        "name": record.called,
-        "region": record.region,
-        "software": record.software,
-        "status": member.status,
-    }
-    for name, value in sorted(record.tags.items()):
-        # One invalid label name would make Prometheus reject the whole answer.
-        label = _not_in_label("_", name)
-        about[f"tag_{label}"] = value
-        # Prometheus takes an empty label for a missing one.
-        about[f"tagpresent_{label}"] = "true"
-    return {
-        "targets": [f"{host}:{url.port or _PORTS[url.scheme]}"],
-        "labels": {
-            "__scheme__": url.scheme,
-            # Prometheus encodes the path itself.
-            "__metrics_path__": f"{unquote(url.path).rstrip('/')}/metrics",
-            **{_META + name: value for name, value in about.items()},
-        },
-    }
-
-
-AT_ONCE: Final = 250
-"""Objects of a list that are serialised before other tasks get their turn."""
-
-# RFC 9745: the old requests are deprecated since 2026-11-22.
-_DEPRECATED = "@1795305600"
 
 
 class PeersView(NodeView):
@@ -108,6 +70,41 @@ class PeerView(NodeView):
         return Response({"success": True, "message": f"Member '{node_id}' forgotten"})
 
 
+class TagsView(NodeView):
+    """`/gossip/tags`."""
+
+    needs: ClassVar = {"GET": AccessLevel.READ}
+    checks_data_options = True
+
+    async def get(self, _request: Request) -> HttpResponseBase:
+        """The tags of this node."""
+        return success(tags=await services.atags())
+
+
+class TagView(NodeView):
+    """`/gossip/tags/:name`."""
+
+    needs: ClassVar = {"PUT": AccessLevel.TAGS, "DELETE": AccessLevel.TAGS}
+    parameters: ClassVar = {"PUT": ("ttl",)}
+
+    async def put(self, request: Request, name: str) -> HttpResponseBase:
+        """Set a tag of this node: the body is its value."""
+        ttl = parsers.write_options(request).lifetime
+        parsers.refuse_conditions(request, "A tag takes no condition")
+        name = parsers.key_in_path(request, name)
+        require_right(request, "tags", name)
+        await services.atag(name, parsers.text(request), ttl=ttl)
+        return success(message=f"Tag '{name}' set")
+
+    async def delete(self, request: Request, name: str) -> HttpResponseBase:
+        """Remove a tag of this node."""
+        parsers.refuse_conditions(request, "A tag takes no condition")
+        name = parsers.key_in_path(request, name)
+        require_right(request, "tags", name)
+        await services.auntag(name)
+        return success(message=f"Tag '{name}' removed")
+
+
 class StatsView(NodeView):
     """`/gossip/stats`."""
 
@@ -128,16 +125,11 @@ class HealthView(NodeView):
     serializer = serializers.HealthSerializer()
 
     async def get(self, request: Request) -> Response:
-        """How this node is doing."""
+        """The health of this node."""
         health = self.serializer.to_representation(await services.ahealth())
         if rights_of(request).scope is not None:
             health["reasons"] = list(map(_without_keys, health["reasons"]))
         return Response({"success": True, "health": health})
-
-
-def _without_keys(reason: str) -> str:
-    word = reason.partition(":")[0]
-    return word if word in {"damaged", "future", "withheld"} else reason
 
 
 class HistoryView(NodeView):
@@ -181,10 +173,10 @@ class OldStatsView(NodeView):
 async def _many(serializer: Serializer[Any], objects: Sequence[object]) -> list[dict[str, Any]]:
     """Serialise a list in steps: `many=True` would block the node's event loop to the end."""
     data: list[dict[str, Any]] = []
-    for start in range(0, len(objects), AT_ONCE):
+    for start in range(0, len(objects), SERIALIZE_STEP):
         if start:
             await asyncio.sleep(0)
-        data += map(serializer.to_representation, objects[start : start + AT_ONCE])
+        data += map(serializer.to_representation, objects[start : start + SERIALIZE_STEP])
     return data
 
 
@@ -200,9 +192,9 @@ async def _members(status: str, tags: Sequence[str]) -> list[MemberView]:
 
 
 async def _this_node() -> MemberView:
-    now = await services.aoverview()
+    overview = await services.aoverview()
     return MemberView(
-        record=now.me, status="active", heartbeat_count=now.heartbeats_sent, linked=False
+        record=overview.me, status="active", heartbeat_count=overview.heartbeats_sent, linked=False
     )
 
 
@@ -210,36 +202,42 @@ def _deprecated(successor: str) -> dict[str, str]:
     return {"Deprecation": _DEPRECATED, "Link": f'<{successor}>; rel="successor-version"'}
 
 
-class TagsView(NodeView):
-    """`/gossip/tags`."""
-
-    needs: ClassVar = {"GET": AccessLevel.READ}
-    of_data = True
-
-    async def get(self, _request: Request) -> HttpResponseBase:
-        """The tags of this node."""
-        return success(tags=await services.atags())
+def _without_keys(reason: str) -> str:
+    word = reason.partition(":")[0]
+    return word if word in {"damaged", "future", "withheld"} else reason
 
 
-class TagView(NodeView):
-    """`/gossip/tags/:name`."""
+def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
+    """Return a group for each member that has metrics; TypeScript nodes have none."""
+    return [
+        _group(member, member.record.api_endpoint)
+        for member in members
+        if member.record.api_endpoint and not _WITH_METRICS.isdisjoint(member.record.capabilities)
+    ]
 
-    needs: ClassVar = {"PUT": AccessLevel.TAGS, "DELETE": AccessLevel.TAGS}
-    parameters: ClassVar = {"PUT": ("ttl",)}
 
-    async def put(self, request: Request, name: str) -> HttpResponseBase:
-        """Set a tag of this node: the body is its value."""
-        ttl = parsers.write_options(request).lifetime
-        parsers.refuse(request, "A tag takes no condition")
-        name = parsers.key_in_path(request, name)
-        require_right(request, "tags", name)
-        await services.atag(name, parsers.text(request), ttl=ttl)
-        return success(message=f"Tag '{name}' set")
-
-    async def delete(self, request: Request, name: str) -> HttpResponseBase:
-        """Remove a tag of this node."""
-        parsers.refuse(request, "A tag takes no condition")
-        name = parsers.key_in_path(request, name)
-        require_right(request, "tags", name)
-        await services.auntag(name)
-        return success(message=f"Tag '{name}' removed")
+def _group(member: MemberView, endpoint: str) -> dict[str, object]:
+    record, url = member.record, urlsplit(endpoint)
+    host = f"[{url.hostname}]" if ":" in (url.hostname or "") else url.hostname
+    labels = {
+        "node_id": record.node_id,
+        "name": record.called,
+        "region": record.region,
+        "software": record.software,
+        "status": member.status,
+    }
+    for name, value in sorted(record.tags.items()):
+        # One invalid label name would make Prometheus reject the whole response.
+        label = _not_in_label("_", name)
+        labels[f"tag_{label}"] = value
+        # Prometheus takes an empty label for a missing one.
+        labels[f"tagpresent_{label}"] = "true"
+    return {
+        "targets": [f"{host}:{url.port or _PORTS[url.scheme]}"],
+        "labels": {
+            "__scheme__": url.scheme,
+            # Prometheus encodes the path itself.
+            "__metrics_path__": f"{unquote(url.path).rstrip('/')}/metrics",
+            **{_META + name: value for name, value in labels.items()},
+        },
+    }

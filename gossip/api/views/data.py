@@ -1,7 +1,7 @@
-"""The replicated data: all of it, one key, and the state with its versions.
+"""Views of the replicated data: one key, listings, batches, the versioned state and the export.
 
-No serializer renders these answers: the values are JSON text already, and a list may be larger than
-the memory that is left.
+No serializer renders these responses: the values are JSON text already, and a list may be larger
+than the memory that is left.
 """
 
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -39,7 +39,7 @@ from gossip.services.data import adelete_counted, aset_counted
 # RFC 9745: since 2026-12-25.
 _DEPRECATED = {"Deprecation": "@1798156800"}
 
-_text = msgspec.json.Encoder().encode
+_encode = msgspec.json.Encoder().encode
 
 
 class DataView(NodeView):
@@ -47,7 +47,7 @@ class DataView(NodeView):
 
     needs: ClassVar = {"GET": AccessLevel.READ, "POST": AccessLevel.WRITE}
     query = PageQuerySerializer()
-    of_data = True
+    checks_data_options = True
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
@@ -57,11 +57,11 @@ class DataView(NodeView):
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write a key."""
-        wanted = parsers.form_write(request) if parsers.is_form(request) else parsers.write(request)
-        require_right(request, "write", wanted.key)
-        only_if = parsers.condition(request, wanted.if_version)
-        copies = parsers.none_if_unset(wanted.copies)
-        return await _set(wanted.key, wanted.value, wanted.lifetime, only_if, copies)
+        parsed = parsers.form_write(request) if parsers.is_form(request) else parsers.write(request)
+        require_right(request, "write", parsed.key)
+        only_if = parsers.condition(request, parsed.if_version)
+        copies = parsers.none_if_unset(parsed.copies)
+        return await _set(parsed.key, parsed.value, parsed.lifetime, only_if, copies)
 
 
 class KeyView(NodeView):
@@ -76,7 +76,7 @@ class KeyView(NodeView):
         "PUT": ("ttl", "ifVersion", "copies"),
         "DELETE": ("ifVersion", "copies"),
     }
-    of_data = True
+    checks_data_options = True
 
     async def get(self, request: Request, key: str) -> HttpResponseBase:
         """Read a key."""
@@ -89,24 +89,24 @@ class KeyView(NodeView):
         headers = {"ETag": f'"{entry.tag}"'}
         if entry.expires_at is not None:
             headers["Expires-At"] = str(entry.expires_at)
-        if _has_it(request, entry.tag):
+        if _is_not_modified(request, entry.tag):
             return empty(304, headers)
         return success(headers=headers, data=msgspec.Raw(entry.value))
 
     async def put(self, request: Request, key: str) -> HttpResponseBase:
         """Write a key: the body is the value."""
-        terms = parsers.write_options(request)
-        only_if = parsers.condition(request, terms.if_version)
+        options = parsers.write_options(request)
+        only_if = parsers.condition(request, options.if_version)
         name = parsers.key_in_path(request, key)
         require_right(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
         copies = parsers.none_if_unset(parsers.copies(request.GET))
-        return await _set(name, value, terms.lifetime, only_if, copies)
+        return await _set(name, value, options.lifetime, only_if, copies)
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
-        terms = parsers.write_options(request)
-        only_if = parsers.condition(request, terms.if_version)
+        options = parsers.write_options(request)
+        only_if = parsers.condition(request, options.if_version)
         name = services.checked_key(parsers.key_in_path(request, key))
         require_right(request, "write", name)
         written = await adelete_counted(
@@ -114,91 +114,6 @@ class KeyView(NodeView):
         )
         message = f"Data deleted for key '{name}'"
         return acknowledged(written, message=message, version=written.result.version)
-
-
-class AsideView(NodeView):
-    """`/gossip/aside`, deprecated."""
-
-    needs: ClassVar = {"GET": AccessLevel.READ}
-    of_data = True
-
-    async def get(self, _request: Request) -> HttpResponseBase:
-        """Always empty: a node defers no update."""
-        return Response({"success": True, "aside": []}, headers=_DEPRECATED)
-
-
-class AsideKeyView(NodeView):
-    """`/gossip/aside/:key`, deprecated."""
-
-    needs: ClassVar = {"DELETE": AccessLevel.WRITE}
-
-    async def delete(self, request: Request, key: str) -> HttpResponseBase:
-        """Always 404: a node defers no update."""
-        name = services.checked_key(parsers.key_in_path(request, key))
-        require_right(request, "write", name)
-        return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
-
-
-class StateView(NodeView):
-    """`/gossip/state`, from which peers pull."""
-
-    needs: ClassVar = {"GET": AccessLevel.READ}
-    query = PageQuerySerializer()
-    of_data = True
-    lists_keys = True
-
-    async def get(self, request: Request) -> HttpResponseBase:
-        """All entries with their versions; a deleted key has no value."""
-        found = await prefetch(
-            permissions.slices(rights_of(request), **self.query.read(request), tombstones=True)
-        )
-        # The first step may wait for the node to catch up. An earlier count would not fit the list.
-        now = await services.aoverview()
-        head: dict[str, Any] = {
-            "nodeId": now.me.node_id,
-            "version": now.version,
-            "lastUpdated": iso(now.last_updated or now.started),
-            "dataCount": now.total,
-            "data": {},
-        }
-        opened = b'{"success":true,"state":' + _text(head).removesuffix(b"}}")
-        member = partial(_state_member, now.me.last_seen)
-        return stream(opened, found, member, b"}}}")
-
-
-async def _set(
-    key: str, given: msgspec.Raw, ttl: float | None, only_if: Condition | None, copies: object
-) -> HttpResponseBase:
-    try:
-        written = await aset_counted(key, given, ttl, only_if, copies)
-    except services.WriteUnconfirmed as error:
-        raise warnings.Unconfirmed(error, warnings.warnings_field([(key, given, None)])) from None
-    entry = written.result
-    told: dict[str, Any] = {
-        "message": f"Data set for key '{entry.key}'",
-        "version": entry.version,
-    }
-    if entry.expires_at is not None:
-        told["expiresAt"] = entry.expires_at
-    told |= warnings.warnings_field([(entry.key, given, entry.value)])
-    return acknowledged(written, status=201, **told)
-
-
-def _has_it(request: Request, tag: str) -> bool:
-    known = request.headers.get("If-None-Match")
-    return known is not None and (known.strip() == "*" or tag in parsers.tags(known))
-
-
-def _value_member(entry: Entry) -> bytes:
-    # Tombstones were left out.
-    return b"%b:%b" % (_text(entry.key), cast("bytes", entry.value))
-
-
-def _state_member(wall: int, entry: Entry) -> bytes:
-    value = b'"value":%b,' % entry.value if entry.value and entry.lasts(wall) else b""
-    expiry = b"" if entry.expires_at is None else b',"expiresAt":%d' % entry.expires_at
-    versions = (entry.version, entry.timestamp or entry.version)
-    return b'%b:{%b"version":%d,"timestamp":%d%b}' % (_text(entry.key), value, *versions, expiry)
 
 
 class BatchView(NodeView):
@@ -232,12 +147,39 @@ class BatchView(NodeView):
         return acknowledged(written, results=list(map(_result, writes, written.result)), **changed)
 
 
+class StateView(NodeView):
+    """`/gossip/state`, from which peers pull."""
+
+    needs: ClassVar = {"GET": AccessLevel.READ}
+    query = PageQuerySerializer()
+    checks_data_options = True
+    lists_keys = True
+
+    async def get(self, request: Request) -> HttpResponseBase:
+        """All entries with their versions; a deleted key has no value."""
+        found = await prefetch(
+            permissions.slices(rights_of(request), **self.query.read(request), tombstones=True)
+        )
+        # The first step may wait for the node to catch up. An earlier count would not fit the list.
+        overview = await services.aoverview()
+        head: dict[str, Any] = {
+            "nodeId": overview.me.node_id,
+            "version": overview.version,
+            "lastUpdated": iso(overview.last_updated or overview.started),
+            "dataCount": overview.total,
+            "data": {},
+        }
+        opened = b'{"success":true,"state":' + _encode(head).removesuffix(b"}}")
+        member = partial(_state_member, overview.me.last_seen)
+        return stream(opened, found, member, b"}}}")
+
+
 class ExportView(NodeView):
     """`/gossip/export`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = ExportQuerySerializer()
-    of_data = True
+    checks_data_options = True
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
@@ -248,6 +190,64 @@ class ExportView(NodeView):
         if damaged := (await services.aoverview()).damaged:
             raise services.Unavailable(f"the export would lack keys that are damaged: {damaged}")
         return chunked(_lines(found), "application/x-ndjson")
+
+
+class AsideView(NodeView):
+    """`/gossip/aside`, deprecated."""
+
+    needs: ClassVar = {"GET": AccessLevel.READ}
+    checks_data_options = True
+
+    async def get(self, _request: Request) -> HttpResponseBase:
+        """Always empty: a node defers no update."""
+        return Response({"success": True, "aside": []}, headers=_DEPRECATED)
+
+
+class AsideKeyView(NodeView):
+    """`/gossip/aside/:key`, deprecated."""
+
+    needs: ClassVar = {"DELETE": AccessLevel.WRITE}
+
+    async def delete(self, request: Request, key: str) -> HttpResponseBase:
+        """Always 404: a node defers no update."""
+        name = services.checked_key(parsers.key_in_path(request, key))
+        require_right(request, "write", name)
+        return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
+
+
+async def _set(
+    key: str, given: msgspec.Raw, ttl: float | None, only_if: Condition | None, copies: object
+) -> HttpResponseBase:
+    try:
+        written = await aset_counted(key, given, ttl, only_if, copies)
+    except services.WriteUnconfirmed as error:
+        raise warnings.Unconfirmed(error, warnings.warnings_field([(key, given, None)])) from None
+    entry = written.result
+    fields: dict[str, Any] = {
+        "message": f"Data set for key '{entry.key}'",
+        "version": entry.version,
+    }
+    if entry.expires_at is not None:
+        fields["expiresAt"] = entry.expires_at
+    fields |= warnings.warnings_field([(entry.key, given, entry.value)])
+    return acknowledged(written, status=201, **fields)
+
+
+def _is_not_modified(request: Request, tag: str) -> bool:
+    known = request.headers.get("If-None-Match")
+    return known is not None and (known.strip() == "*" or tag in parsers.etags(known))
+
+
+def _value_member(entry: Entry) -> bytes:
+    # Tombstones were left out.
+    return b"%b:%b" % (_encode(entry.key), cast("bytes", entry.value))
+
+
+def _state_member(wall: int, entry: Entry) -> bytes:
+    value = b'"value":%b,' % entry.value if entry.value and entry.lasts(wall) else b""
+    expiry = b"" if entry.expires_at is None else b',"expiresAt":%d' % entry.expires_at
+    versions = (entry.version, entry.timestamp or entry.version)
+    return b'%b:{%b"version":%d,"timestamp":%d%b}' % (_encode(entry.key), value, *versions, expiry)
 
 
 async def _merge(lines: Sequence[msgspec.Raw], copies: object) -> services.Written[int]:

@@ -13,7 +13,8 @@ from rest_framework.request import Request
 import gossip
 from gossip.api.permissions import AccessLevel
 from gossip.api.responses import failure, json_text, own_sources
-from gossip.api.schema import document
+from gossip.api.schema import document, omit_deprecated
+from gossip.api.serializers import SchemaQuerySerializer
 from gossip.api.views.base import NodeView
 
 _OURS: Final = own_sources()
@@ -34,12 +35,15 @@ class SchemaView(NodeView):
     """`/api/schema`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
-    tells_age = False
-    marked = False
+    query = SchemaQuerySerializer()
+    sends_age = False
+    sends_stale = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         """This document."""
         described = document()
+        if self.query.read(request)["omitDeprecated"]:
+            omit_deprecated(described)
         # A standalone node may run below a path, and a host project includes our URLs below one.
         root = quote(request.path.rstrip("/").removesuffix("/api/schema"))
         if url := root or settings.GOSSIP.path_prefix:
@@ -51,8 +55,8 @@ class DocsView(NodeView):
     """`/api/docs`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
-    tells_age = False
-    marked = False
+    sends_age = False
+    sends_stale = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         if not apps.is_installed("drf_spectacular_sidecar"):
@@ -60,7 +64,7 @@ class DocsView(NodeView):
         # Not at the top: only nodes whose page is read pay for it.
         from django.template.loader import get_template
 
-        schema = request.path.rstrip("/").removesuffix("docs") + "schema"
+        schema = request.path.rstrip("/").removesuffix("docs") + "schema?omitDeprecated=true"
         shown = {"software": gossip.__version__, "schema": schema}
         body = get_template("gossip/docs.html").render(shown).encode()
         return HttpResponse(body, headers=PAGE_HEADERS | {"Content-Length": str(len(body))})

@@ -1,4 +1,4 @@
-"""What orchestrators, monitors and proxies ask."""
+"""Liveness and readiness probes, `/metrics`, and the response to `/ws` without an upgrade."""
 
 from typing import ClassVar
 
@@ -20,11 +20,11 @@ class AliveView(NodeView):
 
     needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
-    tells_age = False
-    marked = False
+    sends_age = False
+    sends_stale = False
 
     async def get(self, _request: Request) -> Response:
-        """Whether the process answers."""
+        """Whether the process responds."""
         return Response({"success": True, "alive": True})
 
 
@@ -33,8 +33,8 @@ class ReadyView(NodeView):
 
     needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
-    tells_age = False
-    marked = False
+    sends_age = False
+    sends_stale = False
 
     async def get(self, _request: Request) -> HttpResponse:
         """Whether the node can serve."""
@@ -43,7 +43,7 @@ class ReadyView(NodeView):
             return Response({"success": True, "ready": True})
         reasons = state.reasons
         if settings.GOSSIP.local_http or settings.GOSSIP.reads_need_token:
-            # Everybody may ask here, and the details name keys, files and peers.
+            # This path needs no token, and the details name keys, files and peers.
             reasons = tuple(reason.partition(":")[0] for reason in reasons)
         message = f"Not ready: {'; '.join(reasons)}"
         return failure(503, message, headers=RETRY_AFTER, reasons=reasons)
@@ -53,7 +53,7 @@ class MetricsView(NodeView):
     """`/metrics`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
-    marked = False
+    sends_stale = False
 
     async def get(self, _request: Request) -> HttpResponse:
         """Metrics for Prometheus."""
@@ -67,8 +67,8 @@ class LinkView(NodeView):
 
     needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
-    tells_age = False
-    marked = False
+    sends_age = False
+    sends_stale = False
 
     async def get(self, _request: Request) -> HttpResponse:
         message = (

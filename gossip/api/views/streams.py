@@ -1,4 +1,4 @@
-"""What happens to the data and the members, as server-sent events."""
+"""Views that stream server-sent events: changes of data and members, and user messages."""
 
 import json
 from collections.abc import AsyncIterator
@@ -36,10 +36,10 @@ class EventsView(NodeView):
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = EventsQuerySerializer()
-    tells_age = False
+    sends_age = False
 
     async def get(self, request: Request) -> HttpResponseBase:
-        """What happens, as server-sent events, without end."""
+        """Watch changes of the data and the members, as server-sent events."""
         query = self.query.read(request)
         if query["key"] is not None:
             require_right(request, "read", query["key"])
@@ -60,28 +60,13 @@ class EventsView(NodeView):
         return empty(200, HEADERS)
 
 
-async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpResponseBase:
-    """Answer with server-sent events, or raise what the first step of the stream raises."""
-    if not hasattr(request, "scope"):
-        return failure(501, "Events need an ASGI server")
-    # The stream begins before the answer, so that a refusal can still set the status.
-    try:
-        first = await anext(stream)
-    except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:
-        if request.method != "GET" or EVENT_STREAM not in request.headers.get("Accept", ""):
-            raise
-        body = events.retry_stream(refusal)
-        return HttpResponse(body, headers=HEADERS | {"Content-Length": str(len(body))})
-    return StreamingHttpResponse(Prefetched(first, stream), headers=HEADERS)
-
-
 class MessagesView(NodeView):
     """`/gossip/messages`."""
 
     needs: ClassVar = {"GET": AccessLevel.LISTEN, "POST": AccessLevel.SEND}
     query = MessagesQuerySerializer()
     parameters: ClassVar = {"POST": tuple(StreamQuerySerializer().fields)}
-    tells_age = False
+    sends_age = False
 
     async def get(self, request: Request) -> HttpResponseBase:
         """Listen to messages, as server-sent events, without end."""
@@ -93,23 +78,38 @@ class MessagesView(NodeView):
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Send messages, or send a query and stream its replies."""
-        sending = await messages.read(request)
+        body = await messages.read(request)
         rights = rights_of(request)
-        for message in sending.messages:
-            if not (sending.wait is None and is_reply(message) and rights.has("listen")):
+        for message in body.messages:
+            if not (body.wait is None and is_reply(message) and rights.has("listen")):
                 require_right(request, "send", message.topic)
-        if sending.wait is None:
-            await services.asend_many(sending.messages)
-            return success(status=202, sent=len(sending.messages), **_warnings(sending))
+        if body.wait is None:
+            await services.asend_many(body.messages)
+            return success(status=202, sent=len(body.messages), **_warnings(body))
         query = self.query.read(request)
         replies = messages.replies(
-            sending.messages[0], sending.wait, query["heartbeat"], rights, beats=query["beats"]
+            body.messages[0], body.wait, query["heartbeat"], rights, beats=query["beats"]
         )
         response = await event_stream(request, replies)
-        if response.streaming and (changed := _warnings(sending)):
+        if response.streaming and (changed := _warnings(body)):
             # Not an event, which a program may take for a reply, or close the stream before.
             response["Gossip-Warnings"] = json.dumps(changed["warnings"])
         return response
+
+
+async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpResponseBase:
+    """Respond with server-sent events, or raise what the first step of the stream raises."""
+    if not hasattr(request, "scope"):
+        return failure(501, "Events need an ASGI server")
+    # The stream begins before the response, so that a refusal can still set the status.
+    try:
+        first = await anext(stream)
+    except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:
+        if request.method != "GET" or EVENT_STREAM not in request.headers.get("Accept", ""):
+            raise
+        body = events.retry_stream(refusal)
+        return HttpResponse(body, headers=HEADERS | {"Content-Length": str(len(body))})
+    return StreamingHttpResponse(Prefetched(first, stream), headers=HEADERS)
 
 
 def _warnings(sent: messages.SendBody) -> dict[str, Any]:

@@ -6,7 +6,7 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-NAMED = 3
+MAX_NAMES = 3
 """Things that a reason names; the rest is counted."""
 
 
@@ -15,5 +15,5 @@ def abbreviate(things: Collection[T], name: Callable[[T], str] = repr) -> str:
 
     By default names have quotes, because a key may have commas and control characters.
     """
-    rest = f" and {len(things) - NAMED} more" if len(things) > NAMED else ""
-    return ", ".join(map(name, islice(things, NAMED))) + rest
+    rest = f" and {len(things) - MAX_NAMES} more" if len(things) > MAX_NAMES else ""
+    return ", ".join(map(name, islice(things, MAX_NAMES))) + rest

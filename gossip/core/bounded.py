@@ -9,12 +9,12 @@ V = TypeVar("V")
 class BoundedDict(dict[K, V]):
     """New items replace the oldest."""
 
-    def __init__(self, most: int) -> None:
+    def __init__(self, max_size: int) -> None:
         super().__init__()
-        self._most = most
+        self._max_size = max_size
 
     def __setitem__(self, key: K, value: V) -> None:
         self.pop(key, None)
         super().__setitem__(key, value)
-        if len(self) > self._most:
+        if len(self) > self._max_size:
             del self[next(iter(self))]

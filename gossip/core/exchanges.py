@@ -27,10 +27,10 @@ class Exchanges:
         *,
         handover: Handover,
         copies: CopyRequests,
-        keeper: CopyResponder,
+        copy_responder: CopyResponder,
         posts: UserMessages,
-        probes: FailureDetector,
-        graph: Topology,
+        failure_detector: FailureDetector,
+        topology: Topology,
         missing: MissingMembers,
     ) -> None:
         self._context = context
@@ -38,10 +38,10 @@ class Exchanges:
         self._sets = sets
         self._handover = handover
         self._copies = copies
-        self._keeper = keeper
+        self._copy_responder = copy_responder
         self._posts = posts
-        self._probes = probes
-        self._graph = graph
+        self._failure_detector = failure_detector
+        self._topology = topology
         self._missing = missing
 
     def receive(self, link: Link, message: Envelope, body: Body) -> None:  # noqa: C901  # one short case for each exchange
@@ -49,14 +49,14 @@ class Exchanges:
         if not link.joined or not link.native:
             self._context.refuse("not-joined")
             return
-        repair = self._sets[message.about]
+        anti_entropy = self._sets[message.about]
         match body:
             case messages.Post():
                 self._posts.receive(link, body)
             case Round():
-                self._round_came(link, body)
+                self._on_round(link, body)
             case messages.Keep():
-                self._keeper.on_request(link, body)
+                self._copy_responder.on_request(link, body)
             case messages.Kept():
                 self._copies.on_response(link, body)
             case messages.RootExchange(root, leaving=True):
@@ -64,19 +64,19 @@ class Exchanges:
             case messages.Pulled():
                 self._handover.pulled(link, body)
             case messages.RootExchange(root, answer):
-                repair.on_root(link, root, answer=answer)
+                anti_entropy.on_root(link, root, answer=answer)
             case messages.PageRequest() | messages.SketchRequest():
-                repair.on_request(link, body)
+                anti_entropy.on_request(link, body)
             case messages.EntryPage() | messages.Cells():
-                repair.on_response(link, body)
+                anti_entropy.on_response(link, body)
             case messages.Ping() as ping:
-                self._probes.pinged(link, ping)
+                self._failure_detector.on_ping(link, ping)
             case messages.Ack() as ack:
-                self._acked(link, ack)
+                self._on_ack(link, ack)
             case messages.LinkRequest():
-                self._graph.on_request(link)
+                self._topology.on_request(link)
             case messages.LinkList(links):
-                self._graph.on_response(link, links)
+                self._topology.on_response(link, links)
             case messages.MissingRequest():
                 self._missing.on_request(link, body)
             case messages.MissingList():
@@ -84,14 +84,14 @@ class Exchanges:
             case _:
                 self._context.refuse("exchange")
 
-    def _acked(self, link: Link, ack: messages.Ack) -> None:
-        if link.owes_heartbeat:
-            link.owes_heartbeat = False
+    def _on_ack(self, link: Link, ack: messages.Ack) -> None:
+        if link.heartbeat_pending:
+            link.heartbeat_pending = False
             self._table.beat(link, None)
-        self._probes.acked(link, ack)
+        self._failure_detector.on_ack(link, ack)
 
-    def _round_came(self, link: Link, told: Round) -> None:
-        self._table.beat(link, told.timestamp)
-        for about, root in ("data", told.root), ("members", told.mroot):
+    def _on_round(self, link: Link, gossip_round: Round) -> None:
+        self._table.beat(link, gossip_round.timestamp)
+        for about, root in ("data", gossip_round.root), ("members", gossip_round.mroot):
             if root is not None:
-                self._sets[about].on_round(link, root, told.timestamp)
+                self._sets[about].on_round(link, root, gossip_round.timestamp)

@@ -23,16 +23,16 @@ class Frames:
         self,
         context: Context,
         table: MemberTable,
-        gate: AdmissionControl,
-        contacts: Reconnector,
-        slow: SlowLinks,
+        admission: AdmissionControl,
+        reconnector: Reconnector,
+        slow_links: SlowLinks,
         deliver: Callable[[Link, Envelope, bytes], None],
     ) -> None:
         self._context = context
         self._table = table
-        self._gate = gate
-        self._contacts = contacts
-        self._slow = slow
+        self._admission = admission
+        self._reconnector = reconnector
+        self._slow_links = slow_links
         self._deliver = deliver
         self._seen = BoundedDict[str, None](context.config.max_message_history)
         """Ids of messages, so that each is handled once."""
@@ -55,8 +55,8 @@ class Frames:
             if (message := self._decode(link, frame, len(data))) is not None:
                 self._deliver(link, message, frame)
         except FrameFault as fault:
-            if self._gate.awaits_proof(link):
-                self._gate.refuse(link, f"it sent a frame that is wrong: {fault.reason}")
+            if self._admission.awaits_proof(link):
+                self._admission.refuse(link, f"it sent a frame that is wrong: {fault.reason}")
             elif isinstance(fault, EnvelopeFault) and not link.native:
                 # A legacy node relays the malformed frames of others in good faith.
                 self._context.refuse(fault.reason)
@@ -68,40 +68,40 @@ class Frames:
         context, limits = self._context, self._context.config.limits
         # A legacy node that we dialed sends its whole state before we know what it is.
         legacy = not link.native and (link.joined or link.dialed is not None)
-        shut = self._gate.awaits_proof(link)
-        if shut:
-            most = limits.frame_of_stranger
+        unauthenticated = self._admission.awaits_proof(link)
+        if unauthenticated:
+            max_size = limits.frame_of_stranger
         else:
-            most = limits.frame_accepted_plain if legacy else limits.frame_accepted
-        if size > most:
+            max_size = limits.frame_accepted_plain if legacy else limits.frame_accepted
+        if size > max_size:
             raise FrameFault("size")
         message = decode(data, limits)
-        if shut and not self._gate.accepts_before_proof(message):
+        if unauthenticated and not self._admission.accepts_before_proof(message):
             context.refuse("not-admitted")
             return None
         if context.encoder.is_own(message.id):
             context.stats.duplicates += 1
             if isinstance(message.body, Join) and link.peer is None:
                 # We sent this `join` when we dialed, so the other end is this node itself.
-                self._contacts.on_self_dial(link, message.id)
+                self._reconnector.on_self_dial(link, message.id)
             return None
-        self._heard(link)
-        self._slow.received(link, len(data))
+        self._mark_received(link)
+        self._slow_links.received(link, len(data))
         if message.id in self._seen:
             context.stats.duplicates += 1
             return None
-        if message.id and not _is_hearsay(link, message):
+        if message.id and not _is_ignored_relay(link, message):
             self._seen[message.id] = None
         context.stats.messages_received += 1
         return message
 
-    def _heard(self, link: Link) -> None:
+    def _mark_received(self, link: Link) -> None:
         link.received = self._context.now.monotonic
         if link.joined and (member := self._table.get(link.peer or "")) is not None:
             self._table.on_frame(member)
 
 
-def _is_hearsay(link: Link, message: Envelope) -> bool:
+def _is_ignored_relay(link: Link, message: Envelope) -> bool:
     """Whether this is a forwarded copy that we ignore. The original may follow, and must count."""
     body = message.body
     ends_here = isinstance(body, Leave) or (isinstance(body, Heartbeat) and not message.ttl)

@@ -12,9 +12,9 @@ import msgspec
 
 SLOWEST = 4_000
 """Bytes a second on the slowest line that we wait for: 32 kbit/s."""
-PAGE_TAKES = 2.0
+PAGE_TARGET_TIME = 2.0
 """Seconds that a page should take, besides two round trips. New writes wait behind it."""
-LEAST_ROOM = 4_000
+MIN_PAGE_BYTES = 4_000
 """Bytes of the shortest page that we ask for."""
 CLOCK_READINGS = 60
 """Ticks for which a reading of the peer's clock counts: too few for clocks to drift apart."""
@@ -26,12 +26,12 @@ class Throughput(msgspec.Struct):
     size: int = 0
     """Of the request and the answer that we go by; 0 before the first."""
     took: float = 0.0
-    least: float = inf
+    min_time: float = inf
     """The time of the fastest answer: about a round trip."""
 
     def note(self, size: int, took: float, *, full: bool) -> None:
         """Note an answer. `full`: it is a page that used up its room."""
-        self.least = min(self.least, took)
+        self.min_time = min(self.min_time, took)
         # A short answer that came fast says little: many lines let a short burst pass at once.
         if full or size >= self.size or took >= self.took:
             self.size, self.took = size, took
@@ -44,8 +44,8 @@ class Throughput(msgspec.Struct):
         """The size of the next page."""
         if not self.took:
             return most
-        fits = round(self.size / self.took * (PAGE_TAKES + 2 * self.least))
-        return min(most, max(LEAST_ROOM, fits))
+        fits = round(self.size / self.took * (PAGE_TARGET_TIME + 2 * self.min_time))
+        return min(most, max(MIN_PAGE_BYTES, fits))
 
 
 class LinkTiming(msgspec.Struct, kw_only=True):

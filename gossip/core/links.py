@@ -102,7 +102,7 @@ class Link(msgspec.Struct, kw_only=True):
     """Monotonic seconds when it last carried messages that took no other way."""
     marked: bool = False
     """The peer was told on this link how many frames of messages we have sent."""
-    owes_heartbeat: bool = False
+    heartbeat_pending: bool = False
     """We pinged the peer with our heartbeat, and its next answer counts as its own."""
     doubted: float = -inf
     """Monotonic seconds when a probe last went unanswered."""

@@ -41,22 +41,22 @@ from gossip.core.members.admission_rules import (
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import read_row
 from gossip.core.members.member_table import MemberTable
-from gossip.core.members.reconnect import WHY_CLOSED, Reconnector
+from gossip.core.members.reconnect import CLOSE_REASONS, Reconnector
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.wire import addresses, messages
 from gossip.core.wire.ciphers import KEY_SIZE, KeyPair
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Envelope, Greeting, Join
 
-WITHIN = 5.0
+PROOF_TIMEOUT = 5.0
 """Seconds for a stranger to prove itself."""
-TOLD_EVERY = 10.0
+LOG_INTERVAL = 10.0
 """Seconds between two log lines about strangers, however many come."""
-_NONCE = 32
+_NONCE_SIZE = 32
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
 _BAD_SHARE = "its key for encryption is wrong"
-_USURPS = "its id comes from the key of another member"
+_ID_TAKEN = "its id comes from the key of another member"
 
 
 class AdmissionControl:
@@ -66,20 +66,20 @@ class AdmissionControl:
         self,
         context: Context,
         table: MemberTable,
-        contacts: Reconnector,
+        reconnector: Reconnector,
         dials: DialScheduler,
         key: NodeKey,
     ) -> None:
         self._context = context
         self._table = table
-        self._contacts = contacts
+        self._reconnector = reconnector
         self._dials = dials
         self._key = key
         self._handshakes: dict[LinkId, Handshake] = {}
-        self._told_at = -inf
+        self._logged_at = -inf
         self._changed_at = -inf
-        self.passed: Callable[[Link, tuple[Envelope, Join] | None], None] = lambda _link, _join: (
-            None
+        self.on_authenticated: Callable[[Link, tuple[Envelope, Join] | None], None] = (
+            lambda _link, _join: None
         )
         """Called with each link whose ends have exchanged their proofs, and the `join` that
         waits."""
@@ -104,7 +104,7 @@ class AdmissionControl:
         if self._rules.mode is Admission.OFF or link.dialed is None:
             return Greeting(self._rules.cluster)
         if link.id not in self._handshakes:
-            nonce = self._context.rng.randbytes(_NONCE).hex()
+            nonce = self._context.rng.randbytes(_NONCE_SIZE).hex()
             self._handshakes[link.id] = Handshake(
                 dialer=self._context.config.node_id,
                 greeting=Greeting(self._rules.cluster, self._key.public, nonce),
@@ -125,10 +125,10 @@ class AdmissionControl:
         if link.dialed is None and handshake is not None and handshake.challenge:
             self._context.refuse("admission")
             return False
-        why = self._why_foreign(join.greeting.cluster)
-        if why is None:
-            able = link.dialed is None and handshake is None and join.greeting.nonce
-            if able and self._rules.mode is not Admission.OFF:
+        reason = self._check_cluster(join.greeting.cluster)
+        if reason is None:
+            can_prove = link.dialed is None and handshake is None and join.greeting.nonce
+            if can_prove and self._rules.mode is not Admission.OFF:
                 self._handshakes[link.id] = Handshake(
                     dialer=join.record.node_id,
                     greeting=join.greeting,
@@ -140,12 +140,12 @@ class AdmissionControl:
                 )
                 self._challenge(link)
                 return False
-            why = self._why_not(link, join)
-        if why is not None:
-            self.refuse(link, why, join.record)
-        return why is None
+            reason = self._check_join(link, join)
+        if reason is not None:
+            self.refuse(link, reason, join.record)
+        return reason is None
 
-    def _why_foreign(self, cluster: str) -> str | None:
+    def _check_cluster(self, cluster: str) -> str | None:
         """Why we refuse a node with this cluster name, or None.
 
         A node without a name is refused only if proofs are required. Otherwise the first node that
@@ -156,7 +156,7 @@ class AdmissionControl:
             return None
         return f"it belongs to {cluster or 'a cluster without a name'}"
 
-    def _why_not(self, link: Link, join: Join) -> str | None:
+    def _check_join(self, link: Link, join: Join) -> str | None:
         """Why we refuse a full `join`, or None."""
         node_id, proven = join.record.node_id, link.proven
         if self.awaits_proof(link):
@@ -179,76 +179,82 @@ class AdmissionControl:
         # From another machine a loopback address leads elsewhere.
         url = config.gossip_endpoint or ""
         serves = url and (link.loopback or not addresses.names_loopback(url))
-        asked = messages.Challenge(
+        challenge = messages.Challenge(
             config.node_id,
             self._key.public,
-            self._context.rng.randbytes(_NONCE),
+            self._context.rng.randbytes(_NONCE_SIZE),
             rules.cluster,
             (url,) if serves else (),
             rules.key_names,
             b"" if handshake.offered is None else handshake.offered.share,
         )
-        handshake.challenge = framed(asked)
+        handshake.challenge = framed(challenge)
         self._context.send([link], handshake.challenge)
 
     # Proofs
 
-    def challenged(self, link: Link, asked: messages.Challenge, frame: bytes) -> None:
+    def on_challenge(self, link: Link, challenge: messages.Challenge, frame: bytes) -> None:
         """Answer the challenge of the node that we dialed."""
         handshake, url = self._handshakes.get(link.id), link.dialed
         if handshake is None or handshake.challenge or url is None:
             self._context.refuse("admission")
             return
         limits = self._context.config.limits
-        urls = [own for each in asked.urls if (own := addresses.gossip_url(each, limits))]
-        why = self._why_foreign(asked.cluster)
-        if (link.joined or handshake.node_id) and not _may_ask_again(link, handshake, asked):
-            why = "it asks for another proof, and not as the node that joined"
-        elif not self._rules.lets_in(asked.id, asked.node_key):
-            why = _UNLISTED
-        elif self.awaits_proof(link) and self._rules.keys and self._key_among(asked.keys) is None:
-            why = _NO_KEY
+        urls = [own for each in challenge.urls if (own := addresses.gossip_url(each, limits))]
+        reason = self._check_cluster(challenge.cluster)
+        if (link.joined or handshake.node_id) and not _may_challenge_again(
+            link, handshake, challenge
+        ):
+            reason = "it asks for another proof, and not as the node that joined"
+        elif not self._rules.allows(challenge.id, challenge.node_key):
+            reason = _UNLISTED
+        elif (
+            self.awaits_proof(link) and self._rules.keys and self._key_among(challenge.keys) is None
+        ):
+            reason = _NO_KEY
         elif self.awaits_proof(link) and not urls:
             # It keeps a loopback address to itself if we came through a proxy.
-            why = (
+            reason = (
                 "it does not say where it may be dialed: it needs GOSSIP_PUBLIC_URL, with a name"
                 " other than localhost if it is behind a proxy"
             )
-        if why is not None:
-            self.refuse(link, why, asked.id)
+        if reason is not None:
+            self.refuse(link, reason, challenge.id)
             return
         handshake.challenge = frame
-        handshake.node_id, handshake.node_key = asked.id, asked.node_key
+        handshake.node_id, handshake.node_key = challenge.id, challenge.node_key
         if any(addresses.place(own) == addresses.place(url) for own in urls):
-            self._answer(link, handshake, asked)
+            self._respond_to_challenge(link, handshake, challenge)
         elif self.awaits_proof(link):
-            self._contacts.follow_redirect(link, urls[0], asked.id)
+            self._reconnector.follow_redirect(link, urls[0], challenge.id)
         else:
             # No proof is required, so this link stays until one to the node's own address has
             # proved itself.
-            self._prove_nothing(link)
+            self._send_empty_proof(link)
             if urls:
                 self._dials.dial(urls[0], loopback=link.loopback, anew=True)
 
-    def _answer(self, link: Link, handshake: Handshake, asked: messages.Challenge) -> None:
+    def _respond_to_challenge(
+        self, link: Link, handshake: Handshake, challenge: messages.Challenge
+    ) -> None:
         """Send our proof as the dialer, and encrypt from then on if the acceptor offers that."""
-        if not asked.share:
-            self._prove(link, handshake, DIALER, asked.keys)
+        if not challenge.share:
+            self._prove(link, handshake, DIALER, challenge.keys)
             return
         ours = self._key_pair()
         handshake.share = ours.share
-        ciphers = handshake.agree(ours, asked.share, self._key_among(asked.keys))
+        ciphers = handshake.agree(ours, challenge.share, self._key_among(challenge.keys))
         if ciphers is None:
-            self.refuse(link, _BAD_SHARE, asked.id)
+            self.refuse(link, _BAD_SHARE, challenge.id)
             return
-        self._prove(link, handshake, DIALER, asked.keys)
+        self._prove(link, handshake, DIALER, challenge.keys)
         link.send_cipher, handshake.receive_cipher = ciphers
 
-    def _answer_proof(self, link: Link, handshake: Handshake, proof: messages.Proof) -> None:
+    def _respond_to_proof(self, link: Link, handshake: Handshake, proof: messages.Proof) -> None:
         """Send our proof as the acceptor, and encrypt from then on if the dialer took the offer."""
         if not proof.signature:
             # Our proof could be passed on to the dialer whose `join` this was.
-            self._prove_nothing(link)
+            self._send_empty_proof(link)
         elif handshake.offered is None or not handshake.share:
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
         elif both := handshake.agree(handshake.offered, proof.share, self._key_among((proof.key,))):
@@ -266,10 +272,10 @@ class AdmissionControl:
         proof = handshake.prove(role, self._key, self._key_among(keys))
         self._context.send([link], framed(proof))
 
-    def _prove_nothing(self, link: Link) -> None:
+    def _send_empty_proof(self, link: Link) -> None:
         self._context.send([link], framed(messages.Proof()))
 
-    def proved(self, link: Link, proof: messages.Proof) -> None:
+    def on_proof(self, link: Link, proof: messages.Proof) -> None:
         """Check the proof of the other end. It is empty if that end proves nothing."""
         handshake = self._handshakes.get(link.id)
         if handshake is None or not handshake.challenge:
@@ -284,56 +290,56 @@ class AdmissionControl:
             self.refuse(link, "it joined before its proof", handshake.who)
             return
         if proof.signature or self.awaits_proof(link):
-            why = self._why_unproved(handshake, proof, DIALER if accepted else ACCEPTOR)
-            if why is not None:
-                self.refuse(link, why, handshake.who)
+            reason = self._check_proof(handshake, proof, DIALER if accepted else ACCEPTOR)
+            if reason is not None:
+                self.refuse(link, reason, handshake.who)
                 return
             by_file = self._rules.members is not None and not self._rules.keys
             listed = self._rules.lists(handshake.node_id, handshake.node_key)
             if listed and (proof.key or by_file):
                 link.proven = PeerCredentials(handshake.node_id, handshake.node_key, proof.key)
         if accepted:
-            self._answer_proof(link, handshake, proof)
+            self._respond_to_proof(link, handshake, proof)
         elif handshake.receive_cipher is not None:
             link.receive_cipher = handshake.receive_cipher
         if not link.closing:
-            self._pass(link, handshake)
+            self._complete(link, handshake)
 
-    def _pass(self, link: Link, handshake: Handshake) -> None:
-        unfit = handshake.waiting and self._why_not(link, handshake.waiting[1])
-        if unfit:
-            self.refuse(link, unfit, handshake.who)
+    def _complete(self, link: Link, handshake: Handshake) -> None:
+        reason = handshake.waiting and self._check_join(link, handshake.waiting[1])
+        if reason:
+            self.refuse(link, reason, handshake.who)
         else:
-            self.passed(link, handshake.waiting)
+            self.on_authenticated(link, handshake.waiting)
 
-    def _why_unproved(self, handshake: Handshake, proof: messages.Proof, role: bytes) -> str | None:
+    def _check_proof(self, handshake: Handshake, proof: messages.Proof, role: bytes) -> str | None:
         rules, key = self._rules, self._key_among((proof.key,))
         if key is None and (proof.key or (rules.keys and rules.mode is Admission.REQUIRE)):
             return _NO_KEY
-        if not rules.lets_in(handshake.node_id, handshake.node_key):
+        if not rules.allows(handshake.node_id, handshake.node_key):
             return _UNLISTED
-        if self._table.belongs_to_another(handshake.node_id, handshake.node_key):
-            return _USURPS
+        if self._table.is_id_reserved(handshake.node_id, handshake.node_key):
+            return _ID_TAKEN
         return handshake.find_fault(role, proof, key)
 
     # Refusing
 
-    def refuse(self, link: Link, why: str, who: PeerRecord | str = "") -> None:
+    def refuse(self, link: Link, reason: str, who: PeerRecord | str = "") -> None:
         """Close a link that is not admitted, and tell the operator why."""
-        self._tell(link, why, who)
+        self._log_refusal(link, reason, who)
         self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
 
-    def _tell(self, link: Link, why: str, who: PeerRecord | str) -> None:
+    def _log_refusal(self, link: Link, reason: str, who: PeerRecord | str) -> None:
         context = self._context
         context.refuse("admission")
-        if context.now.monotonic - self._told_at < TOLD_EVERY:
+        if context.now.monotonic - self._logged_at < LOG_INTERVAL:
             return
-        self._told_at = context.now.monotonic
+        self._logged_at = context.now.monotonic
         name = ""
         if isinstance(who, PeerRecord):
-            why = f"{why} ({who.gossip_endpoint})" if who.gossip_endpoint else why
+            reason = f"{reason} ({who.gossip_endpoint})" if who.gossip_endpoint else reason
             name, who = who.name, who.node_id
-        context.notice(NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger", why, name)
+        context.notice(NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger", reason, name)
 
     def closed(self, link: Link, code: int | None) -> None:
         """Forget a link that is gone. Tell if the node that dialed us did not let us in."""
@@ -341,7 +347,7 @@ class AdmissionControl:
         if handshake is None or link.dialed is not None or link.closed_with is not None:
             return
         if code == CloseCode.NOT_ADMITTED:
-            self._tell(link, WHY_CLOSED[code], handshake.who)
+            self._log_refusal(link, CLOSE_REASONS[code], handshake.who)
 
     def change(self, rules: Rules) -> None:
         """Apply new rules about who may take part."""
@@ -360,28 +366,28 @@ class AdmissionControl:
         """Close the links of silent strangers, and of peers whose proof is not valid any more."""
         if self._rules.mode is Admission.OFF:
             return
-        late = self._context.now.monotonic - WITHIN
+        cutoff = self._context.now.monotonic - PROOF_TIMEOUT
         for link in self._context.links:
-            why = self._why_over(link, late)
-            if why is not None:
-                self.refuse(link, why, link.peer or "")
+            reason = self._check_link(link, cutoff)
+            if reason is not None:
+                self.refuse(link, reason, link.peer or "")
             elif link.dialed is None and self._has_better_key(link):
                 self._challenge(link)
 
-    def _why_over(self, link: Link, late: float) -> str | None:
+    def _check_link(self, link: Link, cutoff: float) -> str | None:
         """Why the other end of a link may no longer take part, or None."""
         proven = link.proven
         if proven is None:
-            over = self.awaits_proof(link) and (link.joined or link.opened <= late)
+            over = self.awaits_proof(link) and (link.joined or link.opened <= cutoff)
             return "it proves nothing" if over else None
-        if not self._rules.lets_in(proven.node_id, proven.node_key):
+        if not self._rules.allows(proven.node_id, proven.node_key):
             return _UNLISTED
-        if self._table.belongs_to_another(proven.node_id, proven.node_key):
-            return _USURPS
+        if self._table.is_id_reserved(proven.node_id, proven.node_key):
+            return _ID_TAKEN
         if not self._rules.keys or proven.cluster_key in self._rules.key_names:
             return None
         # A peer that says that it has another of our keys gets a moment to prove it.
-        return None if self._changed_at > late and self._common_key(link) else _NO_KEY
+        return None if self._changed_at > cutoff and self._common_key(link) else _NO_KEY
 
     def _common_key(self, link: Link) -> str | None:
         """The name of the cluster key with which the other end would prove itself now."""
@@ -406,14 +412,14 @@ class AdmissionControl:
             yield f"unencrypted: the links to {len(clear)} peers: {', '.join(clear[:3])}"
 
 
-def _may_ask_again(link: Link, handshake: Handshake, asked: messages.Challenge) -> bool:
+def _may_challenge_again(link: Link, handshake: Handshake, challenge: messages.Challenge) -> bool:
     """Whether to answer a challenge that follows an earlier one, or a `join`.
 
     A member in between could pass on the first challenge of another node. Our answer would have no
     share, and give it a link in the clear to that node, in our name.
     """
-    same = (asked.id, asked.node_key) == (handshake.node_id, handshake.node_key)
-    return link.joined and same and asked.id == link.peer and not asked.share
+    same = (challenge.id, challenge.node_key) == (handshake.node_id, handshake.node_key)
+    return link.joined and same and challenge.id == link.peer and not challenge.share
 
 
 def _node_key(row: bytes) -> str:

@@ -19,6 +19,8 @@ from gossip.core.wire.messages import Envelope, Greeting, Join, Proof
 
 SECRET = 32
 """Bytes of a cluster key."""
+DIALER, ACCEPTOR = b"dialer", b"acceptor"
+_LABEL = b"gossipnode admission 1"
 
 
 class Admission(StrEnum):
@@ -71,7 +73,7 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         """Whether the members file names this node; without one it names everybody."""
         return self.members is None or (node_id, node_key) in self.members
 
-    def lets_in(self, node_id: str, node_key: str) -> bool:
+    def allows(self, node_id: str, node_key: str) -> bool:
         """Whether this node may take part, as far as the members file says."""
         return self.mode is not Admission.REQUIRE or self.lists(node_id, node_key)
 
@@ -84,10 +86,6 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
 @lru_cache(maxsize=1)
 def _ids(members: frozenset[tuple[str, str]]) -> frozenset[str]:
     return frozenset(node_id for node_id, _ in members)
-
-
-DIALER, ACCEPTOR = b"dialer", b"acceptor"
-_LABEL = b"gossipnode admission 1"
 
 
 class Handshake(msgspec.Struct, kw_only=True):
@@ -121,8 +119,8 @@ class Handshake(msgspec.Struct, kw_only=True):
 
     def _text(self, role: bytes) -> bytes:
         """The text that the end with this role signs."""
-        said = self.dialer, self.greeting.node_key, self.greeting.cluster, self.greeting.nonce
-        parts = [_LABEL, role, *(each.encode() for each in said), self.challenge]
+        fields = self.dialer, self.greeting.node_key, self.greeting.cluster, self.greeting.nonce
+        parts = [_LABEL, role, *(each.encode() for each in fields), self.challenge]
         if self.share or self.exchange_hash:
             parts += self.share, self.exchange_hash
         return b"".join(len(part).to_bytes(8) + part for part in parts)

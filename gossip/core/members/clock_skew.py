@@ -12,7 +12,7 @@ from gossip.core.context import Context
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
 
-_CLOSE = 1_000
+_TOLERANCE = 1_000
 """Milliseconds within which clocks count as equal."""
 
 
@@ -48,14 +48,14 @@ class Clocks:
         """The time that more than half of the clocks have reached, ours included."""
         skews = sorted([0, *self._skews()])
         skew = skews[(len(skews) - 1) // 2]
-        return self._context.now.wall + (skew if abs(skew) > _CLOSE else 0)
+        return self._context.now.wall + (skew if abs(skew) > _TOLERANCE else 0)
 
     def certain(self) -> int:
         """The time that has come by our clock and by most; 0 while we are cut off."""
         now, wall = self._context.now
         # Signers give no clock, but we are not cut off beside them.
-        hears = self._skews() or any(member.responsive for member in self._legacy())
-        return min(wall, self.majority_time()) if hears or now >= self._alone_from else 0
+        connected = self._skews() or any(member.responsive for member in self._legacy())
+        return min(wall, self.majority_time()) if connected or now >= self._alone_from else 0
 
     def _legacy(self) -> Iterator[Member]:
         peers = (self._table.get(link.peer or "") for link in self._context.links.legacy())
@@ -80,6 +80,6 @@ class Clocks:
         skew = self.of_peers() - self._context.now.wall
         if self.is_skewed():
             return [f"clock: {-skew / 1000:+.1f} s off from most peers, local writes are refused"]
-        if abs(skew) >= _CLOSE:
+        if abs(skew) >= _TOLERANCE:
             return [f"clock: peers are {skew / 1000:+.1f} s from ours in the median"]
         return []

@@ -23,20 +23,20 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
 from gossip.core.wire import addresses
 
-LONGEST_WAIT = 300.0
+MAX_BACKOFF = 300.0
 """The most seconds between two dials of one address, however large the cluster."""
-_CAUSES = 8
+_MAX_CAUSES = 8
 """Causes of failures remembered for one URL, so that each is reported only once."""
 _STORED_TRIES = 5
 """Dials of a stored address, within a few seconds: nodes that start together find each other."""
-_OWN_URLS = 100
+_MAX_URLS = 100
 """URLs remembered at which this node itself answers, and as many that refuse it."""
 
 
 class AddressSource(IntEnum):
     """Where an address comes from; the greater one counts."""
 
-    HEARSAY = 1
+    HINT = 1
     """A peer named it."""
     STORED = 2
     """An earlier run of this node stored it for a member."""
@@ -73,34 +73,34 @@ class DialScheduler:
         self._config = context.config
         self._links = context.links
         self._table = table
-        self.own_urls = BoundedDict[str, None](_OWN_URLS)
-        self.refused = BoundedDict[str, str](_OWN_URLS)
+        self.own_urls = BoundedDict[str, None](_MAX_URLS)
+        self.refused = BoundedDict[str, str](_MAX_URLS)
         """URLs at which one end refused the other, and no node has joined since; with the cause."""
-        self._under_way: dict[str, bool] = {}
+        self._in_flight: dict[str, bool] = {}
         """URLs that are being dialed, each with whether the new link replaces older ones."""
         self._members: dict[str, float] = {}
         """The members to dial again, by id, with the monotonic seconds when. Those that nobody can
         dial are suspected then."""
-        self._entrances: dict[str, DialTarget] = {}
+        self._targets: dict[str, DialTarget] = {}
         self._booked: dict[AddressSource, float] = {}
         """Monotonic seconds up to which the hints of each kind so far use up `dial_rate`."""
 
     def __len__(self) -> int:
         """The number of dials under way."""
-        return len(self._under_way)
+        return len(self._in_flight)
 
     # Now
 
     def dial(self, url: str, *, loopback: bool, anew: bool = False) -> None:
         """Dial a URL. `anew`: the new link replaces the present one."""
-        if url not in self._under_way:
+        if url not in self._in_flight:
             self._context.stats.dials += 1
             self._context.emit(Dial(url, loopback))
-        self._under_way[url] = anew or self._under_way.get(url, False)
+        self._in_flight[url] = anew or self._in_flight.get(url, False)
 
     def ended(self, url: str) -> bool:
         """Note that a dial has ended. Returns whether its link replaces older ones."""
-        return self._under_way.pop(url, False)
+        return self._in_flight.pop(url, False)
 
     def dial_member(self, member: Member) -> None:
         """Dial a member that `may_dial` accepts."""
@@ -111,7 +111,7 @@ class DialScheduler:
         url = member.url
         return (
             url is not None
-            and url not in self._under_way
+            and url not in self._in_flight
             and url not in self.own_urls
             and member.record.node_id not in self._members
             and not self._links.known(member.record.node_id)
@@ -126,14 +126,14 @@ class DialScheduler:
     def dial_due(self) -> None:
         """Dial what is due, and set the timer for the next dial."""
         now = self._context.now.monotonic
-        for url, entrance in list(self._entrances.items()):
-            if entrance.due > now:
+        for url, target in list(self._targets.items()):
+            if target.due > now:
                 continue
-            entrance.due = inf
-            if entrance.node_id is not None and self._is_linked_at(url, entrance.node_id):
-                self.joined(url, entrance.node_id)
+            target.due = inf
+            if target.node_id is not None and self._is_linked_at(url, target.node_id):
+                self.joined(url, target.node_id)
             else:
-                self.dial(url, loopback=entrance.loopback)
+                self.dial(url, loopback=target.loopback)
         for node_id, due in list(self._members.items()):
             member = self._table.get(node_id)
             if member is None or self._links.known(node_id):
@@ -144,7 +144,7 @@ class DialScheduler:
                     self._table.suspect(member, "its connection broke")
                 elif self.may_dial(member):
                     self.dial_member(member)
-        dues = [*(each.due for each in self._entrances.values()), *self._members.values()]
+        dues = [*(each.due for each in self._targets.values()), *self._members.values()]
         upcoming = min(dues, default=inf)
         if upcoming < inf:
             self._context.set_timer("dial", max(0.01, upcoming - now), self.dial_due)
@@ -175,101 +175,97 @@ class DialScheduler:
     def hint(self, url: str, node_id: str, *, loopback: bool) -> None:
         """Dial an address that a legacy peer named, or a legacy member again."""
         if url not in self.own_urls and url != self._config.gossip_endpoint:
-            self._add(url, AddressSource.HEARSAY, node_id, loopback=loopback)
+            self._add(url, AddressSource.HINT, node_id, loopback=loopback)
 
-    def is_hearsay(self, url: str) -> bool:
+    def is_hint(self, url: str) -> bool:
         """Whether we dial it only because a peer named it."""
-        return url in self._entrances and self._entrances[url].kind is AddressSource.HEARSAY
+        return url in self._targets and self._targets[url].kind is AddressSource.HINT
 
     def _add(
         self, url: str, kind: AddressSource, node_id: str | None = None, *, loopback: bool
     ) -> None:
         """Add an address to dial: a bootstrap URL now, hints a few at once and then in turn."""
-        held = self._entrances.get(url)
+        held = self._targets.get(url)
         if held is not None:
             held.kind = max(held.kind, kind)
             return
         due, config = self._context.now.monotonic, self._config
-        if kind is AddressSource.HEARSAY:
-            heard = sum(known.kind is AddressSource.HEARSAY for known in self._entrances.values())
-            if heard >= config.dial_queue:
+        if kind is AddressSource.HINT:
+            hints = sum(known.kind is AddressSource.HINT for known in self._targets.values())
+            if hints >= config.dial_queue:
                 return
         if kind is not AddressSource.BOOTSTRAP:
             booked = max(self._booked.get(kind, due), due) + 1 / config.dial_rate
             self._booked[kind] = booked
             due = max(due, booked - config.dial_burst / config.dial_rate)
-        self._entrances[url] = DialTarget(kind=kind, due=due, node_id=node_id, loopback=loopback)
+        self._targets[url] = DialTarget(kind=kind, due=due, node_id=node_id, loopback=loopback)
 
-    def failed(self, url: str, cause: str, *, told: bool = False) -> None:
+    def failed(self, url: str, cause: str, *, reported: bool = False) -> None:
         """Note that nobody joined there, and tell the operator each cause once.
 
-        `told`: there is another notice about it.
+        `reported`: there is another notice about it.
         """
-        entrance = self._entrances.get(url)
-        if entrance is None:
+        target = self._targets.get(url)
+        if target is None:
             return
-        spent = entrance.kind is AddressSource.STORED and entrance.failures + 1 >= _STORED_TRIES
-        if spent or entrance.kind is AddressSource.HEARSAY:
-            del self._entrances[url]
+        exhausted = target.kind is AddressSource.STORED and target.failures + 1 >= _STORED_TRIES
+        if exhausted or target.kind is AddressSource.HINT:
+            del self._targets[url]
             return
         config, context = self._config, self._context
-        longest = min(config.dial_backoff_max * max(1, len(self._table.active())), LONGEST_WAIT)
-        wait = backoff(config.dial_backoff, entrance.failures, longest)
-        entrance.failures += 1
-        entrance.due = context.now.monotonic + context.rng.uniform(0, wait)
-        if entrance.kind is AddressSource.BOOTSTRAP and cause not in entrance.causes and not told:
+        longest = min(config.dial_backoff_max * max(1, len(self._table.active())), MAX_BACKOFF)
+        wait = backoff(config.dial_backoff, target.failures, longest)
+        target.failures += 1
+        target.due = context.now.monotonic + context.rng.uniform(0, wait)
+        if target.kind is AddressSource.BOOTSTRAP and cause not in target.causes and not reported:
             context.notice(NoticeKind.BOOTSTRAP_SILENT, url, f"{cause}; retrying")
-        entrance.causes = [*(held for held in entrance.causes if held != cause), cause][-_CAUSES:]
+        target.causes = [*(held for held in target.causes if held != cause), cause][-_MAX_CAUSES:]
 
     def joined(self, url: str, node_id: str) -> None:
         """Note that a node joined there. A bootstrap URL is dialed again later, to find others."""
         self.refused.pop(url, None)
-        entrance = self._entrances.get(url)
-        if entrance is None:
+        target = self._targets.get(url)
+        if target is None:
             return
-        if entrance.kind is not AddressSource.BOOTSTRAP:
-            del self._entrances[url]
+        if target.kind is not AddressSource.BOOTSTRAP:
+            del self._targets[url]
             return
-        entrance.node_id, entrance.failures, entrance.causes = node_id, 0, []
-        wait = backoff(self._config.dial_backoff_max, entrance.visits, LONGEST_WAIT)
-        entrance.visits += 1
-        entrance.due = self._context.now.monotonic + self._context.rng.uniform(0.5, 1.0) * wait
+        target.node_id, target.failures, target.causes = node_id, 0, []
+        wait = backoff(self._config.dial_backoff_max, target.visits, MAX_BACKOFF)
+        target.visits += 1
+        target.due = self._context.now.monotonic + self._context.rng.uniform(0.5, 1.0) * wait
 
     def redial_bootstrap(self) -> None:
         """Dial the bootstrap URLs again at which a node joined: other nodes may be behind them."""
-        for entrance in self._entrances.values():
-            if (
-                entrance.kind is AddressSource.BOOTSTRAP
-                and not entrance.failures
-                and entrance.due < inf
-            ):
-                entrance.due, entrance.visits = self._context.now.monotonic, 0
+        for target in self._targets.values():
+            if target.kind is AddressSource.BOOTSTRAP and not target.failures and target.due < inf:
+                target.due, target.visits = self._context.now.monotonic, 0
         self.dial_due()
 
     def lost(self, node_id: str, wait: float) -> None:
         """Dial the bootstrap URL of a lost node soon: it may be the only member that we knew."""
         due = self._context.now.monotonic + wait
-        for entrance in self._entrances.values():
-            if entrance.node_id == node_id and entrance.kind is AddressSource.BOOTSTRAP:
-                entrance.due, entrance.visits = min(entrance.due, due), 0
+        for target in self._targets.values():
+            if target.node_id == node_id and target.kind is AddressSource.BOOTSTRAP:
+                target.due, target.visits = min(target.due, due), 0
 
     def tick(self) -> None:
         """Dial what is due, and drop the stored addresses once we have met the others."""
         links = self._links.best()
         if links and self._context.now.monotonic - links[0].opened >= SETTLED:
-            self._settle()
+            self._drop_stored()
         self.dial_due()
 
-    def _settle(self) -> None:
-        stored = [url for url, held in self._entrances.items() if held.kind is AddressSource.STORED]
+    def _drop_stored(self) -> None:
+        stored = [url for url, held in self._targets.items() if held.kind is AddressSource.STORED]
         for url in stored:
-            del self._entrances[url]
+            del self._targets[url]
 
     def untried(self) -> bool:
         """Whether the first dial of an entrance has neither failed nor led to a `join` yet."""
         return any(
             not each.failures and (each.kind is not AddressSource.BOOTSTRAP or each.node_id is None)
-            for each in self._entrances.values()
+            for each in self._targets.values()
         )
 
     def silent_bootstrap(self) -> list[str]:
@@ -286,10 +282,10 @@ class DialScheduler:
         linked = {addresses.node_place(url) for url in public if url is not None}
         return [url for url in urls if addresses.node_place(url) not in linked]
 
-    def unanswered(self) -> list[tuple[str, str]]:
+    def failing_bootstrap(self) -> list[tuple[str, str]]:
         """The bootstrap URLs whose last dial failed, each with the cause."""
         return [
-            (url, entrance.causes[-1])
-            for url, entrance in self._entrances.items()
-            if entrance.kind is AddressSource.BOOTSTRAP and entrance.failures
+            (url, target.causes[-1])
+            for url, target in self._targets.items()
+            if target.kind is AddressSource.BOOTSTRAP and target.failures
         ]

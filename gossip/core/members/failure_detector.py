@@ -19,7 +19,7 @@ late, since TCP sends lost packets again after a fifth of a second, and then aft
 each time. A new connection takes a second more if its first packet is lost.
 
 A slow line must not accuse anybody either. An answer may take a few round trips of its link, and a
-probe waits while a long frame may be in its way (`slow`).
+probe waits while a long frame may be in its way (`slow_links`).
 
 A suspicion is published at once. Lifeguard waits for other members to confirm it, because its next
 step is removal. Here a member has a minute to refute it, whoever else confirms it. Only an operator
@@ -58,8 +58,25 @@ from gossip.core.members.slow_links import SlowLinks
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
-_SPREAD = 0.05
+_JITTER = 0.05
 """Periods that a turn which waits may add at random, so that two nodes do not ping each other."""
+PERIOD_TIMER = "probe"
+
+LOSSY_FOR = 60.0
+"""Seconds after a late answer for which we assume that the network loses many packets."""
+LOSSY_FACTOR = 3
+"""How many times as long an answer may take then. It allows for repeated retransmissions, so that
+packet loss makes few living members suspected."""
+ISOLATION_PENALTY = 3
+"""Added to the self-doubt if all helpers are silent as well."""
+MAX_SELF_DOUBT = 8
+"""The greatest self-doubt (Lifeguard)."""
+ROUND_TRIPS = 4
+"""Round trips that an answer may take: the routers of a full line queue another two or three."""
+MAX_LATENCY_PERIODS = 3
+"""Periods that an answer may take at most because its line is long."""
+MAX_BUSY_PERIODS = 5
+"""Periods that an answer may take on a busy line: TCP may have to send a packet three times."""
 
 
 class ProbeSchedule:
@@ -80,7 +97,7 @@ class ProbeSchedule:
         """Plan the next turn, so many periods after the last one."""
         now, wall = self._context.now
         present = wall / 1000 / self._interval
-        if not -0.5 < present - self._period < 1 + 2 * _SPREAD:
+        if not -0.5 < present - self._period < 1 + 2 * _JITTER:
             # The node has just started or was paused, or its clock was set.
             self._period = round(present)
         self._period, self._silent_since = self._period + periods, None
@@ -90,16 +107,16 @@ class ProbeSchedule:
         """Whether it is time to probe. Puts `due` off if the target was heard within a period."""
         now = self._context.now.monotonic
         if now >= self.due and self._silent_since is None:
-            heard = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
-            self._silent_since = max(heard, now - self._interval)
-            if heard > now - self._interval:
-                self.due = heard + self._interval * self._context.rng.uniform(1, 1 + _SPREAD)
+            last_frame = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
+            self._silent_since = max(last_frame, now - self._interval)
+            if last_frame > now - self._interval:
+                self.due = last_frame + self._interval * self._context.rng.uniform(1, 1 + _JITTER)
         return now >= self.due
 
     def silent(self) -> Iterator[str]:
         """The members that were silent for a period, beginning with the target of this turn."""
-        since, heard_at = self._silent_since, self._links.last_received_at
-        return (each for each in self._ring() if since is None or heard_at(each) <= since)
+        since, received_at = self._silent_since, self._links.last_received_at
+        return (each for each in self._ring() if since is None or received_at(each) <= since)
 
     def _ring(self) -> list[str]:
         """The ids of the native peers, beginning with the target of this turn."""
@@ -112,36 +129,17 @@ class ProbeSchedule:
         return peers[first:] + peers[:first]
 
 
-PERIOD_TIMER = "probe"
-
-LOSSY_FOR = 60.0
-"""Seconds after a late answer for which we assume that the network loses many packets."""
-LOSSY = 3
-"""How many times as long an answer may take then. It allows for repeated retransmissions, so that
-packet loss makes few living members suspected."""
-DEAF = 3
-"""Added to the self-doubt if all helpers are silent as well."""
-WORST = 8
-"""The greatest self-doubt (Lifeguard)."""
-ROUND_TRIPS = 4
-"""Round trips that an answer may take: the routers of a full line queue another two or three."""
-LONG = 3
-"""Periods that an answer may take at most because its line is long."""
-BUSY = 5
-"""Periods that an answer may take on a busy line: TCP may have to send a packet three times."""
-
-
 class _Probe(msgspec.Struct):
     """An open probe of a member."""
 
-    asked_at: float
+    sent_at: float
     """Monotonic seconds."""
     deadline: float
     links: list[Link]
     """The links to the member when it was asked."""
     helpers: tuple[str, ...] | None = None
     """The members that were asked to help, because it did not answer in time."""
-    helped_at: float = 0.0
+    indirect_at: float = 0.0
     excused: bool = False
     """A late answer is no sign of lost packets: a long frame is in its way, its link has closed, or
     the member was found silent before."""
@@ -151,17 +149,17 @@ class FailureDetector:
     """Probes members, and suspects those that do not answer."""
 
     def __init__(
-        self, context: Context, table: MemberTable, dials: DialScheduler, slow: SlowLinks
+        self, context: Context, table: MemberTable, dials: DialScheduler, slow_links: SlowLinks
     ) -> None:
         self._context = context
         self._interval = context.config.probe_interval
         self._links = context.links
         self._table = table
         self._dials = dials
-        self._slow = slow
+        self._slow_links = slow_links
         self._probes: dict[str, _Probe] = {}
         """By node id."""
-        self._turns = ProbeSchedule(context)
+        self._schedule = ProbeSchedule(context)
         self._stalled_at = -inf
         """Monotonic seconds when the timer last fired late."""
         self._due = 0.0
@@ -171,14 +169,14 @@ class FailureDetector:
 
     def start(self) -> None:
         """Start with the next period."""
-        self._turns.plan(1)
-        self._sleep()
+        self._schedule.plan(1)
+        self._set_timer()
 
     @property
     def timeout(self) -> float:
         """Seconds that an answer may take now: at least half a period."""
         lossy = self._context.now.monotonic < self._context.lossy_until
-        return self._interval / 2 * (self.self_doubt + 1) * (LOSSY if lossy else 1)
+        return self._interval / 2 * (self.self_doubt + 1) * (LOSSY_FACTOR if lossy else 1)
 
     def _timeout_of(self, node_id: str) -> float:
         """Seconds that an answer of this member may take now."""
@@ -187,38 +185,42 @@ class FailureDetector:
     def _allowance(self, node_id: str) -> float:
         """Seconds that an answer may take because of the length of the line to this member."""
         trip = max((link.line.round_trip for link in self._links.to(node_id)), default=0.0)
-        return min(ROUND_TRIPS * trip, LONG * self._interval)
+        return min(ROUND_TRIPS * trip, MAX_LATENCY_PERIODS * self._interval)
 
     # Time
 
-    def _sleep(self) -> None:
+    def _set_timer(self) -> None:
         """Set the timer for the next deadline or period."""
         deadlines = [probe.deadline for probe in self._probes.values()]
-        self._due = min([*deadlines, self._turns.due])
-        self._context.set_timer(PERIOD_TIMER, self._due - self._context.now.monotonic, self._wake)
+        self._due = min([*deadlines, self._schedule.due])
+        self._context.set_timer(
+            PERIOD_TIMER, self._due - self._context.now.monotonic, self._on_timer
+        )
 
-    def _wake(self) -> None:
+    def _on_timer(self) -> None:
         """Begin the next probe if a period has passed, and judge those whose time is over."""
         now = self._context.now.monotonic
         late = now - self._due > self.timeout / 2
         if late:
             # This node was paused, and answers may still be unread.
             self._stalled_at = now
-            self._judge_ourselves(+1)
+            self._adjust_self_doubt(+1)
             for node_id in self._probes:
                 self._begin(node_id)
-        if self._turns.is_due():
-            silent = next((each for each in self._turns.silent() if each not in self._probes), None)
+        if self._schedule.is_due():
+            silent = next(
+                (each for each in self._schedule.silent() if each not in self._probes), None
+            )
             if silent is not None:
                 self._begin(silent)
             elif not late:
                 # All members send something without being asked.
-                self._judge_ourselves(-1)
-            self._turns.plan(self.self_doubt + 1)
+                self._adjust_self_doubt(-1)
+            self._schedule.plan(self.self_doubt + 1)
         for node_id, probe in list(self._probes.items()):
             if now >= probe.deadline:
-                self._settle(node_id, probe)
-        self._sleep()
+                self._on_deadline(node_id, probe)
+        self._set_timer()
 
     # Probes
 
@@ -231,12 +233,12 @@ class FailureDetector:
             self._probes[node_id].deadline += self.timeout
         relayed = max((link.line.relayed_at for link in self._links.to(node_id)), default=-inf)
         calm = self.timeout <= self._interval / 2
-        if calm and relayed > self._stalled_at and not self._is_heard(node_id, relayed):
+        if calm and relayed > self._stalled_at and not self._received_since(node_id, relayed):
             # We were one of them, and our ping has had no answer either.
             probe, ends = self._probes[node_id], relayed + self._timeout_of(node_id)
             probe.helpers = probe.helpers or ()
             probe.deadline = max(self._context.now.monotonic, ends)
-        self._sleep()
+        self._set_timer()
 
     def _begin(self, node_id: str) -> None:
         now = self._context.now.monotonic
@@ -252,13 +254,13 @@ class FailureDetector:
         writable = [link for link in links if link.blocked_since is None]
         self._context.send(writable, framed(exchange))
 
-    def _is_heard(self, node_id: str, since: float) -> bool:
+    def _received_since(self, node_id: str, since: float) -> bool:
         """Whether a link to it has carried a frame since then: any frame is an answer."""
         return self._links.last_received_at(node_id) > since
 
     # Messages
 
-    def pinged(self, link: Link, ping: Ping) -> None:
+    def on_ping(self, link: Link, ping: Ping) -> None:
         """Answer a ping, and ping the member that the peer asks about."""
         self._send(link.peer or "", Ack(asker=ping.asker))
         if not ping.target:
@@ -269,21 +271,21 @@ class FailureDetector:
                 each.line.relayed_at = self._context.now.monotonic
         # Our ping may wait behind much else. A frame that came while the asker waited is as good.
         waited = max(self._interval / 2, self._allowance(ping.target))
-        if self._is_heard(ping.target, self._context.now.monotonic - waited):
+        if self._received_since(ping.target, self._context.now.monotonic - waited):
             self._send(link.peer or "", Ack(target=ping.target))
 
-    def acked(self, link: Link, ack: Ack) -> None:
+    def on_ack(self, link: Link, ack: Ack) -> None:
         """Forward an answer to the member that asked for it, or end our probe."""
-        self._slow.acked(link, ack)
+        self._slow_links.on_ack(link, ack)
         if ack.asker:
             self._send(ack.asker, Ack(target=link.peer or ""))
         node_id = ack.target or link.peer or ""
         probe = self._probes.get(node_id)
         if probe is not None and (not ack.target or link.peer in (probe.helpers or ())):
-            self._answered(node_id, probe)
+            self._on_success(node_id, probe)
             if ack == Ack() and not probe.excused:
-                self._measure(link, self._context.now.monotonic - probe.asked_at)
-            self._sleep()
+                self._measure(link, self._context.now.monotonic - probe.sent_at)
+            self._set_timer()
 
     def _measure(self, link: Link, took: float) -> None:
         """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
@@ -292,52 +294,52 @@ class FailureDetector:
 
     # Answers
 
-    def _settle(self, node_id: str, probe: _Probe) -> None:
+    def _on_deadline(self, node_id: str, probe: _Probe) -> None:
         """Judge a probe whose time is over: it was answered, needs helpers, or has failed."""
         member = self._table.get(node_id)
         if member is None or not self._links.linked(node_id):
             # Its link broke meanwhile; `Contacts` handles that.
             del self._probes[node_id]
-        elif self._is_heard(node_id, probe.asked_at):
+        elif self._received_since(node_id, probe.sent_at):
             if not probe.helpers and any(link.closing for link in probe.links):
                 # The ack went with a link that the member replaced.
                 probe.excused = True
-            self._answered(node_id, probe)
+            self._on_success(node_id, probe)
         elif self._is_excused(node_id, probe):
             probe.excused, probe.deadline = True, self._context.now.monotonic + self.timeout
         elif probe.helpers is None:
-            self._ask_helpers(node_id, probe)
+            self._probe_indirectly(node_id, probe)
             for link in self._links.to(node_id):
-                link.doubted = probe.helped_at
+                link.doubted = probe.indirect_at
             if member.url is not None:
                 # Perhaps only the link is dead.
                 self._dials.dial(member.url, loopback=member.loopback, anew=True)
         else:
             del self._probes[node_id]
             if probe.helpers and not any(
-                self._is_heard(helper, probe.helped_at) for helper in probe.helpers
+                self._received_since(helper, probe.indirect_at) for helper in probe.helpers
             ):
                 # This node may be the one that hears nothing.
-                self._judge_ourselves(DEAF)
+                self._adjust_self_doubt(ISOLATION_PENALTY)
             if member.status is Status.ACTIVE and not member.doubt:
                 self._context.stats.probes_failed += 1
                 self._table.suspect(member, "it does not answer")
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:
         """Whether a long frame may be in the way of the answer, on this link or beside it."""
-        links, waited = self._links.to(node_id), self._context.now.monotonic - probe.asked_at
-        busy = any(self._slow.is_busy(link, probe.asked_at) for link in links)
-        if any(map(self._slow.explains_silence, links)) or (
-            busy and waited < BUSY * self._interval
+        links, waited = self._links.to(node_id), self._context.now.monotonic - probe.sent_at
+        busy = any(self._slow_links.is_busy(link, probe.sent_at) for link in links)
+        if any(map(self._slow_links.explains_silence, links)) or (
+            busy and waited < MAX_BUSY_PERIODS * self._interval
         ):
             return True
         # Helpers whose answers are stuck find a failure themselves, and tell us.
         helping = [link for helper in probe.helpers or () for link in self._links.to(helper)]
         member = self._table.get(node_id)
         alive = member is not None and member.verdict is Verdict.ALIVE
-        return alive and bool(helping) and all(map(self._slow.lags, helping))
+        return alive and bool(helping) and all(map(self._slow_links.lags, helping))
 
-    def _ask_helpers(self, node_id: str, probe: _Probe) -> None:
+    def _probe_indirectly(self, node_id: str, probe: _Probe) -> None:
         # SWIM asks a few. In a cluster of hundreds, only a few of ours are linked to this member.
         probe.helpers = tuple(
             member.record.node_id
@@ -346,23 +348,23 @@ class FailureDetector:
             and member.responsive
             and link.peer != node_id
         )
-        probe.helped_at = self._context.now.monotonic
-        probe.deadline = probe.helped_at + self._timeout_of(node_id)
+        probe.indirect_at = self._context.now.monotonic
+        probe.deadline = probe.indirect_at + self._timeout_of(node_id)
         for helper in probe.helpers:
             self._send(helper, Ping(target=node_id))
 
-    def _answered(self, node_id: str, probe: _Probe) -> None:
+    def _on_success(self, node_id: str, probe: _Probe) -> None:
         del self._probes[node_id]
-        self._judge_ourselves(-1)
+        self._adjust_self_doubt(-1)
         now = self._context.now.monotonic
         if (member := self._table.get(node_id)) is not None:
             # The answer may have come through a helper.
             member.mark_alive(now)
-        late = now - probe.asked_at > max(self._interval / 2, self._allowance(node_id))
+        late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:
             self._context.lossy_until = now + LOSSY_FOR
 
     # Local health
 
-    def _judge_ourselves(self, change: int) -> None:
-        self.self_doubt = max(0, min(WORST, self.self_doubt + change))
+    def _adjust_self_doubt(self, change: int) -> None:
+        self.self_doubt = max(0, min(MAX_SELF_DOUBT, self.self_doubt + change))

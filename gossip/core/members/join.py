@@ -25,15 +25,15 @@ class JoinHandler:
         self,
         context: Context,
         table: MemberTable,
-        contacts: Reconnector,
-        gate: AdmissionControl,
+        reconnector: Reconnector,
+        admission: AdmissionControl,
         data: AntiEntropy,
         members: AntiEntropy,
     ) -> None:
         self._context = context
-        self._gate = gate
+        self._admission = admission
         self._table = table
-        self._contacts = contacts
+        self._reconnector = reconnector
         self._data = data
         self._members = members
         self.introduced: Callable[[Link, PeerRecord, bool], None] = lambda *_: None
@@ -42,26 +42,28 @@ class JoinHandler:
 
     def introduce(self, link: Link) -> None:
         """Send our `join` on a link, or only a greeting if the peer must prove itself first."""
-        if self._gate.awaits_proof(link):
+        if self._admission.awaits_proof(link):
             context = self._context
-            context.send([link], context.encoder.greeting(context.me, self._gate.greeting(link)))
+            context.send(
+                [link], context.encoder.greeting(context.me, self._admission.greeting(link))
+            )
             link.join_id = context.encoder.last_id
         else:
-            self._introduce(link)
+            self._send_join(link)
 
-    def passed(self, link: Link, waiting: tuple[Envelope, Join] | None) -> None:
+    def on_authenticated(self, link: Link, waiting: tuple[Envelope, Join] | None) -> None:
         """Continue the handshake after the proofs."""
         if waiting is not None:
             self.joined(link, *waiting)
         elif link.dialed is not None and not link.introduced:
             self.introduce(link)
 
-    def _introduce(self, link: Link) -> None:
+    def _send_join(self, link: Link) -> None:
         context = self._context
         if link.closing or self._table.own.row is None:
             return
         roots = Roots(self._data.broadcaster.state.root, self._members.broadcaster.state.root)
-        greeting = self._gate.greeting(link)
+        greeting = self._admission.greeting(link)
         frame = context.encoder.join(
             context.me, self._table.own.row, roots, greeting, anew=link.anew
         )
@@ -94,13 +96,13 @@ class JoinHandler:
         self._table.read_clock(link, join.timestamp)
         link.joined, link.anew = True, link.anew or join.anew
         context.links.changed()
-        self._contacts.joined(link, node_id)
+        self._reconnector.joined(link, node_id)
         if link.dialed is None:
             self.introduce(link)
         self.introduced(link, join.record, new)
-        self._settle(link, node_id, join.roots)
+        self._finish(link, node_id, join.roots)
 
-    def _settle(self, link: Link, node_id: str, theirs: Roots) -> None:
+    def _finish(self, link: Link, node_id: str, theirs: Roots) -> None:
         if link.closing:
             return
         survivor = self._context.links.settle_duplicates(node_id, self._context.config.node_id)
@@ -110,11 +112,11 @@ class JoinHandler:
             self._data.send_root(survivor)
         if (member := self._table.get(node_id)) is not None:
             self._table.send_verdict(member)
-        for repair, root in (self._data, theirs.data), (self._members, theirs.members):
+        for anti_entropy, root in (self._data, theirs.data), (self._members, theirs.members):
             if root is not None:
-                repair.introduced(link, root)
+                anti_entropy.introduced(link, root)
 
-    def survived(self, link: Link) -> None:
+    def close_duplicates(self, link: Link) -> None:
         """Close the duplicates of a link that has carried a frame."""
         for other in self._context.links.to(link.peer or ""):
             if other.duplicate_of == link.id:

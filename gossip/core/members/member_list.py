@@ -91,24 +91,24 @@ class MemberList:
 
     # Changes
 
-    def _touch(self) -> None:
+    def _clear_caches(self) -> None:
         """Drop cached lists: a status changed, or a record of another kind took over."""
         self._of_status.clear()
         self._native = None
 
     def _changed(self, member: Member, why: str) -> None:
         """Tell the operator if the status or the tags of a member have changed."""
-        self._tell_status(member, why)
+        self._notify_status(member, why)
         before, member.notified_tags = member.notified_tags, member.record.tags
         if before is not None:
             notify_change(self._context, before, member.record)
 
-    def _tell_status(self, member: Member, why: str) -> None:
+    def _notify_status(self, member: Member, why: str) -> None:
         before, after = member.notified_status, member.status
         if after is before:
             return
         member.notified_status = after
-        self._touch()
+        self._clear_caches()
         node_id, url = member.record.node_id, member.record.gossip_endpoint or "no endpoint"
         detail = f"{why} ({url})" if why else url
         match before, after:
@@ -138,7 +138,7 @@ class MemberList:
         if member.url is not None:
             silent = row is not None and row.version % 4 != Verdict.ALIVE
             text = None if row is None else encode_entry(row).decode()
-            at = member.heard_wall if silent else self._context.now.wall
+            at = member.last_seen if silent else self._context.now.wall
             seen = msgspec.structs.replace(record, last_seen=at, row=text)
             self._context.emit(StorePeer(seen))
 
@@ -147,9 +147,9 @@ def reasons(table: MemberList) -> Iterator[str]:
     """One reason while members are lost. It names the latest first."""
     lost = sorted(table.with_status(Status.LOST), key=lambda member: -member.silent_since)
     if lost:
-        yield f"lost: {abbreviate(lost, _named)}"
+        yield f"lost: {abbreviate(lost, _describe_lost)}"
 
 
-def _named(member: Member) -> str:
+def _describe_lost(member: Member) -> str:
     since = datetime.fromtimestamp(member.silent_since / 1000, UTC)
     return f"{member.record.called} since {since:%Y-%m-%dT%H:%M:%SZ}"

@@ -38,7 +38,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.clock_skew import Clocks
 from gossip.core.members.member import Member, Status, Verdict, Verdicts, read_row
 from gossip.core.members.member_list import MemberList
-from gossip.core.members.own_record import RENEW_AFTER, OwnRow
+from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.members.row_delta import from_delta, to_delta
 from gossip.core.members.tags import OwnTags
@@ -47,9 +47,9 @@ from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
 from gossip.core.wire.encoding import encode_entry
 
-_AT_ONCE = 50
+_SLICE_ROWS = 50
 """Rows judged before other work gets a turn: each may need a signature check."""
-_JUST_STARTED = 10.0
+_STARTUP_GRACE = 10.0
 """Seconds after a start in which no restored member changes its status by itself."""
 RENEWED_WITHIN = 3 * RENEW_AFTER
 """Seconds without a new record or a link after which a node that nobody can dial is suspected, or
@@ -64,12 +64,12 @@ class MemberTable(MemberList):
         self.broadcaster = Broadcaster(
             context,
             "members",
-            self._judge,
-            slice_entries=_AT_ONCE,
+            self._merge_remote,
+            slice_entries=_SLICE_ROWS,
             patience=context.config.news_delay,
             members=self,
         )
-        self.own = OwnRow(context, key, self.broadcaster, self._push)
+        self.own = OwnRecord(context, key, self.broadcaster, self._push)
         self.tags = OwnTags(context, self.own.renew)
         self._gone: dict[str, Entry] = {}
         """Rows of native nodes that are off the lists. They stay until they expire."""
@@ -85,19 +85,21 @@ class MemberTable(MemberList):
 
     # Rows from peers
 
-    def _judge(self, text: bytes, link: Link) -> tuple[Entry, bool, bytes | None]:
+    def _merge_remote(self, text: bytes, link: Link) -> tuple[Entry, bool, bytes | None]:
         entry, record = self._read(text)
         if entry.key == self._config.node_id:
             # It is never merged: `own` answers it, if need be, with a later record.
             self.own.on_remote_row(entry, record)
             return entry, False, None
         held = self.broadcaster.state.get(entry.key)
-        if not (entry.supersedes(held) and self._take(entry, record, link)):
+        if not (entry.supersedes(held) and self._accept(entry, record, link)):
             return entry, False, None
         # If we hear a member, we forward only its refutation.
         member = self._members.get(entry.key)
-        heard = member is not None and member.responsive and entry.version % 4 != Verdict.ALIVE
-        return entry, not heard, to_delta(entry, held)
+        locally_alive = (
+            member is not None and member.responsive and entry.version % 4 != Verdict.ALIVE
+        )
+        return entry, not locally_alive, to_delta(entry, held)
 
     def _read(self, text: bytes) -> tuple[Entry, PeerRecord]:
         """Read a row, whole or without its record. Raises `EntryFault`."""
@@ -110,13 +112,13 @@ class MemberTable(MemberList):
             raise EntryFault("record")
         return entry, record
 
-    def _take(self, row: Entry, record: PeerRecord, link: Link) -> bool:
+    def _accept(self, row: Entry, record: PeerRecord, link: Link) -> bool:
         """Put a later row into the table. Returns False if it is over, or if there is no room."""
         known, ends, wall = self._members.get(row.key), row.expires_at, self._context.now.wall
         if ends is not None and ends <= wall:
             return False
         rules = self._context.rules
-        if not rules.lets_in(row.key, record.node_key):
+        if not rules.allows(row.key, record.node_key):
             if ends is None or row.key == link.peer:
                 raise EntryFault("not-listed")
             # It was a member once, so verdicts about it still spread. But they must not replace the
@@ -124,7 +126,7 @@ class MemberTable(MemberList):
             same = known is not None and known.record.node_key == record.node_key
             if not (same or rules.expels(row.key)):
                 return False
-        if self.belongs_to_another(row.key, record.node_key):
+        if self.is_id_reserved(row.key, record.node_key):
             raise EntryFault("record")
         if rules.mode is Admission.REQUIRE and row.key == bound_id(bytes.fromhex(record.node_key)):
             self._owned_until[row.key] = self._context.now.monotonic + self._config.lost_for
@@ -137,10 +139,10 @@ class MemberTable(MemberList):
                 return row.key in self._gone
             if not self._has_room(row):
                 return False
-        elif self._is_usurper(record, known):
+        elif self._conflicts_with_live_member(record, known):
             raise EntryFault("record")
-        teller = self._members.get(link.peer or "")
-        who = link.peer if teller is None else teller.record.called
+        sender = self._members.get(link.peer or "")
+        who = link.peer if sender is None else sender.record.called
         self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
         return True
 
@@ -171,10 +173,10 @@ class MemberTable(MemberList):
         return True
 
     @staticmethod
-    def _is_usurper(record: PeerRecord, known: Member) -> bool:
+    def _conflicts_with_live_member(record: PeerRecord, known: Member) -> bool:
         """Whether a record with another key claims an id that is the hash of the known key.
 
-        Except as in `belongs_to_another`, it is accepted once the known node is silent: a node that
+        Except as in `is_id_reserved`, it is accepted once the known node is silent: a node that
         lost its disk has a new key.
         """
         return (
@@ -185,7 +187,7 @@ class MemberTable(MemberList):
             and known.record.node_id == bound_id(bytes.fromhex(known.record.node_key))
         )
 
-    def belongs_to_another(self, node_id: str, node_key: str) -> bool:
+    def is_id_reserved(self, node_id: str, node_key: str) -> bool:
         """Whether proofs are required, and we know another key of which this id is the hash.
 
         The form of an id tells nothing: that of a legacy signer looks the same, and passes to its
@@ -212,15 +214,15 @@ class MemberTable(MemberList):
         if known is not None and not known.record.native:
             # So far a legacy node with this id answered.
             known.responsive = False
-        _, new, _ = self._judge(text, link)
+        _, new, _ = self._merge_remote(text, link)
         if new:
             self._push(entry, but=link.peer)
         held = self.broadcaster.state.get(entry.key)
         if entry.key not in self._members and held is not None:
             # It left or was forgotten, and does not know that. List it again, so that it is told
             # and refutes it.
-            _, said = read_row(encode_entry(held))
-            self._merge(held, said, loopback=link.loopback, why="")
+            _, held_record = read_row(encode_entry(held))
+            self._merge(held, held_record, loopback=link.loopback, why="")
         member = self._members.get(entry.key)
         if member is None:
             # Its row says that it left, and has expired; yet the node is here.
@@ -230,12 +232,12 @@ class MemberTable(MemberList):
 
     def on_frame(self, member: Member) -> None:
         """Note a frame from a member itself: it has not failed."""
-        member.heard_wall = self._context.now.wall
-        answered, member.responsive = member.responsive, True
+        member.last_seen = self._context.now.wall
+        was_responsive, member.responsive = member.responsive, True
         member.mark_alive(self._context.now.monotonic)
-        if answered:
+        if was_responsive:
             return
-        member.accused = member.in_vain = False
+        member.accused = member.unreachable = False
         if member.record.native:
             self.send_verdict(member)
         elif member.verdict is not Verdict.ALIVE:
@@ -273,22 +275,22 @@ class MemberTable(MemberList):
         ends = self._verdicts.end_of_suspicion()
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
         # It may have failed since, together with all others that could reach it.
-        alive = member.in_vain and self._context.now.monotonic - member.since < RENEWED_WITHIN
+        alive = member.unreachable and self._context.now.monotonic - member.since < RENEWED_WITHIN
         if over or alive or (member.until is not None and member.until <= ends):
             self._changed(member, why)
             return
         member.accused = member.record.native
-        self._condemn(member, Verdict.SUSPECTED, self._context.now.wall, ends, why)
+        self._set_verdict(member, Verdict.SUSPECTED, self._context.now.wall, ends, why)
 
     def _may_be_silent(self, member: Member) -> bool:
         if not self._config.suspicion_timeout_is_set or member.status is not Status.ACTIVE:
             return False
         now = self._context.now.monotonic
-        if member.quiet_from is None:
-            member.quiet_from = now
-        return now - member.quiet_from < self._config.suspicion_timeout
+        if member.silence_start is None:
+            member.silence_start = now
+        return now - member.silence_start < self._config.suspicion_timeout
 
-    def _condemn(
+    def _set_verdict(
         self, member: Member, verdict: Verdict, since: int, until: int, why: str = ""
     ) -> None:
         """Write a verdict into the row of a member, or only into our table if it has no row."""
@@ -297,7 +299,7 @@ class MemberTable(MemberList):
             member.verdict, member.until, member.silent_since = verdict, until, since
             self._changed(member, why)
             return
-        row = self._verdicts.judged(held, verdict, since, until)
+        row = self._verdicts.with_verdict(held, verdict, since, until)
         self._merge(row, member.record, why=why)
         if verdict is Verdict.SUSPECTED:
             self._push(row, text=to_delta(row, held))
@@ -324,7 +326,9 @@ class MemberTable(MemberList):
         if held is not None and held.version % 4 != Verdict.FORGOTTEN:
             # It keeps its end, so that no node lists it again for a minute.
             wall = self._context.now.wall
-            row = self._verdicts.judged(held, Verdict.FORGOTTEN, wall, held.expires_at or wall)
+            row = self._verdicts.with_verdict(
+                held, Verdict.FORGOTTEN, wall, held.expires_at or wall
+            )
             self.broadcaster.state.merge(row)
             self._gone[node_id] = row
             self._push(row)
@@ -350,13 +354,13 @@ class MemberTable(MemberList):
             member = Member(record=record, since=now.monotonic, heard_wall=now.wall)
             self._members[row.key] = member
         if record.incarnation > member.record.incarnation:
-            member.in_vain = member.in_vain or member.accused
+            member.unreachable = member.unreachable or member.accused
             member.accused = False
             member.since, member.failures = now.monotonic, 0
             member.mark_alive(now.monotonic)
-        news = first or member.since == now.monotonic or row.version % 4 != member.verdict
+        changed = first or member.since == now.monotonic or row.version % 4 != member.verdict
         if not member.record.native:
-            self._touch()
+            self._clear_caches()
         member.record = record
         member.loopback = member.loopback or loopback
         member.verdict = Verdict(row.version % 4)
@@ -364,7 +368,7 @@ class MemberTable(MemberList):
         if member.verdict is not Verdict.ALIVE:
             # The writer's clock may be ahead.
             member.silent_since = min(row.timestamp, now.wall)
-        if news:
+        if changed:
             self._store(member, row)
         self._changed(member, why)
         if member.responsive:
@@ -398,12 +402,12 @@ class MemberTable(MemberList):
                 if hidden and not member.responsive and now - member.since >= RENEWED_WITHIN:
                     # Nobody can dial it to find out whether it is alive.
                     self.suspect(member, "it did not renew its record")
-            elif member.until > wall or now - self._restored < _JUST_STARTED:
+            elif member.until > wall or now - self._restored < _STARTUP_GRACE:
                 # This node may have just started, and so may the member.
                 continue
             elif member.verdict is Verdict.SUSPECTED:
                 dead = member.until + self._verdicts.lost_for
-                self._condemn(member, Verdict.DEAD, member.silent_since, dead)
+                self._set_verdict(member, Verdict.DEAD, member.silent_since, dead)
             elif not member.responsive and (
                 member.status is not Status.LOST or member.until <= self.clocks.certain()
             ):
@@ -418,7 +422,7 @@ class MemberTable(MemberList):
         del self._members[node_id]
         if (row := self.broadcaster.state.get(node_id)) is not None:
             self._gone[node_id] = row
-        self._touch()
+        self._clear_caches()
         self._context.emit(ForgetPeer(node_id))
 
     def restore(self, peers: Iterable[PeerRecord]) -> None:
@@ -439,11 +443,11 @@ class MemberTable(MemberList):
             if ends > self._context.now.wall and record.node_id not in self._members:
                 loopback = addresses.names_loopback(record.gossip_endpoint or "")
                 self._merge(row, record, loopback=loopback, why="")
-                self._members[record.node_id].heard_wall = peer.last_seen
+                self._members[record.node_id].last_seen = peer.last_seen
                 # `_merge` stored it as seen now.
                 self._context.emit(StorePeer(peer))
 
-    def miss(self, record: PeerRecord, last_seen: int) -> None:
+    def add_missing(self, record: PeerRecord, last_seen: int) -> None:
         """List a member of an earlier run as lost, without a row or an end (see `missing`)."""
         now = self._context.now
         self._members[record.node_id] = member = Member(
@@ -456,11 +460,11 @@ class MemberTable(MemberList):
         )
         self._changed(member, "")
 
-    def lose(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
+    def publish_lost(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
         """Publish the stored row of a member with the verdict that it is lost for so long."""
         wall, member = self._context.now.wall, self._members.get(stored.key)
         since = wall if member is None else member.silent_since
-        row = self._verdicts.judged(stored, Verdict.DEAD, since, wall + round(seconds * 1000))
+        row = self._verdicts.with_verdict(stored, Verdict.DEAD, since, wall + round(seconds * 1000))
         loopback = addresses.names_loopback(record.gossip_endpoint or "")
         self._merge(row, record, loopback=loopback, why="")
         self._push(row)
@@ -478,13 +482,13 @@ class MemberTable(MemberList):
             self._members[record.node_id] = member
         elif member.record.native:
             self._end_native(record.node_id)
-            self._touch()
-        news = member.record != record or member.notified_status is None
+            self._clear_caches()
+        changed = member.record != record or member.notified_status is None
         member.record, member.verdict, member.until = record, Verdict.ALIVE, None
         member.loopback, member.responsive = loopback, True
-        member.heard_wall = now.wall
+        member.last_seen = now.wall
         member.mark_alive(now.monotonic)
-        if news:
+        if changed:
             self._store(member)
         self._changed(member, "")
         return True

@@ -31,13 +31,13 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest
 
-ASK_AFTER = 3.0
+REQUEST_DELAY = 3.0
 """Seconds that a new link has to bring the rows before we ask on it."""
-ASK_EVERY = 30.0
+REQUEST_INTERVAL = 30.0
 """Seconds between two questions on one link."""
 
 
-class _Sought(msgspec.Struct):
+class _MissingMember(msgspec.Struct):
     record: PeerRecord
     row: Entry | None
     """As stored. Legacy nodes have none, and earlier releases stored none of active members."""
@@ -52,10 +52,10 @@ class MissingMembers:
     def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
-        self._sought: dict[str, _Sought] = {}
+        self._missing: dict[str, _MissingMember] = {}
         self._witnesses: set[tuple[str, str]] = set()
         """Node ids with their node keys."""
-        self._ask_at: dict[LinkId, float] = {}
+        self._request_at: dict[LinkId, float] = {}
         self._ends = 0.0
         """Monotonic seconds when the search ends."""
 
@@ -75,65 +75,67 @@ class MissingMembers:
                 continue
             if verdict == Verdict.ALIVE:
                 self._witnesses.add((node_id, record.node_key))
-            self._sought[node_id] = _Sought(record, row)
-            self._table.miss(record, peer.last_seen)
+            self._missing[node_id] = _MissingMember(record, row)
+            self._table.add_missing(record, peer.last_seen)
 
     def tick(self) -> None:
         """Publish and end what is due, and ask the peers about the rest."""
         now = self._context.now.monotonic
-        for node_id, sought in list(self._sought.items()):
-            if self._has_news(node_id, sought):
-                del self._sought[node_id]
+        for node_id, missing in list(self._missing.items()):
+            if self._is_resolved(node_id, missing):
+                del self._missing[node_id]
             elif now >= self._ends:
                 self._end(node_id)
-            elif now >= sought.publish_at and self._table.broadcaster.state.get(node_id) is None:
-                self._publish(sought)
-        self._ask()
+            elif now >= missing.publish_at and self._table.broadcaster.state.get(node_id) is None:
+                self._publish(missing)
+        self._send_requests()
 
-    def _has_news(self, node_id: str, sought: _Sought) -> bool:
+    def _is_resolved(self, node_id: str, missing: _MissingMember) -> bool:
         """Whether the table knows more of this member than our store did."""
         row = self._table.broadcaster.state.get(node_id)
-        if not sought.published:
+        if not missing.published:
             return not self._is_missed(node_id)
         if row is None:
             return self._table.get(node_id) is not None
-        return row.version != 4 * sought.record.incarnation + Verdict.DEAD
+        return row.version != 4 * missing.record.incarnation + Verdict.DEAD
 
     def _is_missed(self, node_id: str) -> bool:
         """Whether it is listed as lost for no other reason than that it was stored."""
         member = self._table.get(node_id)
         return member is not None and member.status is Status.LOST and member.until is None
 
-    def _publish(self, sought: _Sought) -> None:
-        if sought.row is not None:
-            sought.published = True
-            self._table.lose(sought.row, sought.record, self._ends - self._context.now.monotonic)
+    def _publish(self, missing: _MissingMember) -> None:
+        if missing.row is not None:
+            missing.published = True
+            self._table.publish_lost(
+                missing.row, missing.record, self._ends - self._context.now.monotonic
+            )
 
     def _end(self, node_id: str) -> None:
         """Stop seeking a member. A published row ends by itself."""
-        del self._sought[node_id]
+        del self._missing[node_id]
         if self._is_missed(node_id) and (member := self._table.get(node_id)) is not None:
             self._table.drop(member)
 
     def forget(self, node_id: str) -> None:
         """Stop seeking a member that an operator forgets. Call it before `MemberTable.forget`."""
-        sought = self._sought.pop(node_id, None)
-        if sought is not None and self._is_missed(node_id):
+        missing = self._missing.pop(node_id, None)
+        if missing is not None and self._is_missed(node_id):
             # Only a row can tell the others.
-            self._publish(sought)
+            self._publish(missing)
 
     # Questions
 
-    def _ask(self) -> None:
+    def _send_requests(self) -> None:
         context, now = self._context, self._context.now.monotonic
-        missed = (node_id for node_id, sought in self._sought.items() if not sought.published)
+        missed = (node_id for node_id, missing in self._missing.items() if not missing.published)
         ids = tuple(islice(missed, MOST_MISSED))
         links = context.links.native() if ids else []
-        self._ask_at = {
-            link.id: self._ask_at.get(link.id, link.opened + ASK_AFTER) for link in links
+        self._request_at = {
+            link.id: self._request_at.get(link.id, link.opened + REQUEST_DELAY) for link in links
         }
-        if due := [link for link in links if self._ask_at[link.id] <= now]:
-            self._ask_at.update((link.id, now + ASK_EVERY) for link in due)
+        if due := [link for link in links if self._request_at[link.id] <= now]:
+            self._request_at.update((link.id, now + REQUEST_INTERVAL) for link in due)
             context.send(due, framed(MissingRequest(ids)))
 
     def on_request(self, link: Link, request: MissingRequest) -> None:
@@ -146,19 +148,19 @@ class MissingMembers:
         unknown = tuple(each for each in rowless if table.get(each) is None)
         self._context.send([link], framed(MissingList(missed, unknown)))
 
-    def on_response(self, link: Link, answer: MissingList) -> None:
+    def on_response(self, link: Link, response: MissingList) -> None:
         """Take the answer of a peer."""
         peer = self._table.get(link.peer or "")
         witness = peer is not None and (link.peer, peer.record.node_key) in self._witnesses
         due = self._context.now.monotonic + SETTLED
-        for node_id in (*answer.missed, *answer.unknown):
-            sought = self._sought.get(node_id)
-            if sought is None or sought.published:
+        for node_id in (*response.missed, *response.unknown):
+            missing = self._missing.get(node_id)
+            if missing is None or missing.published:
                 continue
-            if witness and node_id in answer.unknown:
+            if witness and node_id in response.unknown:
                 self._end(node_id)
             else:
-                sought.publish_at = min(sought.publish_at, due)
+                missing.publish_at = min(missing.publish_at, due)
 
 
 def _stored(peer: PeerRecord) -> tuple[Entry | None, PeerRecord]:

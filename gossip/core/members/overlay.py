@@ -30,11 +30,17 @@ FEW = 12
 gone."""
 SLACK = 6
 """Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
-WATCH_EVERY = 30.0
+SHUFFLE_INTERVAL = 30.0
 """Average seconds between two dials to random members without a link."""
-FAR = 10.0
+UNREACHABLE_INTERVAL = 10.0
 """Average seconds between two dials to a member that is alive, but that we cannot reach. If there
 are more than ten, they share one dial a second."""
+DRAWN = 50
+"""Links beyond which we ask nobody: a graph of so many members shows nothing."""
+TOPOLOGY_INTERVAL = 10.0
+"""Seconds between two requests for links, however many people look."""
+TOPOLOGY_TTL = 30.0
+"""Seconds after which the links that a member named are out of date."""
 
 
 def target_degree(others: int) -> int:
@@ -53,45 +59,47 @@ class Overlay:
 
     def tick(self) -> None:
         """Open and close links. Called once a second."""
-        self._seek()
-        self._shed()
-        self._look_for_lost()
-        if self._context.rng.random() < max(1 / WATCH_EVERY, self._lacking() / FAR):
-            self._watch()
+        self._grow()
+        self._prune()
+        self._dial_lost()
+        if self._context.rng.random() < max(
+            1 / SHUFFLE_INTERVAL, self._deficit() / UNREACHABLE_INTERVAL
+        ):
+            self._shuffle()
 
-    def _lacking(self) -> int:
+    def _deficit(self) -> int:
         """How many more links we want than we have or are about to open; it may be negative."""
         return (
             target_degree(len(self._table.native())) - len(self._links.native()) - len(self._dials)
         )
 
-    def _seek(self) -> None:
+    def _grow(self) -> None:
         """Dial random members if we have fewer links than we want, but none that just failed."""
-        lacking = self._lacking()
-        if lacking <= 0:
+        deficit = self._deficit()
+        if deficit <= 0:
             return
         active = self._table.native()
         members = [each for each in active if not each.failures and self._dials.may_dial(each)]
-        for member in self._context.rng.sample(members, min(lacking, len(members))):
+        for member in self._context.rng.sample(members, min(deficit, len(members))):
             self._dials.dial_member(member)
 
-    def _look_for_lost(self) -> None:
+    def _dial_lost(self) -> None:
         """Dial a lost member now and then: the whole cluster dials about one a second."""
         lost = list(filter(self._dials.may_dial, self._table.with_status(Status.LOST)))
         if lost and self._context.rng.random() * (len(self._table.active()) + 1) < 1:
             self._dials.dial_member(self._context.rng.choice(lost))
 
-    def _watch(self) -> None:
+    def _shuffle(self) -> None:
         """Dial a random member without a link, and close a random link if we have too many."""
         rng, others = self._context.rng, self._table.native()
         unlinked = list(filter(self._dials.may_dial, others))
         if unlinked:
             self._dials.dial_member(rng.choice(unlinked))
-            links = self._settled()
+            links = self._closable()
             if len(self._links.native()) > target_degree(len(others)) and links:
                 self._context.close(rng.choice(links), CloseCode.ENOUGH, "exchanged")
 
-    def _settled(self) -> list[Link]:
+    def _closable(self) -> list[Link]:
         """The links that we may close: not the newest, and only to members that can be dialed.
 
         A node that cannot be dialed has to open all its links itself, so the others keep them.
@@ -107,11 +115,11 @@ class Overlay:
         # Messages that are under way on a link are lost with it.
         return [link for link in settled if link.sole_way_at < before] or settled
 
-    def _shed(self) -> None:
+    def _prune(self) -> None:
         """Close some links if there are too many."""
         most = target_degree(max(ALL, len(self._table.native()) - SLACK)) + SLACK
         surplus = len(self._links.native()) - most
-        links = self._settled()
+        links = self._closable()
         # Close half of the surplus: the other ends may close some as well.
         for link in self._context.rng.sample(links, min(max(0, (surplus + 1) // 2), len(links))):
             self._context.close(link, CloseCode.ENOUGH, "enough links")
@@ -133,14 +141,6 @@ class Overlay:
             self._context.close(members[0], CloseCode.ENOUGH, "room for a newcomer")
 
 
-DRAWN = 50
-"""Links beyond which we ask nobody: a graph of so many members shows nothing."""
-DRAWN_EVERY = 10.0
-"""Seconds between two requests for links, however many people look."""
-DRAWN_FOR = 30.0
-"""Seconds after which the links that a member named are out of date."""
-
-
 class Topology:
     """Asks members for their links, and names ours."""
 
@@ -148,14 +148,14 @@ class Topology:
         self._context = context
         self._links = context.links
         self._due = 0.0
-        self._named = BoundedDict[str, tuple[float, tuple[str, ...]]](DRAWN)
+        self._neighbours = BoundedDict[str, tuple[float, tuple[str, ...]]](DRAWN)
         """By node id: when it named its links, and the ids of the nodes at their other ends."""
 
     def request_links(self) -> None:
         """Ask all native peers for their links, as somebody looks at the graph."""
         links, now = self._links.native(), self._context.now.monotonic
         if now >= self._due and len(links) < DRAWN:
-            self._due = now + DRAWN_EVERY
+            self._due = now + TOPOLOGY_INTERVAL
             self._context.send(links, framed(LinkRequest()))
 
     def on_request(self, link: Link) -> None:
@@ -165,10 +165,10 @@ class Topology:
 
     def on_response(self, link: Link, links: tuple[str, ...]) -> None:
         """Note the links of a peer."""
-        self._named[link.peer or ""] = self._context.now.monotonic, links
+        self._neighbours[link.peer or ""] = self._context.now.monotonic, links
 
     def of(self, node_id: str) -> tuple[str, ...]:
         """The members that this one is linked to, if it was asked lately."""
-        at, links = self._named.get(node_id, (-inf, ()))
-        late = self._context.now.monotonic - at > DRAWN_FOR
+        at, links = self._neighbours.get(node_id, (-inf, ()))
+        late = self._context.now.monotonic - at > TOPOLOGY_TTL
         return () if late or not self._links.linked(node_id) else links

@@ -22,10 +22,10 @@ from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 
-REFUTE_AGAIN = 1.0
+MIN_REFUTE_INTERVAL = 1.0
 """Seconds between two refutations, which bounds the cost of accusations. If another node uses our
 id, they double each time, up to a quarter of `cleanup_timeout`."""
-RENEW_AGAIN = 1.0
+MIN_RENEW_INTERVAL = 1.0
 """Seconds between two records with new content, which bounds the cost of changing tags."""
 RENEW_AFTER = 600.0
 """Seconds after which a node that nobody can dial renews its record, to show that it is alive."""
@@ -33,37 +33,37 @@ ID_TAKEN_FOR = 300.0
 """Seconds for which health reports that another node uses our id."""
 
 
-class OwnRow:
+class OwnRecord:
     """Our own row. Only this class writes it."""
 
     def __init__(
         self,
         context: Context,
         key: NodeKey,
-        share: Broadcaster,
+        broadcaster: Broadcaster,
         push: Callable[[Entry, bytes | None], None],
     ) -> None:
         self._context = context
         self._config = context.config
         self._key = key
-        self._share = share
+        self._broadcaster = broadcaster
         self._push = push
         self._published_at = 0.0
         self._published = context.me
         """Our record as others have it. `context.me` differs while a change waits."""
         self._renew_due = 0.0
-        self._challenge = 0
+        self._foreign_version = 0
         """The latest version of our own row that another node wrote."""
         self._refute_due = 0.0
-        self._refute_wait = REFUTE_AGAIN
-        self._twin = "", -inf
+        self._refute_wait = MIN_REFUTE_INTERVAL
+        self._conflict = "", -inf
         """The address of another node that uses our id, and the monotonic seconds when we
         noticed."""
 
     @property
     def row(self) -> Entry | None:
         """Our row as we last wrote it."""
-        return self._share.state.get(self._config.node_id)
+        return self._broadcaster.state.get(self._config.node_id)
 
     def publish(self, incarnation: int, left: int | None = None) -> None:
         """Sign and spread our own record; `incarnation` is later than any before."""
@@ -78,9 +78,9 @@ class OwnRow:
         if self.row is not None:
             notify_change(context, self._published.tags, record)
         self._published_at, self._published = context.now.monotonic, record
-        short = to_delta(own, self.row)
-        self._share.state.merge(own)
-        self._push(own, short)
+        delta = to_delta(own, self.row)
+        self._broadcaster.state.merge(own)
+        self._push(own, delta)
 
     def leave(self) -> None:
         """Publish that this node leaves. Others list that for a while, and remember it longer."""
@@ -98,38 +98,38 @@ class OwnRow:
         if own is None or context.stopping:
             return
         stale = self._config.gossip_endpoint is None and now - self._published_at >= RENEW_AFTER
-        challenged = self._challenge >= own.version
+        overwritten = self._foreign_version >= own.version
         changed = context.me != self._published
-        if not (challenged or changed or stale):
+        if not (overwritten or changed or stale):
             return
         # Changes have a pause of their own, so that they delay no refutation.
-        due = self._refute_due if challenged else max(self._refute_due, self._renew_due)
+        due = self._refute_due if overwritten else max(self._refute_due, self._renew_due)
         if now < due:
             # A millisecond more, or rounding could make it fire too early.
             context.set_timer("renew", due - now + 0.001, self.refute)
             return
-        if challenged:
+        if overwritten:
             context.stats.refutations += 1
             self._refute_due = now + self._refute_wait
         if changed:
-            self._renew_due = now + RENEW_AGAIN
-        self.publish(max(self._challenge >> 2, context.me.incarnation) + 1)
+            self._renew_due = now + MIN_RENEW_INTERVAL
+        self.publish(max(self._foreign_version >> 2, context.me.incarnation) + 1)
 
     def on_remote_row(self, entry: Entry, record: PeerRecord) -> None:
         """Check our own row as a peer has it."""
         own = self.row
         if own is None or not entry.supersedes(own):
             return
-        if entry.version > self._challenge:
-            self._challenge = entry.version
-            self._look_for_twin(record)
+        if entry.version > self._foreign_version:
+            self._foreign_version = entry.version
+            self._detect_id_conflict(record)
         if record.left is not None:
             # The other node with our id has left, and will not replace our row again.
-            self._refute_wait = REFUTE_AGAIN
-            self._refute_due = min(self._refute_due, self._published_at + REFUTE_AGAIN)
+            self._refute_wait = MIN_REFUTE_INTERVAL
+            self._refute_due = min(self._refute_due, self._published_at + MIN_REFUTE_INTERVAL)
         self.refute()
 
-    def _look_for_twin(self, record: PeerRecord) -> None:
+    def _detect_id_conflict(self, record: PeerRecord) -> None:
         """Find out whether another living node writes our row.
 
         We replace a row of an earlier run of this node once. If another one replaces ours then, its
@@ -138,7 +138,7 @@ class OwnRow:
         me = self._context.me
         ours = (me.node_key, me.gossip_endpoint) == (record.node_key, record.gossip_endpoint)
         if ours or self._context.stats.refutations == 0:
-            self._refute_wait = REFUTE_AGAIN
+            self._refute_wait = MIN_REFUTE_INTERVAL
             return
         self._refute_wait = min(2 * self._refute_wait, self._config.cleanup_timeout / 4)
         self.on_id_conflict(record.gossip_endpoint)
@@ -148,10 +148,10 @@ class OwnRow:
         where = url or "an unknown address"
         if self.conflicting_address is None:
             self._context.notice(NoticeKind.ID_TAKEN, where, "another node uses this node's id")
-        self._twin = where, self._context.now.monotonic
+        self._conflict = where, self._context.now.monotonic
 
     @property
     def conflicting_address(self) -> str | None:
         """The address of another node that used our id in the last minutes, if any."""
-        where, at = self._twin
+        where, at = self._conflict
         return where if self._context.now.monotonic - at < ID_TAKEN_FOR else None

@@ -11,23 +11,23 @@ from gossip.core.context import CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.links import SETTLED, Link
-from gossip.core.members.dial_scheduler import LONGEST_WAIT, DialScheduler, backoff
+from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler, backoff
 from gossip.core.members.member import Member, Status
 from gossip.core.members.member_table import MemberTable
-from gossip.core.members.overlay import FAR
+from gossip.core.members.overlay import UNREACHABLE_INTERVAL
 
-REDIAL_SPREAD = 0.05
+REDIAL_JITTER = 0.05
 """Seconds over which redials are spread. They double each time that a new link breaks soon."""
-RETURNS = 6.0
+RECONNECT_TIMEOUT = 6.0
 """Seconds for a node that nobody can dial to open another link: its first try may take five."""
 STARTS_WITHIN = 2.0
 """Seconds after a start for which a node waits for its first dials."""
-_START_STEP = 0.025
+_START_POLL_INTERVAL = 0.025
 """Seconds between two checks whether they have settled."""
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _OURSELVES = "this node itself answers there"
-WHY_CLOSED = {
+CLOSE_REASONS = {
     None: "the connection broke before a join",
     CloseCode.SILENT: "it accepts connections, but does not join",
     CloseCode.OWN_ID: "it has this node's id",
@@ -56,13 +56,15 @@ class Reconnector:
 
     def start(self) -> None:
         """Wait for the first dials. Call it after `DialScheduler.start`."""
-        self._settle(self._context.now.monotonic + STARTS_WITHIN)
+        self._poll_start(self._context.now.monotonic + STARTS_WITHIN)
 
-    def _settle(self, deadline: float) -> None:
+    def _poll_start(self, deadline: float) -> None:
         settled = not self._dials.untried() and self.knows_members()
         self.starting = not settled and self._context.now.monotonic < deadline
         if self.starting:
-            self._context.set_timer("start", _START_STEP, lambda: self._settle(deadline))
+            self._context.set_timer(
+                "start", _START_POLL_INTERVAL, lambda: self._poll_start(deadline)
+            )
 
     def knows_members(self) -> bool:
         """Whether we have as many rows as each peer, and a link to every active member."""
@@ -78,10 +80,10 @@ class Reconnector:
         self._dials.ended(event.url)
         cause = event.detail or ("connection refused" if event.refused else "no answer")
         self._dials.failed(event.url, cause)
-        self._not_there(event.url, cause, refused=event.refused, proven=event.refused)
+        self._suspect_at(event.url, cause, refused=event.refused, proven=event.refused)
         self._dials.dial_due()
 
-    def _not_there(
+    def _suspect_at(
         self, url: str, why: str, *, but: str = "", refused: bool = True, proven: bool = False
     ) -> None:
         """Suspect the members that have this address, unless we have a link to them.
@@ -145,7 +147,7 @@ class Reconnector:
 
         A node that we found like this does not lead us further: that might never end.
         """
-        if not (self._links.linked(node_id) or self._dials.is_hearsay(link.dialed or "")):
+        if not (self._links.linked(node_id) or self._dials.is_hint(link.dialed or "")):
             self._dials.hint(url, node_id, loopback=link.loopback)
         self._context.close(link, CloseCode.ELSEWHERE, "dialed elsewhere")
 
@@ -154,7 +156,7 @@ class Reconnector:
         if link.dialed is not None:
             self._dials.joined(link.dialed, node_id)
             why = "another node answers at its address"
-            self._not_there(link.dialed, why, but=node_id, proven=True)
+            self._suspect_at(link.dialed, why, but=node_id, proven=True)
 
     def on_idle_timeout(self, link: Link) -> None:
         """Note that we closed a link for its silence.
@@ -187,34 +189,34 @@ class Reconnector:
             return
         soon = self._context.now.monotonic - link.opened < SETTLED
         member.failures = member.failures + 1 if soon else 0
-        spread = backoff(REDIAL_SPREAD, member.failures, self._config.dial_backoff_max)
+        spread = backoff(REDIAL_JITTER, member.failures, self._config.dial_backoff_max)
         wait = self._context.rng.uniform(0, spread)
         self._dials.lost(link.peer, wait)
         if member.record.left is None or not member.record.native:
             # A legacy node that left may return as a native one. If it then knows only legacy
             # nodes, we hear of it no other way.
-            self._dials.again(link.peer, wait if member.url else RETURNS)
+            self._dials.again(link.peer, wait if member.url else RECONNECT_TIMEOUT)
 
     def _closed_before_join(self, link: Link, url: str, code: int | None) -> None:
         if link.peer == self._config.node_id:
-            self._met_ourselves_at(url)
+            self._on_own_url(url)
             return
         if code == CloseCode.OWN_ID:
             self._table.own.on_id_conflict(url)
-        why = WHY_CLOSED.get(code, f"it closed with {code} before a join")
+        why = CLOSE_REASONS.get(code, f"it closed with {code} before a join")
         if code == link.closed_with == CloseCode.NOT_ADMITTED:
             why = "it proved nothing that this node accepts"
         if code in _REFUSALS:
             self._dials.refused[url] = why
-        self._dials.failed(url, why, told=code in (CloseCode.OWN_ID, CloseCode.ELSEWHERE))
+        self._dials.failed(url, why, reported=code in (CloseCode.OWN_ID, CloseCode.ELSEWHERE))
         if link.closed_with is not None or code not in (CloseCode.TOO_MANY, CloseCode.NOT_ADMITTED):
             # A node that stops says goodbye on all links, even before a `join`.
             leaves = code in (CloseCode.GOODBYE, _GOING_AWAY)
-            self._not_there(url, why, refused=not leaves)
+            self._suspect_at(url, why, refused=not leaves)
         elif code == CloseCode.NOT_ADMITTED:
-            self._kept_out(url)
+            self._on_not_admitted(url)
 
-    def _met_ourselves_at(self, url: str) -> None:
+    def _on_own_url(self, url: str) -> None:
         """Note that this node itself answers there."""
         if url not in self._dials.own_urls:
             self._context.notice(NoticeKind.OWN_URL, url, _OURSELVES)
@@ -223,27 +225,29 @@ class Reconnector:
         if self._table.active():
             self._dials.joined(url, self._config.node_id)
         else:
-            self._dials.failed(url, _OURSELVES, told=True)
+            self._dials.failed(url, _OURSELVES, reported=True)
 
-    def _kept_out(self, url: str) -> None:
+    def _on_not_admitted(self, url: str) -> None:
         """Dial the members at this address less and less often, since they do not admit us."""
         for member in self._table:
             if member.record.gossip_endpoint == url and not member.responsive:
-                member.in_vain, member.failures = True, member.failures + 1
-                wait = backoff(FAR, member.failures, LONGEST_WAIT)
+                member.unreachable, member.failures = True, member.failures + 1
+                wait = backoff(UNREACHABLE_INTERVAL, member.failures, MAX_BACKOFF)
                 self._dials.again(member.record.node_id, self._context.rng.uniform(0.5, 1) * wait)
 
     # Health
 
     def reasons(self) -> Iterator[str]:
         """Health reasons about our links to the other members."""
-        silent = self._dials.unanswered()
-        unheard = [each for each in self._table.active() if each.in_vain and not each.responsive]
-        far = sorted({each.url for each in unheard if each.url})
+        silent = self._dials.failing_bootstrap()
+        unreachable = [
+            each for each in self._table.active() if each.unreachable and not each.responsive
+        ]
+        urls = sorted({each.url for each in unreachable if each.url})
         if silent and not self._links.best():
             named = ", ".join(f"{url} ({cause})" for url, cause in silent[:3])
             yield f"bootstrap: nobody to join at {named}"
-        elif far:
-            yield f"unreachable: {', '.join(far[:3])}: members that others see"
-        if self._table.own.conflicting_address is not None:
-            yield f"identity: another node uses this node's id, at {self._table.own.conflicting_address}"
+        elif urls:
+            yield f"unreachable: {', '.join(urls[:3])}: members that others see"
+        if (address := self._table.own.conflicting_address) is not None:
+            yield f"identity: another node uses this node's id, at {address}"

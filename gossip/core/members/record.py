@@ -127,16 +127,16 @@ def unseal(sealed: str) -> PeerRecord:
         signature = b64decode(sealed[:SIGNATURE], validate=True)
     except MALFORMED:
         raise EntryFault("record") from None
-    if not (is_signed(text, signature, record.node_key) and _is_sound(record)):
+    if not (is_signed(text, signature, record.node_key) and _is_valid(record)):
         raise EntryFault("record")
     return record
 
 
-def _is_sound(record: PeerRecord) -> bool:
+def _is_valid(record: PeerRecord) -> bool:
     endpoint, api = record.gossip_endpoint, record.api_endpoint
     lists = record.capabilities, record.cluster_keys
-    said = record.public_key, record.region, record.version, record.name, record.software
-    texts = (*said, *lists[0], *lists[1])
+    described = record.public_key, record.region, record.version, record.name, record.software
+    texts = (*described, *lists[0], *lists[1])
     return (
         record.native
         and not record.last_seen

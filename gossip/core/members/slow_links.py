@@ -54,7 +54,7 @@ class SlowLinks:
         self._period = context.config.probe_interval
         self._busy_at = -inf
         """Monotonic seconds when a long frame from or to this node last kept an end waiting."""
-        self._watching = False
+        self._polling = False
 
     def is_busy(self, link: Link, since: float) -> bool:
         """Whether long frames have filled the line at either end of this link since then."""
@@ -83,12 +83,12 @@ class SlowLinks:
         passed = now - line.counted_from
         if passed >= self._period / 2:
             if line.arrived >= _STREAM * passed and link.native and link.joined:
-                self._streams(link)
+                self._on_stream(link)
             else:
                 line.ping_open = False
             line.arrived, line.counted_from = 0, now
 
-    def _streams(self, link: Link) -> None:
+    def _on_stream(self, link: Link) -> None:
         """Answer a stream of frames, and find out by a ping whether it fills the line."""
         context, line, now = self._context, link.line, self._context.now.monotonic
         waited = now - line.pinged_at
@@ -96,22 +96,22 @@ class SlowLinks:
             line.pinged_at, line.ping_open = now, True
             context.send([link], framed(Ping()))
         elif line.ping_open and waited >= self._period:
-            self._waits(link)
-            self._watch()
+            self._report_waiting(link)
+            self._start_polling()
         elif now - line.sent_at >= self._period / 2 or now - line.acked_at >= _ACK_WITHIN:
             self._ack(link, Ack())
 
-    def _waits(self, link: Link) -> None:
+    def _report_waiting(self, link: Link) -> None:
         self._busy_at = link.line.waited_at = self._context.now.monotonic
         self._ack(link, Ack(waiting=True))
 
-    def acked(self, link: Link, ack: Ack) -> None:
+    def on_ack(self, link: Link, ack: Ack) -> None:
         """Take what an ack says about the line."""
         now = self._context.now.monotonic
         if ack.follows:
             link.line.announces = True
             link.line.announced = min(ack.follows, self._context.config.limits.frame_sent)
-            self._watch()
+            self._start_polling()
         elif link.blocked_since is not None:
             # The peer reads, as fast as the line lets it.
             link.blocked_since = now
@@ -121,7 +121,7 @@ class SlowLinks:
             link.line.busy_at = now
         if ack.waiting:
             self._busy_at = now
-            self._watch()
+            self._start_polling()
 
     def expect(self, link: Link, name: str, size: int) -> None:
         """Note that we asked for an answer of so many bytes about the set of this name."""
@@ -129,30 +129,30 @@ class SlowLinks:
             by, held = self._context.now.monotonic + size / SLOWEST, link.line.response_deadline
             # The answer to a request that we gave up may still be under way.
             held[name] = max(by, held.get(name, by))
-            self._watch()
+            self._start_polling()
 
     def on_response(self, link: Link, name: str) -> None:
         """Note that an answer about the set of this name has come."""
         link.line.response_deadline.pop(name, None)
 
-    def _watch(self) -> None:
-        if not self._watching:
-            self._watching = True
-            self._context.set_timer("slow", self._period / 4, self._look)
+    def _start_polling(self) -> None:
+        if not self._polling:
+            self._polling = True
+            self._context.set_timer("slow", self._period / 4, self._poll)
 
-    def _look(self) -> None:
-        self._watching = False
+    def _poll(self) -> None:
+        self._polling = False
         now, links = self._context.now.monotonic, self._context.links.native()
         awaited = list(filter(self.explains_silence, links))
         for link in awaited:
             if now - link.received >= self._period / 2:
-                self._waits(link)
+                self._report_waiting(link)
         busy = now - self._busy_at < _BUSY_FOR * self._period
         if busy:
             for link in links:
                 self._ack(link, Ack(busy=True))
         if awaited or busy:
-            self._watch()
+            self._start_polling()
 
     def _ack(self, link: Link, ack: Ack) -> None:
         now = self._context.now.monotonic

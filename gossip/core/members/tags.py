@@ -23,7 +23,7 @@ MOST_BYTES = 1_024
 """Bytes of all tags of a member as compact JSON: every change sends them to every member."""
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 """A name needs no escape in a URL, a shell or `GOSSIP_TAGS`."""
-_DETAIL = 200
+_MAX_DETAIL = 200
 """Characters that describe a change in the log and in the history."""
 _LIMITS = Limits()
 
@@ -59,12 +59,12 @@ def notify_change(context: Context, before: dict[str, str], record: PeerRecord) 
     changed = (f"{name}={value}" for name, value in after.items() if before.get(name) != value)
     removed = (f"{name} removed" for name in before if name not in after)
     detail = ", ".join((*changed, *removed))
-    if len(detail) > _DETAIL:
-        detail = f"{detail[:_DETAIL]}…"
+    if len(detail) > _MAX_DETAIL:
+        detail = f"{detail[:_MAX_DETAIL]}…"
     context.emit(Notice(NoticeKind.PEER_UPDATED, record.node_id, detail, record.called, after))
 
 
-class _Set(NamedTuple):
+class _RuntimeTag(NamedTuple):
     """A tag that was set at run time."""
 
     value: str
@@ -80,7 +80,7 @@ class OwnTags:
         self._context = context
         self._renew = renew
         self._settings = context.config.tags
-        self._set: dict[str, _Set] = {}
+        self._runtime_tags: dict[str, _RuntimeTag] = {}
         if self._settings and (why := _too_large(context.me, self._settings)):
             raise ConfigurationError(f"GOSSIP_TAGS: {why}")
         self._put_into_record()
@@ -88,7 +88,7 @@ class OwnTags:
     def check(self, name: str, value: str | None) -> None:
         """Raise `WriteRefused` if this tag cannot be set, or removed (None). Changes nothing."""
         if value is None:
-            if name in self._settings and name not in self._set:
+            if name in self._settings and name not in self._runtime_tags:
                 raise WriteRefused("setting", f"the tag '{name}' is from GOSSIP_TAGS, and lasts")
             return
         tags = {**self._context.me.tags, name: value}
@@ -108,24 +108,26 @@ class OwnTags:
         except WriteRefused:
             return
         if value is None:
-            self._set.pop(name, None)
+            self._runtime_tags.pop(name, None)
         else:
             seconds = inf if lifetime is None else lifetime / 1000
-            self._set[name] = _Set(value, self._context.now.monotonic + seconds)
+            self._runtime_tags[name] = _RuntimeTag(value, self._context.now.monotonic + seconds)
         self._update()
 
     def _update(self) -> None:
         """End the tags whose time is over, and publish the rest."""
         context, now = self._context, self._context.now.monotonic
-        self._set = {name: tag for name, tag in self._set.items() if tag.ends > now}
-        if (first := min((tag.ends for tag in self._set.values()), default=inf)) < inf:
+        self._runtime_tags = {
+            name: tag for name, tag in self._runtime_tags.items() if tag.ends > now
+        }
+        if (first := min((tag.ends for tag in self._runtime_tags.values()), default=inf)) < inf:
             # At least a millisecond: rounding must not make the timer fire early for ever.
             context.set_timer("tags", max(first - now, 0.001), self._update)
         self._put_into_record()
         self._renew()
 
     def _put_into_record(self) -> None:
-        tags = {**self._settings, **{name: tag.value for name, tag in self._set.items()}}
+        tags = {**self._settings, **{name: tag.value for name, tag in self._runtime_tags.items()}}
         context = self._context
         context.me = msgspec.structs.replace(context.me, tags=dict(sorted(tags.items())))
 

@@ -15,7 +15,14 @@ from gossip.core.wire.addresses import node_js_takes
 from gossip.core.wire.fields import WireEntry, WireJoin, WireRecord, to_json
 from gossip.core.wire.messages import Exchange, Greeting, Roots
 
-_DESCRIBING = "public_key", "api_endpoint", "gossip_endpoint", "region", "capabilities", "version"
+_LEGACY_FIELDS = (
+    "public_key",
+    "api_endpoint",
+    "gossip_endpoint",
+    "region",
+    "capabilities",
+    "version",
+)
 
 
 class Encoder:
@@ -46,25 +53,25 @@ class Encoder:
         now, updates = self._stamp()
         tail = b"" if hops is None else b',"hops":%d' % hops
         envelope = b'{"type":"%b"%b%b,"timestamp":%d,"ttl":%d,"messageId":"%b","version":%d%b}'
-        said = kind, self._from, data, now, ttl, self.last_id.encode(), updates, tail
-        return envelope % said
+        fields = kind, self._from, data, now, ttl, self.last_id.encode(), updates, tail
+        return envelope % fields
 
     def greeting(self, me: PeerRecord, greeting: Greeting) -> bytes:
         """The `join` before a proof: only what a node that refuses us needs for its log."""
-        said = WireJoin(
+        fields = WireJoin(
             node_id=me.node_id,
-            gossip_endpoint=_harmless(me.gossip_endpoint),
+            gossip_endpoint=_legacy_safe(me.gossip_endpoint),
             capabilities=me.capabilities,
             name=me.name,
             **asdict(greeting),
         )
-        return self._frame(b"join", to_json(said))
+        return self._frame(b"join", to_json(fields))
 
     def join(
         self, me: PeerRecord, row: Entry, roots: Roots, greeting: Greeting, *, anew: bool
     ) -> bytes:
         """The full `join`: the fields that legacy nodes know, then our row and the roots."""
-        said = WireJoin(
+        fields = WireJoin(
             node_id=me.node_id,
             **_description(me),
             name=me.name,
@@ -75,11 +82,11 @@ class Encoder:
             root=roots.data,
             mroot=roots.members,
         )
-        return self._frame(b"join", to_json(said))
+        return self._frame(b"join", to_json(fields))
 
     def discovery(self, records: Iterable[PeerRecord]) -> Iterator[bytes]:
         """Frames that name these nodes to a peer, but for those that it could not dial."""
-        dialable = (each for each in records if _harmless(each.gossip_endpoint))
+        dialable = (each for each in records if _legacy_safe(each.gossip_endpoint))
         named = (to_json(WireRecord(id=each.node_id, **_description(each))) for each in dialable)
         for page in pages(named, self._config.limits.frame_sent):
             yield self._frame(b"join", b'{"type":"peer_discovery","peers":[%b]}' % b",".join(page))
@@ -143,11 +150,13 @@ def encode_entry(entry: Entry) -> bytes:
 
 def _description(record: PeerRecord) -> dict[str, Any]:
     """What legacy nodes know of a node besides its id."""
-    said = {name: getattr(record, name) for name in _DESCRIBING}
-    return said | {name: _harmless(said[name]) for name in ("api_endpoint", "gossip_endpoint")}
+    fields = {name: getattr(record, name) for name in _LEGACY_FIELDS}
+    return fields | {
+        name: _legacy_safe(fields[name]) for name in ("api_endpoint", "gossip_endpoint")
+    }
 
 
-def _harmless(url: str | None) -> str | None:
+def _legacy_safe(url: str | None) -> str | None:
     """This address, unless it would kill a legacy node."""
     return url if url and node_js_takes(url) else None
 

@@ -1,29 +1,42 @@
-"""The gossip protocol as a machine without I/O.
+"""The gossip protocol as a state machine without I/O (sans-IO). Start reading here.
 
-`Node.handle(event, now)` is the only entry point. `events` lists what can happen to a node,
-`effects` what a node can ask for. The core reads no clock, opens no socket and never calls the
-global random generator, so the same code runs on a server and in the simulator, and the same seed
-gives the same trace.
+`Node.handle(event, now)` in `node` is the only entry point: it takes an event and returns effects,
+which `gossip.runtime` or the simulator carries out. The core reads no clock, opens no socket and
+never calls the global random generator. So the same code runs on a server and in the simulator, and
+the same seed gives the same trace.
 
-    node         the entry point: passes each event to the part that handles it
-    frames, exchanges            the same for frames, and for the exchanges in them
-    events, effects, errors
-    config, limits, stats        settings, bounds, counters
-    context, links, bounded      what the parts of a node share
+    node                     builds the components, and dispatches each event to one of them
+    events, effects          the inputs and the outputs of a node
+    frames                   decrypts, decodes and deduplicates incoming frames
+    exchanges                dispatches the point-to-point messages between native nodes
+    context                  what the components share: time, timers, the effect queue
+    links, link_timing       the open connections, and their latency and throughput
+    config, limits           settings and resource limits
+    errors, stats            exceptions; counters and status snapshots
+    abbreviation, bounded, spelling      small helpers
 
-    wire/        frames to typed messages and back
-    replica/     sets of entries: how they spread and are repaired; the data
-    members/     the member table, failure detection, connections
-    posts/       messages of users, which are never stored
-    legacy/      nodes that do not sign their records
+    members/     membership: SWIM failure detection, joining, admission, the overlay
+    replica/     replication: the key-value state, broadcast, anti-entropy
+    posts/       user messages and queries, which are never stored
+    legacy/      interoperation with legacy nodes
+    wire/        message types, encoding, decoding, encryption
 
-The data and the members are two sets of the same kind: `replica.share` spreads new entries,
-`replica.repair` finds and repairs differences. A member is an entry that its own node signs:
-`members.table` says how it is suspected, refutes that, or is removed; `members.probes` and
-`members.contacts` find out who is silent.
+Terms:
 
-An entry in a frame passes through `frames`, `wire.decoding`, `replica.replica`, `replica.state` and
-`replica.share`, which forwards it with `replica.outbox` and `wire.encoding`.
+    link         one WebSocket connection; to *dial* is to open one
+    member       another node of the cluster; a *peer* is one that we have a link to
+    native node  one that signs its member record; a *legacy node* (TypeScript, or 0.1) does not
+    entry        a key with its value and version; the greater version wins
+    row          the entry of a member: its signed *record*, and a *verdict* such as suspected
+    set          a replicated map of entries; its *root* is the digest that peers compare
+
+There are two sets, the data and the member table, and both replicate in the same way:
+`replica.broadcast` pushes new entries, and `replica.anti_entropy` finds differences and pulls what
+is missing. `members.failure_detector` and `members.reconnect` detect failed members, and
+`members.member_table` explains suspicion, refutation and removal.
+
+An incoming entry passes through `frames`, `wire.decoding` and `replica.broadcast`, which has
+`replica.replica` merge it into `replica.state`, and then forwards it with `wire.encoding`.
 
 docs/protocol.md shows each message.
 """

@@ -1,4 +1,4 @@
-"""Names a few of many things in a health reason."""
+"""Shortens a list for a health reason: "a, b, c and 4 more"."""
 
 from collections.abc import Callable, Collection
 from itertools import islice
@@ -7,7 +7,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 MAX_NAMES = 3
-"""Things that a reason names; the rest is counted."""
+"""Items that a reason names; the rest is counted."""
 
 
 def abbreviate(things: Collection[T], name: Callable[[T], str] = repr) -> str:

@@ -7,7 +7,7 @@ V = TypeVar("V")
 
 
 class BoundedDict(dict[K, V]):
-    """New items replace the oldest."""
+    """Evicts the item that was set longest ago when it is full."""
 
     def __init__(self, max_size: int) -> None:
         super().__init__()

@@ -35,7 +35,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """`GOSSIP_FOUND_AFTER`: silence of a bootstrap peer after which a node without the state founds
     a cluster; `inf`: never. Scripts start new clusters node by node, so there is a time-out."""
     admission: Rules = Rules()
-    """Who may take part, until `RulesChanged`."""
+    """The admission rules, until `RulesChanged`."""
 
     interval: float = 5.0
     """`GOSSIP_INTERVAL`: time between rounds. A shorter one repairs sooner, but costs more
@@ -60,8 +60,9 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     cleanup_timeout: float = 60.0
     """`GOSSIP_CLEANUP_TIMEOUT`: time for a suspected member to refute; then it is dead."""
     probe_interval: float = 1.0
-    """`GOSSIP_PROBE_INTERVAL`: time between probes, each of one silent member. It has half of this
-    to answer, or longer if answers are usually late, and helpers have as long again."""
+    """`GOSSIP_PROBE_INTERVAL`: time between probes, each of one silent member. The member has half
+    of this to respond, or longer if acks are usually late. An indirect probe then has as long
+    again."""
     max_message_history: int = 1_000
     """`GOSSIP_MAX_MESSAGE_HISTORY`: ids of messages remembered."""
     max_clock_skew: float = 86_400.0
@@ -86,12 +87,12 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """Upper bound of the wait before the first redial. It doubles each time, with full jitter."""
     dial_backoff_max: float = 5.0
     """Greatest upper bound. For bootstrap URLs it holds for the whole cluster: each of N nodes
-    waits N times as long, up to `dials.LONGEST_WAIT`. So the cluster finds a late bootstrap
+    waits N times as long, up to `dial_scheduler.MAX_BACKOFF`. So the cluster finds a late bootstrap
     peer within this time."""
     dial_burst: int = 20
     """Dials at once to addresses that legacy nodes named, or that an earlier run stored."""
     dial_rate: float = 2.0
-    """Such dials a second after that burst."""
+    """Such dials per second after that burst."""
     dial_queue: int = 1_000
     """Addresses of legacy nodes that wait to be dialed; beyond it new ones are ignored."""
     news_delay: float = 0.1
@@ -102,7 +103,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     them at once, slower nodes would bring them back, and the halves of a split network would not
     find each other."""
     pull_timeout: float = 5.0
-    """Time without an answer after which a pull is given up; longer if its line is slow."""
+    """Time without a response after which a pull is given up; longer if its link is slow."""
     pull_longest: float = 300.0
     """Time after which a pull makes room for another; it continues later."""
 

@@ -1,4 +1,4 @@
-"""What the parts of a node share: its record, links, timers and effects."""
+"""The state that the components of a node share: its record, links, timers and effects."""
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
@@ -53,7 +53,7 @@ def next_due(due: float, period: float, now: float, periods: int = 1) -> float:
 
 
 class Context:
-    """What the parts of one node share. `now` is the instant of the event being handled."""
+    """The shared state of one node. `now` is the instant of the event being handled."""
 
     def __init__(self, config: Config, rng: Random) -> None:
         self.config = config
@@ -75,13 +75,13 @@ class Context:
             software=config.software,
             cluster_keys=config.admission.key_names,
         )
-        """Our own record; `OwnRow` completes and signs it."""
+        """Our own record; `OwnRecord` completes and signs it."""
         self.updates = 0
         """Number of updates applied: local, remote and stored ones."""
         self.sync_status = SyncStatus()
-        """As the store has it, or will soon."""
+        """The value that is stored, or queued for the store."""
         self.catching_up = False
-        """Whether this node must decide nothing by the keys that it lacks."""
+        """Whether the state is incomplete, so that a missing key does not prove absence."""
         self.stopping = False
         self.lossy_until = 0.0
         """Monotonic seconds until which we assume that the network loses many packets."""
@@ -136,7 +136,7 @@ class Context:
             action()
 
     def work(self, task: Iterator[None]) -> None:
-        """Do long work in slices, each up to a `yield`: the first now, the others after `ScheduleResume`."""
+        """Run a long task up to its next `yield`, and schedule the rest with `ScheduleResume`."""
         if next(task, "over") != "over":
             self._tasks.append(task)
             self._effects.append(ScheduleResume())
@@ -155,14 +155,14 @@ class Context:
         return bool(self._tasks)
 
     def remember(self, **changes: Any) -> None:
-        """Change fields of the standing, and store it if that is news."""
+        """Update fields of the sync status, and store it if it changed."""
         sync_status = msgspec.structs.replace(self.sync_status, **changes)
         if sync_status != self.sync_status:
             self.sync_status = sync_status
             self._effects.append(StoreSyncStatus(sync_status))
 
     def notice(self, kind: NoticeKind, subject: str, detail: str = "", name: str = "") -> None:
-        """Tell the operator."""
+        """Emit a `Notice` for the operator's log."""
         self._effects.append(Notice(kind, subject, detail, name))
 
     def refuse(self, reason: str, count: int = 1) -> None:

@@ -1,4 +1,4 @@
-"""Everything that can happen to a node.
+"""Events: the inputs of a node.
 
 Events are immutable values. The caller creates them in the order in which things happened, and
 passes each to `Node.handle` with the current instant.
@@ -59,7 +59,7 @@ class Started(Event, frozen=True):
     """Members that an earlier run stored."""
     sync_status: SyncStatus = SyncStatus()
     damaged: tuple[str, ...] = ()
-    """Keys whose stored rows were damaged, and that have no sound entry yet."""
+    """Keys whose stored rows were damaged, and that have no valid entry yet."""
 
 
 class LinkOpened(Event, frozen=True):
@@ -84,11 +84,11 @@ class DialFailed(Event, frozen=True):
 
 
 class Fetched(Event, frozen=True):
-    """The answer to a `Fetch` effect."""
+    """The response to a `Fetch` effect."""
 
     url: str
     body: bytes | None
-    """None if no answer came, its status was not 200, or it was too large."""
+    """None if no response came, its status was not 200, or it was too large."""
     detail: str = ""
     """Why there is no body, for people."""
 
@@ -128,7 +128,7 @@ class TimerFired(Event, frozen=True):
 
 
 class Resumed(Event, frozen=True):
-    """The answer to `More`: the other events that waited had their turn."""
+    """The response to `ScheduleResume`, after the other queued events were handled."""
 
 
 class KeyWrite(msgspec.Struct, frozen=True, gc=False):
@@ -172,7 +172,7 @@ class CommitFailed(Event, frozen=True):
 class SendRequested(Event, frozen=True):
     """Local clients send messages, in this order. Those for one destination share frames.
 
-    Ask `Node.unreachable` first, and wait while `Node.congested`: the node drops what it cannot
+    Check `Node.unreachable` first, and wait while `Node.congested`: the node drops what it cannot
     send.
     """
 
@@ -189,24 +189,24 @@ class TagRequested(Event, frozen=True):
 
 
 class SyncStatusStored(Event, frozen=True):
-    """This standing is durable, and so are all entries that were to be stored before it."""
+    """This sync status is durable, and so are all entries that were to be stored before it."""
 
     sync_status: SyncStatus
-    """The very object of the `StoreSyncStatus`: equal ones may be under way."""
+    """The same object as in the `StoreSyncStatus`, since equal ones may be pending."""
 
 
 class ForgetRequested(Event, frozen=True):
-    """An operator removes a member from the table. Ignored while it answers us."""
+    """An operator removes a member from the table. Ignored while it is responsive."""
 
     node_id: str
 
 
 class LinksWanted(Event, frozen=True):
-    """Somebody looks at the graph of the cluster: ask the members for their links."""
+    """A user views the cluster topology: request the link lists of the peers."""
 
 
 class RulesChanged(Event, frozen=True):
-    """An operator changed who may take part."""
+    """An operator changed the admission rules."""
 
     rules: Rules
 

@@ -1,4 +1,4 @@
-"""Passes each exchange of a native node to the part that handles it."""
+"""Dispatches exchanges, the point-to-point messages between native nodes, to their handlers."""
 
 from collections.abc import Mapping
 
@@ -17,7 +17,7 @@ from gossip.core.wire.messages import Body, Envelope, Round
 
 
 class Exchanges:
-    """Routes exchanges. `sets` has the repair of the data and that of the members, by name."""
+    """Routes exchanges. `sets` has the anti-entropy of the data and of the members, by name."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class Exchanges:
         self._missing = missing
 
     def receive(self, link: Link, message: Envelope, body: Body) -> None:  # noqa: C901  # one short case for each exchange
-        """Handle an exchange of a native node. A peer that has not joined gets no answer."""
+        """Handle an exchange of a native node. A peer that has not joined gets no response."""
         if not link.joined or not link.native:
             self._context.refuse("not-joined")
             return

@@ -17,7 +17,7 @@ from gossip.core.wire.messages import Envelope, Heartbeat, Join, Leave
 
 
 class Frames:
-    """Calls `deliver` once for each valid message, with its frame. That may raise `FrameFault`."""
+    """Calls `deliver` once for each valid message and its frame; it may raise `FrameFault`."""
 
     def __init__(
         self,
@@ -102,7 +102,7 @@ class Frames:
 
 
 def _is_ignored_relay(link: Link, message: Envelope) -> bool:
-    """Whether this is a forwarded copy that we ignore. The original may follow, and must count."""
+    """Whether we ignore this relayed copy. The original may follow, and is no duplicate."""
     body = message.body
     ends_here = isinstance(body, Leave) or (isinstance(body, Heartbeat) and not message.ttl)
     return ends_here and message.sender != link.peer

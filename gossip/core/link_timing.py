@@ -1,8 +1,8 @@
-"""What a node knows of the line under one link: how fast it is, and what is under way on it.
+"""Latency and throughput estimates of one link, and the transfers in flight on it.
 
-A frame arrives only when its last byte does, and later frames wait behind it. So on a slow line a
-long frame looks like silence. `members.slow` keeps that from raising an alarm, and `replica.repair`
-asks for pages that fit the line.
+A frame arrives only when its last byte does, and later frames wait behind it (head-of-line
+blocking). So on a slow network a long frame looks like silence. `members.slow_links` keeps that
+from causing a suspicion, and `replica.anti_entropy` requests pages that fit the throughput.
 """
 
 from collections import deque
@@ -11,33 +11,33 @@ from math import inf
 import msgspec
 
 SLOWEST = 4_000
-"""Bytes a second on the slowest line that we wait for: 32 kbit/s."""
+"""Bytes per second of the slowest link that we support: 32 kbit/s."""
 PAGE_TARGET_TIME = 2.0
 """Seconds that a page should take, besides two round trips. New writes wait behind it."""
 MIN_PAGE_BYTES = 4_000
-"""Bytes of the shortest page that we ask for."""
+"""Bytes of the smallest page that we request."""
 CLOCK_READINGS = 60
 """Ticks for which a reading of the peer's clock counts: too few for clocks to drift apart."""
 
 
 class Throughput(msgspec.Struct):
-    """How fast the answers to our requests came. Sizes are bytes, times seconds."""
+    """The throughput of a link, from responses to our requests. Sizes are bytes, times seconds."""
 
     size: int = 0
-    """Of the request and the answer that we go by; 0 before the first."""
+    """Bytes of the request and response that the estimate is based on; 0 before the first."""
     took: float = 0.0
     min_time: float = inf
-    """The time of the fastest answer: about a round trip."""
+    """The time of the fastest response: about a round trip."""
 
     def note(self, size: int, took: float, *, full: bool) -> None:
-        """Note an answer. `full`: it is a page that used up its room."""
+        """Record a response. `full`: it is a page that reached its size limit."""
         self.min_time = min(self.min_time, took)
-        # A short answer that came fast says little: many lines let a short burst pass at once.
+        # A short, fast response says little: many networks let a short burst pass at once.
         if full or size >= self.size or took >= self.took:
             self.size, self.took = size, took
 
     def needs(self, size: int) -> float:
-        """The time that an answer of this size will probably take; 0 before the first."""
+        """The time that a response of this size will probably take; 0 before the first."""
         return self.took * max(1.0, size / self.size) if self.size else 0.0
 
     def room(self, most: int) -> int:
@@ -49,33 +49,33 @@ class Throughput(msgspec.Struct):
 
 
 class LinkTiming(msgspec.Struct, kw_only=True):
-    """The line under one link. Instants are monotonic seconds."""
+    """The timing of one link. Instants are monotonic seconds."""
 
     pace: Throughput = msgspec.field(default_factory=Throughput)
     round_trip: float = 0.0
-    """Seconds that the answer to a probe takes on average; 0 before the first."""
+    """Seconds that the response to a probe takes on average; 0 before the first."""
     relayed_at: float = -inf
-    """When we first pinged the peer for another member, after its last frame."""
+    """When we first pinged the peer for another member's indirect probe, after its last frame."""
     announces: bool = False
     """The peer announces its long frames. Those of earlier releases do not."""
     announced: int = 0
     """Bytes of the next frame, if the peer has announced it."""
     response_deadline: dict[str, float] = {}
-    """By set: until when an answer may be under way that the peer does not announce."""
+    """By set: until when an unannounced response may be in flight."""
     waited_at: float = -inf
     """When frames of the peer last kept us waiting."""
     busy_at: float = -inf
-    """When the peer last said that long frames fill its line."""
+    """When the peer last said that long frames saturate its network."""
     arrived: int = 0
     """Bytes received since `counted_from`."""
     counted_from: float = -inf
     pinged_at: float = -inf
     """When we last pinged the peer during a stream."""
     ping_open: bool = False
-    """That stream goes on, and the answer has not come."""
+    """That stream goes on, and the response has not come."""
     sent_at: float = -inf
     """When we last sent entries, or an exchange about a set."""
     acked_at: float = -inf
-    """When we last sent an `ack` that the peer had not asked for."""
+    """When we last sent an `ack` that the peer had not requested."""
     clocks: deque[int] = msgspec.field(default_factory=lambda: deque(maxlen=CLOCK_READINGS))
     """The peer's `Member.clock` at the last ticks (`posts.deadlines`)."""

@@ -1,4 +1,4 @@
-"""The open connections, and which of several to one peer survives."""
+"""The open connections (links), and the tie-break between duplicate links to one peer."""
 
 from collections.abc import Iterator
 from math import inf
@@ -15,11 +15,11 @@ SETTLED = 10.0
 """Seconds after which a link counts as stable: it may be closed if there are too many."""
 
 Encryption: TypeAlias = Literal["keys", "tls", "none"]
-"""What hides the frames of a link: the keys of its handshake, only TLS, or nothing."""
+"""What encrypts a link: the keys of its handshake, only TLS, or nothing."""
 
 
 class PeerCredentials(msgspec.Struct, frozen=True):
-    """What the other end of a link proved."""
+    """The authenticated identity of the other end of a link."""
 
     node_id: str
     node_key: str
@@ -28,7 +28,7 @@ class PeerCredentials(msgspec.Struct, frozen=True):
 
 
 class SyncState(msgspec.Struct, kw_only=True):
-    """What we know of a peer's set, and of our pulls from it."""
+    """The anti-entropy state of one set with one peer."""
 
     root: Root | None = None
     """The root that the peer sent last."""
@@ -41,7 +41,7 @@ class SyncState(msgspec.Struct, kw_only=True):
     still_since: float | None = None
     """Monotonic seconds since when the sets differ, and neither has changed."""
     failing_since: float | None = None
-    """Monotonic seconds since when no pull has brought all that the peer has."""
+    """Monotonic seconds since when no pull has fetched all that the peer has."""
     was_complete: bool = False
     """Whether one of its roots said that it has the whole state."""
     agreed: bool = False
@@ -49,7 +49,7 @@ class SyncState(msgspec.Struct, kw_only=True):
     lacked_delete_at: float = -inf
     """When it last sent a value that we have long deleted."""
     gained_at: float = -inf
-    """When a page last brought entries that we took."""
+    """When a page last had entries that we merged."""
     pull_due: float = -inf
     """When the next pull from it may begin."""
     unanswered: dict[type, tuple[float, int]] = {}
@@ -93,19 +93,19 @@ class Link(msgspec.Struct, kw_only=True):
     blocked_since: float | None = None
     """Monotonic seconds since when it does not drain, and the peer has shown no sign of reading."""
     behind: int = 0
-    """Bytes of messages of users that it was given since it is blocked."""
+    """Bytes of user messages queued on it since it became blocked."""
     congested_at: float = inf
-    """Monotonic seconds when `behind` last came to exceed `posts.routes.SLACK`."""
+    """Monotonic seconds when `behind` last came to exceed `posts.router.SLACK`."""
     slow_until: float = -inf
     """Monotonic seconds until which messages for other members do not wait for it."""
     sole_way_at: float = -inf
-    """Monotonic seconds when it last carried messages that took no other way."""
+    """Monotonic seconds when it last was the only route of user messages."""
     marked: bool = False
-    """The peer was told on this link how many frames of messages we have sent."""
+    """We sent a mark on this link: the number of frames of user messages sent so far."""
     heartbeat_pending: bool = False
-    """We pinged the peer with our heartbeat, and its next answer counts as its own."""
+    """We sent a ping with our heartbeat: the next ack counts as the peer's heartbeat."""
     doubted: float = -inf
-    """Monotonic seconds when a probe last went unanswered."""
+    """Monotonic seconds when a probe last timed out."""
     line: LinkTiming = msgspec.field(default_factory=LinkTiming)
     faults: int = 0
     duplicate_of: LinkId | None = None
@@ -118,7 +118,7 @@ class Link(msgspec.Struct, kw_only=True):
 
     @property
     def encryption(self) -> Encryption:
-        """What hides its frames. Without a proof, we may share our keys with anybody."""
+        """What encrypts its frames. Without a proof, we may share our keys with anybody."""
         if self.receive_cipher is not None and self.proven is not None:
             return "keys"
         return "tls" if self.tls else "none"
@@ -209,7 +209,7 @@ class Links:
         return peer in self._by_peer
 
     def proven(self, peer: str) -> PeerCredentials | None:
-        """What this peer proved on one of its links, if anything."""
+        """The credentials with which this peer authenticated on one of its links, if any."""
         return next((link.proven for link in self.to(peer) if link.proven is not None), None)
 
     def encryption(self, peer: str) -> Encryption | None:

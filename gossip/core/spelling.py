@@ -1,4 +1,4 @@
-"""Finds the option or field that a wrong name stands for, so that a refusal can name it."""
+"""Suggestions for misspelled option and field names: "did you mean …?"."""
 
 import re
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""The counters of a node, and its views of itself and of the other members."""
+"""The counters of a node, and status snapshots of itself and of the other members."""
 
 from collections import Counter
 
@@ -38,7 +38,7 @@ class Stats(msgspec.Struct, kw_only=True):
     refutations: int = 0
     """Rows about this node that others wrote, and that it replaced: mostly suspicions."""
     probes_failed: int = 0
-    """Members that answered neither us nor helpers."""
+    """Probes that got neither a direct nor an indirect ack."""
     posts_sent: int = 0
     """Messages that local clients sent."""
     posts_delivered: int = 0
@@ -46,7 +46,7 @@ class Stats(msgspec.Struct, kw_only=True):
     posts_forwarded: int = 0
     """Frames with messages of others that were passed on, counted once for each link."""
     gaps: int = 0
-    """Times that listeners were told of messages that may be lost."""
+    """Times that listeners were notified of messages that may be lost."""
     links_opened: int = 0
     links_closed: int = 0
     dials: int = 0
@@ -68,13 +68,13 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     linked: bool
     """Whether we have a link to it now."""
     neighbours: tuple[str, ...] = ()
-    """Ids of the members that it is linked to, if it was asked for them lately."""
+    """Ids of the members that it is linked to, if we requested them lately."""
     same_data: bool | None = None
     """Whether it has the same entries, apart from those under way; None if that is not known."""
     proof: str | None = None
-    """How it proved that it may take part: the name of a cluster key, or `node-key`."""
+    """How it authenticated: the name of a cluster key, or `node-key`."""
     encryption: Encryption | None = None
-    """What hides our link to it: `keys`, only `tls`, or `none`. None without a link."""
+    """What encrypts our link to it: `keys`, only `tls`, or `none`. None without a link."""
 
     @property
     def tags(self) -> dict[str, str]:
@@ -107,10 +107,9 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     heartbeats_sent: int
     stats: Stats
     self_doubt: int = 0
-    """Local health: 0 is good, 8 is worst. Probes wait `self_doubt + 1` times as long for
-    answers."""
+    """Local health: 0 is good, 8 is worst. Probes wait `self_doubt + 1` times as long for acks."""
     answer_timeout: float = 0.0
-    """Seconds that a probed member has to answer now, with self-doubt included."""
+    """Seconds that a probed member has to respond now, with self-doubt included."""
     state_bytes: int = 0
     """Estimated memory of the entries, tombstones included."""
     max_state_bytes: int = 0
@@ -120,7 +119,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     complete: bool = True
     """Whether this node has caught up with its cluster, and has had room for all entries."""
     damaged: int = 0
-    """Keys whose stored rows were damaged, and that have no sound entry yet."""
+    """Keys whose stored rows were damaged, and that have no valid entry yet."""
     withheld: int = 0
     """Keys that this node keeps to itself, because the cluster may have deleted them."""
     stale: str | None = None

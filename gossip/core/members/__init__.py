@@ -1,18 +1,24 @@
-"""The members: their rows, which of them are silent, and our links to them.
+"""Membership: the member table, failure detection, and the links between members.
 
-    record, member, short    how a member describes itself, and its row
-    table                    all rows, and what changes them
-    member_list, verdicts    parts of the table: who is listed, and how long a verdict lasts
-    own                      our own row, and how we refute what others say
-    tags                     the tags in our record, and when they end
-    probes, turns            asks members with a link to us whether they are alive, and whom when
-    slow                     keeps slow and busy lines from looking silent
-    contacts                 what failed dials and broken links tell
-    dials, degree            whom we dial when, and how many links we keep
-    missing                  members of the last run that this one has not met yet
-    joining                  how a link begins
-    gate, proofs, rules      who may take part
-    clocks, lost, graph      for health and the status page
+    record             the signed record with which a node describes itself
+    member             one member: its row, verdict and status
+    member_table       merges rows; suspicion, death and removal
+    member_list        the base class of the table: queries, and notices of changes
+    own_record         publishes our record, and refutes suspicions
+    tags               the tags in our record, and their expiry
+    row_delta          delta encoding of rows
+    missing            members of the last run that this one has not met yet
 
-Begin with `table`: it explains the life of a row.
+    failure_detector   SWIM probes, direct and indirect, with Lifeguard's local health
+    slow_links         prevents false suspicions on slow and saturated links
+    reconnect          redials broken links, and suspects members that cannot be dialed
+    clock_skew         compares our clock with those of the peers
+
+    dial_scheduler     which address is dialed when: bootstrap, backoff, rate limit
+    overlay            how many links a node keeps, and to whom
+    join               the handshake on a new link
+    admission          mutual authentication before a join
+    admission_rules    cluster keys, the members file, and what a proof signs
+
+Begin with `member_table`: it explains the life cycle of a row.
 """

@@ -1,4 +1,4 @@
-"""Admission: the two ends of a link prove to each other that they may take part.
+"""Admission: the two ends of a link authenticate each other, and agree on encryption keys.
 
 Theory of operation. Once for each link, before anything else is accepted on it:
 
@@ -8,14 +8,15 @@ Theory of operation. Once for each link, before anything else is accepted on it:
       proof, with a share     ─▶
                               ◀─ proof; then everything as without admission
 
-`proofs` says what a proof covers. The dialer proves itself only to a node that says that it serves
-at the dialed address. Otherwise a node at an abandoned address could forward the proof to a member,
-and speak for both. Instead, the dialer learns where the member is, and dials that.
+A *share* is an ephemeral X25519 public key. `admission_rules` says what a proof covers. The dialer
+proves itself only to a node that says that it serves at the dialed address. Otherwise a node at an
+abandoned address could forward the proof to a member, and speak for both. Instead, the dialer
+learns where the member is, and dials that.
 
 Each end encrypts all that follows its proof (`gossip.core.wire.ciphers`). Older releases neither
 offer nor take a share, and their links stay in the clear.
 
-If the keys change, the acceptor asks again on the same link, which keeps its encryption.
+If the keys change, the acceptor sends a new challenge on the same link, which keeps its encryption.
 
     ISO/IEC 9798-3 and 9798-4: mutual authentication in three passes; FIPS 196.
 """
@@ -49,9 +50,9 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Envelope, Greeting, Join
 
 PROOF_TIMEOUT = 5.0
-"""Seconds for a stranger to prove itself."""
+"""Seconds for a new peer to authenticate."""
 LOG_INTERVAL = 10.0
-"""Seconds between two log lines about strangers, however many come."""
+"""Seconds between two log lines about refused peers, however many come."""
 _NONCE_SIZE = 32
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
@@ -60,7 +61,7 @@ _ID_TAKEN = "its id comes from the key of another member"
 
 
 class AdmissionControl:
-    """Asks for proofs, sends ours, and refuses peers that have none."""
+    """Challenges peers, sends our proofs, and refuses peers that fail to authenticate."""
 
     def __init__(
         self,
@@ -89,11 +90,11 @@ class AdmissionControl:
         return self._context.rules
 
     def awaits_proof(self, link: Link) -> bool:
-        """Whether the other end is a stranger: it must prove itself before anything else."""
+        """Whether the other end must still authenticate before anything else."""
         return link.proven is None and self._rules.mode is Admission.REQUIRE
 
     def accepts_before_proof(self, message: Envelope) -> bool:
-        """Whether we read this message from a stranger."""
+        """Whether we accept this message from an unauthenticated peer."""
         first = Join | messages.Challenge | messages.Proof
         return message.ttl == 0 and isinstance(message.body, first)
 
@@ -114,11 +115,11 @@ class AdmissionControl:
     # The `join` of the other end
 
     def applies_to(self, link: Link, join: Join) -> bool:
-        """Whether admission judges this `join`. That of a legacy node cannot prove anything."""
+        """Whether admission checks this `join`. That of a legacy node cannot prove anything."""
         return bool(join.row or join.greeting.nonce) or self.awaits_proof(link)
 
     def admits(self, link: Link, message: Envelope, join: Join) -> bool:
-        """Whether to accept this `join` now. If not, we ask for a proof or close the link."""
+        """Whether to accept this `join` now. If not, we send a challenge or close the link."""
         if link.joined:
             return True
         handshake = self._handshakes.get(link.id)
@@ -174,7 +175,7 @@ class AdmissionControl:
         return KeyPair(self._context.rng.randbytes(KEY_SIZE))
 
     def _challenge(self, link: Link) -> None:
-        """Ask the node that dialed us for a proof."""
+        """Send a challenge to the node that dialed us."""
         rules, config, handshake = self._rules, self._context.config, self._handshakes[link.id]
         # From another machine a loopback address leads elsewhere.
         url = config.gossip_endpoint or ""
@@ -194,7 +195,7 @@ class AdmissionControl:
     # Proofs
 
     def on_challenge(self, link: Link, challenge: messages.Challenge, frame: bytes) -> None:
-        """Answer the challenge of the node that we dialed."""
+        """Respond to the challenge of the node that we dialed."""
         handshake, url = self._handshakes.get(link.id), link.dialed
         if handshake is None or handshake.challenge or url is None:
             self._context.refuse("admission")
@@ -325,7 +326,7 @@ class AdmissionControl:
     # Refusing
 
     def refuse(self, link: Link, reason: str, who: PeerRecord | str = "") -> None:
-        """Close a link that is not admitted, and tell the operator why."""
+        """Close a link that is not admitted, and log the reason."""
         self._log_refusal(link, reason, who)
         self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
 
@@ -342,7 +343,7 @@ class AdmissionControl:
         context.notice(NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger", reason, name)
 
     def closed(self, link: Link, code: int | None) -> None:
-        """Forget a link that is gone. Tell if the node that dialed us did not let us in."""
+        """Forget a link that is gone. Log it if the node that dialed us refused us."""
         handshake = self._handshakes.pop(link.id, None)
         if handshake is None or link.dialed is not None or link.closed_with is not None:
             return
@@ -350,7 +351,7 @@ class AdmissionControl:
             self._log_refusal(link, CLOSE_REASONS[code], handshake.who)
 
     def change(self, rules: Rules) -> None:
-        """Apply new rules about who may take part."""
+        """Apply new admission rules."""
         self._context.rules = rules
         self._changed_at = self._context.now.monotonic
         # First close the links of excluded nodes. Otherwise our new row tells them that no member
@@ -363,7 +364,7 @@ class AdmissionControl:
             self._table.own.renew()
 
     def tick(self) -> None:
-        """Close the links of silent strangers, and of peers whose proof is not valid any more."""
+        """Close the links of peers that did not authenticate in time, or whose proof is void."""
         if self._rules.mode is Admission.OFF:
             return
         cutoff = self._context.now.monotonic - PROOF_TIMEOUT
@@ -413,10 +414,10 @@ class AdmissionControl:
 
 
 def _may_challenge_again(link: Link, handshake: Handshake, challenge: messages.Challenge) -> bool:
-    """Whether to answer a challenge that follows an earlier one, or a `join`.
+    """Whether to respond to a challenge that follows an earlier one, or a `join`.
 
-    A member in between could pass on the first challenge of another node. Our answer would have no
-    share, and give it a link in the clear to that node, in our name.
+    A member in between could pass on the first challenge of another node. Our response would have
+    no share, and give it a link in the clear to that node, in our name.
     """
     same = (challenge.id, challenge.node_key) == (handshake.node_id, handshake.node_key)
     return link.joined and same and challenge.id == link.peer and not challenge.share

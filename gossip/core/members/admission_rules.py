@@ -1,4 +1,4 @@
-"""The proofs of admission: what the two ends of a link sign.
+"""The admission rules (mode, cluster keys, members file), and the proofs of the handshake.
 
 A proof is an HMAC with a cluster key and a signature with the node key. Both cover the first
 `join`, the challenge as it was sent, the dialer's share, and the role of the prover. So a proof is
@@ -24,7 +24,7 @@ _LABEL = b"gossipnode admission 1"
 
 
 class Admission(StrEnum):
-    """What a node asks of its peers (`GOSSIP_ADMISSION`)."""
+    """What a node requires of its peers (`GOSSIP_ADMISSION`)."""
 
     OFF = "off"
     """Nothing: every node that reaches it takes part."""
@@ -89,26 +89,26 @@ def _ids(members: frozenset[tuple[str, str]]) -> frozenset[str]:
 
 
 class Handshake(msgspec.Struct, kw_only=True):
-    """What both ends of a link said, and the identity that the other end must prove."""
+    """The transcript of one link's handshake, and the identity that the other end must prove."""
 
     dialer: str
     """Node id of the end that dialed."""
     greeting: Greeting
-    """What that end said for admission in its first `join`."""
+    """The admission fields of that end's first `join`."""
     challenge: bytes = b""
     """The frame as it was sent; empty unless we wait for a proof."""
     node_id: str = ""
     node_key: str = ""
     offered: KeyPair | None = None
-    """Of the acceptor, from its first challenge until the answer."""
+    """The acceptor's key pair, from its first challenge until the response."""
     share: bytes = b""
-    """Of the dialer, during the first exchange."""
+    """The dialer's public key, during the first exchange."""
     receive_cipher: Cipher | None = None
-    """Of the dialer, until the proof of the acceptor, which comes in the clear."""
+    """The dialer keeps it here until the proof of the acceptor, which comes in the clear."""
     exchange_hash: bytes = b""
     """The hash of the exchange that encrypted the link, once that is over."""
     record: PeerRecord | None = None
-    """What the dialer said of itself, for the log of the other end."""
+    """The dialer's unverified record, for the acceptor's log."""
     waiting: tuple[Envelope, Join] | None = None
     """The full `join` to accept once there is a proof."""
 

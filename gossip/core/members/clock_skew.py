@@ -1,4 +1,4 @@
-"""What time it is by the clocks of the other members.
+"""Clock skew: compares our wall clock with those of the peers.
 
 Theory of operation. Each peer's clock is kept as an offset to our monotonic one, so a step of our
 wall clock changes nothing that we know of the others. No clock orders entries. Clocks stamp writes,
@@ -17,14 +17,14 @@ _TOLERANCE = 1_000
 
 
 class Clocks:
-    """The clocks of the members that answer. All times are milliseconds of wall time."""
+    """The clocks of the responsive members. All times are milliseconds of wall time."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._config = context.config
         self._table = table
         self._alone_from = -inf
-        """Monotonic seconds from which our own clock is enough, if we hear no other."""
+        """Monotonic seconds from which our own clock is enough, if we have no peer's clock."""
 
     def expect_others(self) -> None:
         """Note that this node belongs to a cluster, and cannot be certain while it is cut off."""
@@ -37,7 +37,7 @@ class Clocks:
             member.clock = timestamp - round(self._context.now.monotonic * 1000)
 
     def _skews(self) -> list[int]:
-        """Milliseconds by which each peer that answers is ahead of us, the least first."""
+        """Milliseconds by which each responsive peer is ahead of us, the least first."""
         now, wall = self._context.now
         ours = wall - round(now * 1000)
         peers = (self._table.get(link.peer or "") for link in self._context.links.best())
@@ -51,9 +51,9 @@ class Clocks:
         return self._context.now.wall + (skew if abs(skew) > _TOLERANCE else 0)
 
     def certain(self) -> int:
-        """The time that has come by our clock and by most; 0 while we are cut off."""
+        """The time that both our clock and the majority have reached; 0 while we are cut off."""
         now, wall = self._context.now
-        # Signers give no clock, but we are not cut off beside them.
+        # Legacy signers report no clock, but a link to one shows that we are not cut off.
         connected = self._skews() or any(member.responsive for member in self._legacy())
         return min(wall, self.majority_time()) if connected or now >= self._alone_from else 0
 
@@ -62,7 +62,7 @@ class Clocks:
         return (member for member in peers if member is not None and member.heartbeats)
 
     def of_peers(self) -> int:
-        """The median time of the peers; ours if we hear none."""
+        """The median time of the peers; ours if we know none."""
         skews = self._skews()
         return self._context.now.wall + (skews[len(skews) // 2] if skews else 0)
 

@@ -1,11 +1,11 @@
-"""What this node dials, and when: each URL once at a time.
+"""Schedules outgoing connections (dials), with backoff and at most one at a time for each URL.
 
-Theory of operation. A member is dialed again at its latest address, however often that changes. An
-*entrance* is an address that comes from no member row. A bootstrap URL is dialed for ever: less and
-less often while its dials fail, and now and then after one succeeded. Its name may stand for many
-nodes, or for the other half of a cluster that was split for days. The other entrances are hints.
+Theory of operation. A member is dialed again at its latest address, however often that changes. A
+`DialTarget` is an address that comes from no member row. A bootstrap URL is dialed for ever: less
+and less often while its dials fail, and now and then after one succeeded. Its name may stand for
+many nodes, or for the other half of a cluster that was split for days. The other targets are hints.
 Each is dialed until a node joins there. One that only a peer named is dropped after a failure, and
-a stored one after a few: its member is listed as lost, and `Degree` goes on dialing those.
+a stored one after a few: its member is listed as lost, and `Overlay` goes on dialing those.
 """
 
 from collections.abc import Iterable
@@ -30,11 +30,11 @@ _MAX_CAUSES = 8
 _STORED_TRIES = 5
 """Dials of a stored address, within a few seconds: nodes that start together find each other."""
 _MAX_URLS = 100
-"""URLs remembered at which this node itself answers, and as many that refuse it."""
+"""URLs remembered that lead to this node itself, and as many that refuse it."""
 
 
 class AddressSource(IntEnum):
-    """Where an address comes from; the greater one counts."""
+    """Where an address comes from. Of two sources, the greater one wins."""
 
     HINT = 1
     """A peer named it."""
@@ -61,7 +61,7 @@ class DialTarget(msgspec.Struct, kw_only=True):
 
 
 def backoff(first: float, failures: int, longest: float) -> float:
-    """Seconds to wait after so many failures: twice as long each time."""
+    """Exponential backoff: the seconds to wait after so many failures."""
     return min(first * 2.0 ** min(failures, 16), longest)
 
 
@@ -79,8 +79,8 @@ class DialScheduler:
         self._in_flight: dict[str, bool] = {}
         """URLs that are being dialed, each with whether the new link replaces older ones."""
         self._members: dict[str, float] = {}
-        """The members to dial again, by id, with the monotonic seconds when. Those that nobody can
-        dial are suspected then."""
+        """The members to dial again, by id, with the due time in monotonic seconds. Those that
+        nobody can dial are suspected then."""
         self._targets: dict[str, DialTarget] = {}
         self._booked: dict[AddressSource, float] = {}
         """Monotonic seconds up to which the hints of each kind so far use up `dial_rate`."""
@@ -160,7 +160,7 @@ class DialScheduler:
         linked = own is not None and self._links.linked(node_id)
         return linked and addresses.place(own or "") == addresses.place(url)
 
-    # Entrances
+    # Targets: bootstrap URLs and hints
 
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
         """Dial the bootstrap peers, and the members that an earlier run stored."""
@@ -184,7 +184,7 @@ class DialScheduler:
     def _add(
         self, url: str, kind: AddressSource, node_id: str | None = None, *, loopback: bool
     ) -> None:
-        """Add an address to dial: a bootstrap URL now, hints a few at once and then in turn."""
+        """Add an address to dial: a bootstrap URL now, hints in a burst and then rate-limited."""
         held = self._targets.get(url)
         if held is not None:
             held.kind = max(held.kind, kind)
@@ -201,9 +201,9 @@ class DialScheduler:
         self._targets[url] = DialTarget(kind=kind, due=due, node_id=node_id, loopback=loopback)
 
     def failed(self, url: str, cause: str, *, reported: bool = False) -> None:
-        """Note that nobody joined there, and tell the operator each cause once.
+        """Schedule a retry of a URL at which no node joined, and log each cause once.
 
-        `reported`: there is another notice about it.
+        `reported`: another notice reports it.
         """
         target = self._targets.get(url)
         if target is None:
@@ -262,7 +262,7 @@ class DialScheduler:
             del self._targets[url]
 
     def untried(self) -> bool:
-        """Whether the first dial of an entrance has neither failed nor led to a `join` yet."""
+        """Whether the first dial of a target has neither failed nor led to a `join` yet."""
         return any(
             not each.failures and (each.kind is not AddressSource.BOOTSTRAP or each.node_id is None)
             for each in self._targets.values()
@@ -282,7 +282,7 @@ class DialScheduler:
         linked = {addresses.node_place(url) for url in public if url is not None}
         return [url for url in urls if addresses.node_place(url) not in linked]
 
-    def failing_bootstrap(self) -> list[tuple[str, str]]:
+    def unanswered(self) -> list[tuple[str, str]]:
         """The bootstrap URLs whose last dial failed, each with the cause."""
         return [
             (url, target.causes[-1])

@@ -1,25 +1,25 @@
-"""Failure detection: probes members, and finds those that fail within seconds.
+"""SWIM failure detection: direct and indirect probes find a failed member within seconds.
 
-Theory of operation. Each period one member gets a `ping` on its link (`turns` says which). Any
-frame that it sends since then is an answer. If none comes in time, all other members with a link to
-us are asked to ping it as well, and it is dialed anew: perhaps only the connection was lost, not
-the member. If neither brings an answer within another time-out, it is suspected.
+Theory of operation. Each period one member gets a `ping` on its link (`ProbeSchedule` chooses it).
+Any later frame from it counts as an ack. If none comes in time, the probe becomes indirect: all
+other peers, the *helpers*, ping the member as well. It is also dialed anew, since perhaps only the
+connection was lost. If neither gets a response within another timeout, the member is suspected.
 
     asker ── ping {target} ──▶ helper ── ping {asker} ──▶ member
     asker ◀── ack {target} ─── helper ◀── ack {asker} ─── member
 
-A helper forwards ping and answer. If the suspicion follows, its ping counts as a probe of its own,
-so all helpers agree at once, unless they doubt themselves or the network.
+A helper forwards ping and ack. If the suspicion follows, its ping counts as a probe of its own, so
+all helpers agree at once, unless their local health is bad or the network is lossy.
 
-A slow node must not accuse others. So each node keeps its *local health*. It gets worse if all
-helpers of a failed probe are silent too, and with each late timer. It gets better with each probe
-that was answered. The period and the time-out grow as it gets worse. After a late timer, open
-probes start again. The time-out is also three times as long for a while after an answer that was
-late, since TCP sends lost packets again after a fifth of a second, and then after twice as long
+A slow node must not suspect healthy ones. So each node keeps a *local health* score, `self_doubt`.
+It gets worse if all helpers of a failed probe are silent too, and with each late timer. It gets
+better with each successful probe. The period and the timeout grow as it gets worse. After a late
+timer, open probes start again. The timeout is also three times as long for a while after a late
+ack, since TCP retransmits a lost packet after a fifth of a second, and then after twice as long
 each time. A new connection takes a second more if its first packet is lost.
 
-A slow line must not accuse anybody either. An answer may take a few round trips of its link, and a
-probe waits while a long frame may be in its way (`slow_links`).
+A slow link must not cause a suspicion either. An ack may take a few round trips of its link, and a
+probe waits while a long frame may block it (`slow_links`).
 
 A suspicion is published at once. Lifeguard waits for other members to confirm it, because its next
 step is removal. Here a member has a minute to refute it, whoever else confirms it. Only an operator
@@ -27,20 +27,6 @@ who sets `suspicion_timeout` makes it wait (`MemberTable.suspect`).
 
     Das, Gupta, Motivala: SWIM (2002), sections 3.1 and 4.3.
     Dadgar, Phillips, Currey: Lifeguard (2017), section IV-A (local health).
-
-The member that a node probes in each period, and the time, so that none is left out.
-
-Theory of operation. Random choices, as in SWIM, leave a third of the members unasked in each
-period. Here the members form a ring in the order of their ids, and the wall clock numbers the
-periods. In each period all nodes look the same number of places along the ring: 1, 2 and so on up
-to half of it, then -1, -2 and so on. So each member is the target of exactly one node in each
-period, and the two ends of a link probe it at even intervals.
-
-A target that was heard within the last period needs no ping yet. The turn then waits until that
-silence has lasted a period. If the target speaks again meanwhile, the turn goes to the next silent
-member. So some node pings every member at most a period after its last frame.
-
-Nothing depends on this but speed. Nodes whose clocks or links differ choose as if at random.
 """
 
 from bisect import bisect
@@ -59,28 +45,44 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
 _JITTER = 0.05
-"""Periods that a turn which waits may add at random, so that two nodes do not ping each other."""
+"""Periods of random delay for a postponed probe, so that two nodes do not ping each other."""
 PERIOD_TIMER = "probe"
 
 LOSSY_FOR = 60.0
-"""Seconds after a late answer for which we assume that the network loses many packets."""
+"""Seconds after a late response for which we assume that the network loses many packets."""
 LOSSY_FACTOR = 3
-"""How many times as long an answer may take then. It allows for repeated retransmissions, so that
+"""How many times as long a response may take then. It allows for repeated retransmissions, so that
 packet loss makes few living members suspected."""
 ISOLATION_PENALTY = 3
 """Added to the self-doubt if all helpers are silent as well."""
 MAX_SELF_DOUBT = 8
 """The greatest self-doubt (Lifeguard)."""
 ROUND_TRIPS = 4
-"""Round trips that an answer may take: the routers of a full line queue another two or three."""
+"""Round trips that an ack may take: routers on a saturated link queue another two or
+three."""
 MAX_LATENCY_PERIODS = 3
-"""Periods that an answer may take at most because its line is long."""
+"""Periods that a response may take at most because of the latency of its link."""
 MAX_BUSY_PERIODS = 5
-"""Periods that an answer may take on a busy line: TCP may have to send a packet three times."""
+"""Periods that an ack may take on a saturated link: TCP may have to send a packet three
+times."""
 
 
 class ProbeSchedule:
-    """The turn of this node in each period."""
+    """Chooses the target and the time of the probe in each period, so that no member is left out.
+
+    Random choices, as in SWIM, leave a third of the members unprobed in each period. Here the
+    members form a ring in the order of their ids, and the wall clock numbers the periods. In each
+    period all nodes use the same offset along the ring: 1, 2 and so on up to half of it, then -1,
+    -2 and so on. So each member is the target of exactly one node in each period, and the two ends
+    of a link probe it at even intervals.
+
+    A target that sent a frame within the last period needs no ping yet. The probe then waits until
+    the silence has lasted a period. If the target sends again meanwhile, the probe goes to the next
+    silent member. So some node pings every member at most a period after its last frame.
+
+    Only the speed of detection depends on this. Nodes whose clocks or links differ choose as if at
+    random.
+    """
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -89,12 +91,12 @@ class ProbeSchedule:
         self.due = inf
         """Monotonic seconds when to call `is_due`."""
         self._period = 0
-        """The number of the period of the next turn."""
+        """The number of the period of the next probe."""
         self._silent_since: float | None = None
         """Monotonic seconds; None until that period has begun."""
 
     def plan(self, periods: int) -> None:
-        """Plan the next turn, so many periods after the last one."""
+        """Schedule the next probe, so many periods after the last one."""
         now, wall = self._context.now
         present = wall / 1000 / self._interval
         if not -0.5 < present - self._period < 1 + 2 * _JITTER:
@@ -104,7 +106,7 @@ class ProbeSchedule:
         self.due = now + max(0.0, self._period - present) * self._interval
 
     def is_due(self) -> bool:
-        """Whether it is time to probe. Puts `due` off if the target was heard within a period."""
+        """Whether it is time to probe. Postpones `due` if the target sent within a period."""
         now = self._context.now.monotonic
         if now >= self.due and self._silent_since is None:
             last_frame = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
@@ -114,12 +116,12 @@ class ProbeSchedule:
         return now >= self.due
 
     def silent(self) -> Iterator[str]:
-        """The members that were silent for a period, beginning with the target of this turn."""
+        """The members that were silent for a period, beginning with this period's target."""
         since, received_at = self._silent_since, self._links.last_received_at
         return (each for each in self._ring() if since is None or received_at(each) <= since)
 
     def _ring(self) -> list[str]:
-        """The ids of the native peers, beginning with the target of this turn."""
+        """The ids of the native peers, beginning with this period's target."""
         peers = sorted(link.peer for link in self._links.native() if link.peer)
         if not peers:
             return []
@@ -136,17 +138,17 @@ class _Probe(msgspec.Struct):
     """Monotonic seconds."""
     deadline: float
     links: list[Link]
-    """The links to the member when it was asked."""
+    """The links to the member when it was pinged."""
     helpers: tuple[str, ...] | None = None
-    """The members that were asked to help, because it did not answer in time."""
+    """The members that probe it indirectly; None while the probe is direct."""
     indirect_at: float = 0.0
     excused: bool = False
-    """A late answer is no sign of lost packets: a long frame is in its way, its link has closed, or
-    the member was found silent before."""
+    """A late response is no sign of lost packets: a long frame is in its way, its link has closed,
+    or the member was found silent before."""
 
 
 class FailureDetector:
-    """Probes members, and suspects those that do not answer."""
+    """Probes members, and suspects those that do not respond."""
 
     def __init__(
         self, context: Context, table: MemberTable, dials: DialScheduler, slow_links: SlowLinks
@@ -163,7 +165,7 @@ class FailureDetector:
         self._stalled_at = -inf
         """Monotonic seconds when the timer last fired late."""
         self._due = 0.0
-        """When the timer fires: for the next turn, or for a deadline before it."""
+        """When the timer fires: for the next probe, or for a deadline before it."""
         self.self_doubt = 0
         """Our local health: 0 is good, 8 is worst."""
 
@@ -174,16 +176,16 @@ class FailureDetector:
 
     @property
     def timeout(self) -> float:
-        """Seconds that an answer may take now: at least half a period."""
+        """Seconds that a response may take now: at least half a period."""
         lossy = self._context.now.monotonic < self._context.lossy_until
         return self._interval / 2 * (self.self_doubt + 1) * (LOSSY_FACTOR if lossy else 1)
 
     def _timeout_of(self, node_id: str) -> float:
-        """Seconds that an answer of this member may take now."""
+        """Seconds that a response of this member may take now."""
         return max(self.timeout, self._allowance(node_id))
 
     def _allowance(self, node_id: str) -> float:
-        """Seconds that an answer may take because of the length of the line to this member."""
+        """Seconds that a response may take because of the round-trip time to this member."""
         trip = max((link.line.round_trip for link in self._links.to(node_id)), default=0.0)
         return min(ROUND_TRIPS * trip, MAX_LATENCY_PERIODS * self._interval)
 
@@ -198,11 +200,11 @@ class FailureDetector:
         )
 
     def _on_timer(self) -> None:
-        """Begin the next probe if a period has passed, and judge those whose time is over."""
+        """Begin the next probe if a period has passed, and handle the expired ones."""
         now = self._context.now.monotonic
         late = now - self._due > self.timeout / 2
         if late:
-            # This node was paused, and answers may still be unread.
+            # This node was paused, and acks may still be unread.
             self._stalled_at = now
             self._adjust_self_doubt(+1)
             for node_id in self._probes:
@@ -214,7 +216,7 @@ class FailureDetector:
             if silent is not None:
                 self._begin(silent)
             elif not late:
-                # All members send something without being asked.
+                # All members send something without being pinged.
                 self._adjust_self_doubt(-1)
             self._schedule.plan(self.self_doubt + 1)
         for node_id, probe in list(self._probes.items()):
@@ -228,13 +230,13 @@ class FailureDetector:
         """Probe a member with a link to us now, since others find it silent."""
         if node_id not in self._probes:
             self._begin(node_id)
-            # The node that found it silent has asked helpers.
+            # The node that found it silent has already probed it indirectly.
             self._probes[node_id].helpers = ()
             self._probes[node_id].deadline += self.timeout
         relayed = max((link.line.relayed_at for link in self._links.to(node_id)), default=-inf)
         calm = self.timeout <= self._interval / 2
         if calm and relayed > self._stalled_at and not self._received_since(node_id, relayed):
-            # We were one of them, and our ping has had no answer either.
+            # We were one of its helpers, and our ping got no ack either.
             probe, ends = self._probes[node_id], relayed + self._timeout_of(node_id)
             probe.helpers = probe.helpers or ()
             probe.deadline = max(self._context.now.monotonic, ends)
@@ -255,13 +257,13 @@ class FailureDetector:
         self._context.send(writable, framed(exchange))
 
     def _received_since(self, node_id: str, since: float) -> bool:
-        """Whether a link to it has carried a frame since then: any frame is an answer."""
+        """Whether a link to it has carried a frame since then: any frame counts as an ack."""
         return self._links.last_received_at(node_id) > since
 
     # Messages
 
     def on_ping(self, link: Link, ping: Ping) -> None:
-        """Answer a ping, and ping the member that the peer asks about."""
+        """Ack a ping. If it requests an indirect probe, ping its target too."""
         self._send(link.peer or "", Ack(asker=ping.asker))
         if not ping.target:
             return
@@ -275,7 +277,7 @@ class FailureDetector:
             self._send(link.peer or "", Ack(target=ping.target))
 
     def on_ack(self, link: Link, ack: Ack) -> None:
-        """Forward an answer to the member that asked for it, or end our probe."""
+        """Forward an ack to the member that requested the indirect probe, or end our own probe."""
         self._slow_links.on_ack(link, ack)
         if ack.asker:
             self._send(ack.asker, Ack(target=link.peer or ""))
@@ -292,13 +294,13 @@ class FailureDetector:
         line = link.line
         line.round_trip += (took - line.round_trip) / 8 if line.round_trip else took
 
-    # Answers
+    # Results
 
     def _on_deadline(self, node_id: str, probe: _Probe) -> None:
-        """Judge a probe whose time is over: it was answered, needs helpers, or has failed."""
+        """Handle a probe at its deadline: it succeeded, becomes indirect, or has failed."""
         member = self._table.get(node_id)
         if member is None or not self._links.linked(node_id):
-            # Its link broke meanwhile; `Contacts` handles that.
+            # Its link broke meanwhile; `Reconnector` handles that.
             del self._probes[node_id]
         elif self._received_since(node_id, probe.sent_at):
             if not probe.helpers and any(link.closing for link in probe.links):
@@ -319,21 +321,21 @@ class FailureDetector:
             if probe.helpers and not any(
                 self._received_since(helper, probe.indirect_at) for helper in probe.helpers
             ):
-                # This node may be the one that hears nothing.
+                # This node may be the one that is cut off.
                 self._adjust_self_doubt(ISOLATION_PENALTY)
             if member.status is Status.ACTIVE and not member.doubt:
                 self._context.stats.probes_failed += 1
                 self._table.suspect(member, "it does not answer")
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:
-        """Whether a long frame may be in the way of the answer, on this link or beside it."""
+        """Whether a long frame may be in the way of the response, on this link or beside it."""
         links, waited = self._links.to(node_id), self._context.now.monotonic - probe.sent_at
         busy = any(self._slow_links.is_busy(link, probe.sent_at) for link in links)
         if any(map(self._slow_links.explains_silence, links)) or (
             busy and waited < MAX_BUSY_PERIODS * self._interval
         ):
             return True
-        # Helpers whose answers are stuck find a failure themselves, and tell us.
+        # Helpers whose acks are delayed detect a failure themselves, and gossip it.
         helping = [link for helper in probe.helpers or () for link in self._links.to(helper)]
         member = self._table.get(node_id)
         alive = member is not None and member.verdict is Verdict.ALIVE
@@ -358,7 +360,7 @@ class FailureDetector:
         self._adjust_self_doubt(-1)
         now = self._context.now.monotonic
         if (member := self._table.get(node_id)) is not None:
-            # The answer may have come through a helper.
+            # The ack may have come through a helper.
             member.mark_alive(now)
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:

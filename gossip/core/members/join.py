@@ -1,6 +1,6 @@
-"""The handshake on a new link, and which link of several to one peer stays.
+"""The `join` handshake on a new link, and the closing of duplicate links.
 
-Theory of operation. The end that dialed sends `join`, and the other one answers with its own. A
+Theory of operation. The end that dialed sends `join`, and the other one responds with its own. A
 native node sends its member row and the roots of both sets in it, so that differences are repaired
 at once. A legacy node only says who it is (`gossip.core.legacy.membership`).
 """
@@ -37,8 +37,8 @@ class JoinHandler:
         self._data = data
         self._members = members
         self.introduced: Callable[[Link, PeerRecord, bool], None] = lambda *_: None
-        """Called with each link on which a native node joined, its record, and whether we had not
-        heard of it."""
+        """Called with each link on which a native node joined, its record, and whether it was
+        unknown to us."""
 
     def introduce(self, link: Link) -> None:
         """Send our `join` on a link, or only a greeting if the peer must prove itself first."""

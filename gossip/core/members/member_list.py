@@ -1,4 +1,4 @@
-"""The members by id and by status, and what the operator and the store learn of each change."""
+"""The member list: queries by id and status, and the notices and stored rows for each change."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -18,7 +18,7 @@ _LOST_LATELY = 600.0
 
 
 class MemberList:
-    """All other members. `Table` changes it."""
+    """All other members. Its subclass `MemberTable` changes it."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -97,7 +97,7 @@ class MemberList:
         self._native = None
 
     def _changed(self, member: Member, why: str) -> None:
-        """Tell the operator if the status or the tags of a member have changed."""
+        """Emit a notice if the status or the tags of a member have changed."""
         self._notify_status(member, why)
         before, member.notified_tags = member.notified_tags, member.record.tags
         if before is not None:
@@ -119,7 +119,7 @@ class MemberList:
             case _, Status.SUSPECTED:
                 kind = NoticeKind.PEER_SUSPECTED
             case None, _:
-                # It was gone before we heard of it: no news.
+                # It was gone before we learned of it: nothing to report.
                 return
             case _, Status.INACTIVE:
                 forgotten = member.record.left is None

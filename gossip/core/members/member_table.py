@@ -2,7 +2,7 @@
 
 Theory of operation. A row is an `Entry`: its key is the node id, its value the signed record, its
 version 4 · incarnation + verdict. The greater version wins, as for every entry. So all nodes get
-the same table, in whatever order they hear:
+the same table, in whatever order the rows arrive:
 
     verdict    who writes it                        what follows
     ALIVE      the node itself, with each record    it is listed as active
@@ -12,12 +12,12 @@ the same table, in whatever order they hear:
                that knows a legacy node of its id
 
 A node refutes a verdict of another node with a record of a later incarnation. So verdicts need no
-signature: a member may accuse any other, and the accused one answers. A member whose record says
-that it left is listed as inactive for a minute as well. What we see ourselves comes before the
-verdicts: a member that answers on one of our links is active in our list. We hand it the verdict,
-and forward only its refutation.
+signature: a member may accuse any other, and the accused one refutes it. A member whose record says
+that it left is listed as inactive for a minute as well. Local observation overrides the verdicts: a
+member that responds on one of our links is active in our list. We send it the verdict, and forward
+only its refutation.
 
-The rows of members that left or were forgotten stay for three days after they are off the lists. If
+The rows of members that left or were forgotten stay for three days after they are unlisted. If
 a node was asleep or cut off meanwhile, its older rows cannot bring these members back as lost.
 
     Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
@@ -48,12 +48,12 @@ from gossip.core.wire import addresses
 from gossip.core.wire.encoding import encode_entry
 
 _SLICE_ROWS = 50
-"""Rows judged before other work gets a turn: each may need a signature check."""
+"""Rows merged before the node yields to other work: each may need a signature check."""
 _STARTUP_GRACE = 10.0
 """Seconds after a start in which no restored member changes its status by itself."""
 RENEWED_WITHIN = 3 * RENEW_AFTER
-"""Seconds without a new record or a link after which a node that nobody can dial is suspected, or
-again one that refuted our suspicion."""
+"""Seconds without a new record or a link after which we suspect a node that nobody can dial, or
+suspect again one that refuted our suspicion."""
 
 
 class MemberTable(MemberList):
@@ -72,10 +72,10 @@ class MemberTable(MemberList):
         self.own = OwnRecord(context, key, self.broadcaster, self._push)
         self.tags = OwnTags(context, self.own.renew)
         self._gone: dict[str, Entry] = {}
-        """Rows of native nodes that are off the lists. They stay until they expire."""
+        """Rows of native nodes that are no longer listed. They stay until they expire."""
         self._owned_until = BoundedDict[str, float](context.config.limits.members)
-        """Ids that come from a key, with the monotonic seconds until which we remember that. The
-        end of a row is not signed, so any member could shorten it."""
+        """Ids that are the hash of a key, with the monotonic seconds until which we remember that.
+        The end of a row is not signed, so any member could shorten it."""
         self._restored = -inf
         """Monotonic seconds when this node listed the members of an earlier run."""
         self._verdicts = Verdicts(context)
@@ -88,13 +88,13 @@ class MemberTable(MemberList):
     def _merge_remote(self, text: bytes, link: Link) -> tuple[Entry, bool, bytes | None]:
         entry, record = self._read(text)
         if entry.key == self._config.node_id:
-            # It is never merged: `own` answers it, if need be, with a later record.
+            # It is never merged: `own` refutes it, if necessary, with a later record.
             self.own.on_remote_row(entry, record)
             return entry, False, None
         held = self.broadcaster.state.get(entry.key)
         if not (entry.supersedes(held) and self._accept(entry, record, link)):
             return entry, False, None
-        # If we hear a member, we forward only its refutation.
+        # If a member is responsive, we forward only its refutation.
         member = self._members.get(entry.key)
         locally_alive = (
             member is not None and member.responsive and entry.version % 4 != Verdict.ALIVE
@@ -113,7 +113,7 @@ class MemberTable(MemberList):
         return entry, record
 
     def _accept(self, row: Entry, record: PeerRecord, link: Link) -> bool:
-        """Put a later row into the table. Returns False if it is over, or if there is no room."""
+        """Put a later row into the table. Returns False if it has expired or there is no room."""
         known, ends, wall = self._members.get(row.key), row.expires_at, self._context.now.wall
         if ends is not None and ends <= wall:
             return False
@@ -151,7 +151,7 @@ class MemberTable(MemberList):
         self.broadcaster.state.forget(row)
 
     def _discard_surplus(self) -> None:
-        """Of too many rows that are off the lists, discard those that end first.
+        """Discard the unlisted rows beyond `Limits.gone`, those that expire first.
 
         If several end together, all nodes choose the same. Otherwise they would exchange them for
         ever.
@@ -177,7 +177,7 @@ class MemberTable(MemberList):
         """Whether a record with another key claims an id that is the hash of the known key.
 
         Except as in `is_id_reserved`, it is accepted once the known node is silent: a node that
-        lost its disk has a new key.
+        lost its disk has a new key. This rule holds in every admission mode.
         """
         return (
             known.record.native
@@ -189,6 +189,8 @@ class MemberTable(MemberList):
 
     def is_id_reserved(self, node_id: str, node_key: str) -> bool:
         """Whether proofs are required, and we know another key of which this id is the hash.
+
+        The id then stays reserved for that key even while its node is silent or gone.
 
         The form of an id tells nothing: that of a legacy signer looks the same, and passes to its
         replacement. With a members file, the operator says which keys may have an id.
@@ -212,15 +214,15 @@ class MemberTable(MemberList):
             raise EntryFault("record")
         known = self._members.get(entry.key)
         if known is not None and not known.record.native:
-            # So far a legacy node with this id answered.
+            # So far a legacy node with this id was responsive.
             known.responsive = False
         _, new, _ = self._merge_remote(text, link)
         if new:
             self._push(entry, but=link.peer)
         held = self.broadcaster.state.get(entry.key)
         if entry.key not in self._members and held is not None:
-            # It left or was forgotten, and does not know that. List it again, so that it is told
-            # and refutes it.
+            # It left or was forgotten, and does not know that. List it again, so that it gets the
+            # verdict and refutes it.
             _, held_record = read_row(encode_entry(held))
             self._merge(held, held_record, loopback=link.loopback, why="")
         member = self._members.get(entry.key)
@@ -334,7 +336,7 @@ class MemberTable(MemberList):
             self._push(row)
 
     def absent(self) -> list[PeerRecord]:
-        """The records of nodes that left in order and are off the lists: they may return."""
+        """The records of nodes that left gracefully and are no longer listed: they may return."""
         rows = (row for _, row in sorted(self._gone.items()) if row.version % 4 == Verdict.ALIVE)
         records = (read_row(encode_entry(row))[1] for row in rows)
         return [record for record in records if not self._context.rules.expels(record.node_id)]
@@ -351,7 +353,7 @@ class MemberTable(MemberList):
             return
         self._gone.pop(row.key, None)
         if member is None:
-            member = Member(record=record, since=now.monotonic, heard_wall=now.wall)
+            member = Member(record=record, since=now.monotonic, last_seen=now.wall)
             self._members[row.key] = member
         if record.incarnation > member.record.incarnation:
             member.unreachable = member.unreachable or member.accused
@@ -391,7 +393,7 @@ class MemberTable(MemberList):
     # Time
 
     def tick(self) -> None:
-        """Take the steps that are due. Every node does so by itself, with the same result."""
+        """Apply the timeouts that are due. Every node does so by itself, with the same result."""
         self.own.refute()
         now, wall = self._context.now
         for member in self:
@@ -417,7 +419,7 @@ class MemberTable(MemberList):
         self._discard_surplus()
 
     def drop(self, member: Member) -> None:
-        """Take a member off the lists. Its row stays until it expires."""
+        """Remove a member from the list. Its row stays until it expires."""
         node_id = member.record.node_id
         del self._members[node_id]
         if (row := self.broadcaster.state.get(node_id)) is not None:
@@ -435,7 +437,7 @@ class MemberTable(MemberList):
             try:
                 row, record = read_row(peer.row.encode())
             except EntryFault:
-                # A later release wrote it: other members tell us.
+                # A later release wrote it: we get the row from other members.
                 continue
             ends = row.expires_at or 0
             if row.version % 4 == Verdict.SUSPECTED:
@@ -455,7 +457,7 @@ class MemberTable(MemberList):
             verdict=Verdict.DEAD,
             silent_since=now.wall,
             since=now.monotonic,
-            heard_wall=last_seen,
+            last_seen=last_seen,
             loopback=addresses.names_loopback(record.gossip_endpoint or ""),
         )
         self._changed(member, "")

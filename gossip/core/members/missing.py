@@ -1,13 +1,13 @@
-"""Members of the last run of which this run has heard nothing yet.
+"""Missing members: those that the last run stored, and of which this run has no row yet.
 
 Theory of operation. At the start, each stored member is listed as lost, but only here: it has no
 row. So health names it, and it is dialed like every lost member. Mostly its row arrives within a
-moment and decides. If none does, the member may be behind a broken line, or it may have left so
-long ago that no row remains. So we ask the peers.
+moment and decides. If none does, the member may be behind a network partition, or it may have left
+so long ago that no row remains. So we query the peers.
 
 A *witness* is a peer that was active when our last run ended, and still has its key. It knew whom
 we knew. If it neither lists nor misses the member, then the member is gone, and we forget it. After
-any other answer we publish the stored row with the verdict `DEAD`. Newcomers then seek the member
+any other response we publish the stored row with the verdict `DEAD`. Newcomers then seek the member
 as well, the next start finds the row, and an operator can forget it for all nodes at once.
 
 The search lasts for `lost_for` by the monotonic clock. If a wrong wall clock ends our row earlier,
@@ -32,9 +32,9 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest
 
 REQUEST_DELAY = 3.0
-"""Seconds that a new link has to bring the rows before we ask on it."""
+"""Seconds that a new link has to deliver the rows before we send a request on it."""
 REQUEST_INTERVAL = 30.0
-"""Seconds between two questions on one link."""
+"""Seconds between two requests on one link."""
 
 
 class _MissingMember(msgspec.Struct):
@@ -47,7 +47,7 @@ class _MissingMember(msgspec.Struct):
 
 
 class MissingMembers:
-    """Seeks the stored members until they answer, or are known to be gone."""
+    """Seeks the stored members until they respond, or are known to be gone."""
 
     def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
@@ -79,7 +79,7 @@ class MissingMembers:
             self._table.add_missing(record, peer.last_seen)
 
     def tick(self) -> None:
-        """Publish and end what is due, and ask the peers about the rest."""
+        """Publish and end what is due, and query the peers about the rest."""
         now = self._context.now.monotonic
         for node_id, missing in list(self._missing.items()):
             if self._is_resolved(node_id, missing):
@@ -124,7 +124,7 @@ class MissingMembers:
             # Only a row can tell the others.
             self._publish(missing)
 
-    # Questions
+    # Requests
 
     def _send_requests(self) -> None:
         context, now = self._context, self._context.now.monotonic
@@ -139,7 +139,7 @@ class MissingMembers:
             context.send(due, framed(MissingRequest(ids)))
 
     def on_request(self, link: Link, request: MissingRequest) -> None:
-        """Tell a peer which of these members we miss as well, and which we do not know."""
+        """Report which of the requested members we miss as well, and which we do not know."""
         if link.blocked_since is not None:
             return
         table = self._table
@@ -149,7 +149,7 @@ class MissingMembers:
         self._context.send([link], framed(MissingList(missed, unknown)))
 
     def on_response(self, link: Link, response: MissingList) -> None:
-        """Take the answer of a peer."""
+        """Handle the response of a peer."""
         peer = self._table.get(link.peer or "")
         witness = peer is not None and (link.peer, peer.record.node_key) in self._witnesses
         due = self._context.now.monotonic + SETTLED

@@ -1,13 +1,15 @@
-"""How many links a node keeps, and to whom: its degree in the graph of links.
+"""The overlay network: how many links a node keeps (its degree), and to whom.
 
-Theory of operation. A node wants links to `target_degree(N)` members. In clusters of up to some thirty
-that is all of them, so that a write needs one hop and one copy; in larger ones it is a dozen random
-ones. Now and then we dial a random member without a link, so that every member is watched and the
-graph of links stays random. To probe all those members would cost each node a request a second. It
-would help only if a member fails together with all nodes that are linked to it.
+Theory of operation. A node wants links to `target_degree(N)` members. In clusters of up to some
+thirty that is all of them, so that a write needs one hop and one copy; in larger ones it is a dozen
+random ones. Now and then we dial a random member without a link, so that every member is watched
+and the graph of links stays random. To probe all those members would cost each node a request a
+second. It would help only if a member fails together with all nodes that are linked to it.
 
 A node with enough links still accepts a new one, and closes another later. So a new node needs no
 second try, and cannot be kept out.
+
+`Topology` collects the links of the peers, so that the overlay can be drawn.
 """
 
 from math import inf
@@ -36,9 +38,9 @@ UNREACHABLE_INTERVAL = 10.0
 """Average seconds between two dials to a member that is alive, but that we cannot reach. If there
 are more than ten, they share one dial a second."""
 DRAWN = 50
-"""Links beyond which we ask nobody: a graph of so many members shows nothing."""
+"""Links from which we request no link lists: a graph of so many members shows nothing."""
 TOPOLOGY_INTERVAL = 10.0
-"""Seconds between two requests for links, however many people look."""
+"""Seconds between two requests for links, however many users view the graph."""
 TOPOLOGY_TTL = 30.0
 """Seconds after which the links that a member named are out of date."""
 
@@ -142,7 +144,7 @@ class Overlay:
 
 
 class Topology:
-    """Asks members for their links, and names ours."""
+    """Requests the link lists of the peers, and serves ours."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -152,14 +154,14 @@ class Topology:
         """By node id: when it named its links, and the ids of the nodes at their other ends."""
 
     def request_links(self) -> None:
-        """Ask all native peers for their links, as somebody looks at the graph."""
+        """Request the link lists of all native peers, because a user views the graph."""
         links, now = self._links.native(), self._context.now.monotonic
         if now >= self._due and len(links) < DRAWN:
             self._due = now + TOPOLOGY_INTERVAL
             self._context.send(links, framed(LinkRequest()))
 
     def on_request(self, link: Link) -> None:
-        """Name our links to a peer."""
+        """Send our link list to a peer."""
         ours = tuple(other.peer for other in self._links.native()[:MOST_LINKS] if other.peer)
         self._context.send([link], framed(LinkList(ours)))
 
@@ -168,7 +170,7 @@ class Topology:
         self._neighbours[link.peer or ""] = self._context.now.monotonic, links
 
     def of(self, node_id: str) -> tuple[str, ...]:
-        """The members that this one is linked to, if it was asked lately."""
+        """The members that this one is linked to, if it reported them lately."""
         at, links = self._neighbours.get(node_id, (-inf, ()))
         late = self._context.now.monotonic - at > TOPOLOGY_TTL
         return () if late or not self._links.linked(node_id) else links

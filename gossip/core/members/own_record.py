@@ -1,11 +1,11 @@
-"""Our own row: how this node describes itself, and refutes what others say.
+"""Our own record: publishes it as our row, and refutes verdicts about this node.
 
 For each change, a node publishes a record of a later incarnation. Only the first one of a run comes
 from the store: the later ones are not saved. If others still have one of those after a restart that
 set the clock back, we go above it.
 
 Two nodes with one id, as from a copied data directory, replace each other's row, each time after
-twice as long. To ask the old node first would delay every restart.
+twice as long. To query the old node first would delay every restart.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,7 @@
-"""What our dials and broken links tell about the members, and whom we dial again.
+"""Reconnection: redials a member whose link broke, and suspects it if the dial fails.
 
 Theory of operation. When the last link to a member breaks, we redial at once. A dial that fails is
-evidence that the member failed. `Degree` sees to it that every member is dialed now and then, even
+evidence that the member failed. `Overlay` ensures that every member is dialed now and then, even
 if we want no link to it.
 """
 
@@ -89,8 +89,8 @@ class Reconnector:
         """Suspect the members that have this address, unless we have a link to them.
 
         `but`: the node that is there. If several nodes share an address, each of the others refutes
-        this once. `proven`: see `MemberTable.suspect`. A connection that closes before a `join` proves
-        nothing: a proxy or a web process does that for a node that only stands still.
+        this once. `proven`: see `MemberTable.suspect`. A connection that closes before a `join`
+        proves nothing: a proxy or a web process does that for a node that is only paused.
         """
         for member in self._table:
             node_id = member.record.node_id
@@ -143,9 +143,9 @@ class Reconnector:
         self._context.close(link, CloseCode.OWN_ID, "own id")
 
     def follow_redirect(self, link: Link, url: str, node_id: str) -> None:
-        """Dial a node at its own URL, since it answered at another address that we dialed.
+        """Dial a node at its own URL, since we reached it at another address that we dialed.
 
-        A node that we found like this does not lead us further: that might never end.
+        A node that we found like this may not redirect us again: that might never end.
         """
         if not (self._links.linked(node_id) or self._dials.is_hint(link.dialed or "")):
             self._dials.hint(url, node_id, loopback=link.loopback)
@@ -171,9 +171,9 @@ class Reconnector:
     def closed(self, link: Link, code: int | None) -> None:
         """Handle a link that is gone: redial the peer at once if it has no other.
 
-        `code`: the close code of the other end, even if it only answered ours.
+        `code`: the close code of the other end, even if it only echoed ours.
         """
-        # Some peers answer with another code than they got.
+        # Some peers respond with another code than they got.
         code = code if link.closed_with is None else link.closed_with
         if link.dialed is not None and not link.joined:
             self._closed_before_join(link, link.dialed, code)
@@ -194,7 +194,7 @@ class Reconnector:
         self._dials.lost(link.peer, wait)
         if member.record.left is None or not member.record.native:
             # A legacy node that left may return as a native one. If it then knows only legacy
-            # nodes, we hear of it no other way.
+            # nodes, we have no other way to learn of it.
             self._dials.again(link.peer, wait if member.url else RECONNECT_TIMEOUT)
 
     def _closed_before_join(self, link: Link, url: str, code: int | None) -> None:
@@ -217,7 +217,7 @@ class Reconnector:
             self._on_not_admitted(url)
 
     def _on_own_url(self, url: str) -> None:
-        """Note that this node itself answers there."""
+        """Note that this URL leads to this node itself."""
         if url not in self._dials.own_urls:
             self._context.notice(NoticeKind.OWN_URL, url, _OURSELVES)
         self._dials.own_urls[url] = None
@@ -239,7 +239,7 @@ class Reconnector:
 
     def reasons(self) -> Iterator[str]:
         """Health reasons about our links to the other members."""
-        silent = self._dials.failing_bootstrap()
+        silent = self._dials.unanswered()
         unreachable = [
             each for each in self._table.active() if each.unreachable and not each.responsive
         ]

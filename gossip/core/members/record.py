@@ -56,13 +56,14 @@ class PeerRecord(
     cluster_keys: tuple[str, ...] = ()
     """Names of the cluster keys that it accepts. They show when a key may be removed."""
     tags: dict[str, str] = {}
-    """What its operator or a program beside it says of it (see `tags`). Shared: never change it."""
+    """Metadata that its operator or a local program has set (see `tags`). Shared: never change
+    it."""
     legacy: str = ""
     """The legacy nodes that it is linked to (see `gossip.core.legacy.bridges`)."""
     incarnation: int = 0
     """Of two records of a node, the one with the greater number is the later."""
     started: int = 0
-    """The first incarnation of this process: it tells a restart from a renewal."""
+    """The first incarnation of this process: it distinguishes a restart from a renewal."""
     left: int | None = None
     """Milliseconds of wall time until which others remember that it left; None: it did not."""
     last_seen: int = 0

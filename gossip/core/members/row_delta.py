@@ -1,8 +1,8 @@
-"""Rows without their record, which the other members have.
+"""Delta encoding of rows: omits the record, which the other members already have.
 
 A suspicion repeats the record of a member, and a refutation changes only the incarnation in it. So
 a suspicion is sent with an empty value, and a refutation with its new signature alone. A member
-that lacks the record drops such a row, and gets the whole one with the next repair.
+that lacks the record drops such a row, and gets the whole one by anti-entropy.
 """
 
 import re

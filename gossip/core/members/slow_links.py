@@ -1,18 +1,18 @@
-"""Slow and busy lines: both ends learn that the other is alive, although pings cannot pass.
+"""Prevents false suspicions on slow or saturated links, where long frames block the pings.
 
-Theory of operation. A ping or its answer waits behind all that was sent before. So a node sends
-acks that nobody asked for, on the direction of the link that is free:
+Theory of operation. A ping or its ack waits behind all that was sent before. So a node sends
+unsolicited acks, on the direction of the link that is free:
 
-    ack {follows}   before a long frame: the receiver waits as long as the slowest line needs
+    ack {follows}   before a long frame: the receiver waits as long as the slowest link needs
     ack {waiting}   twice a period, while such a frame keeps the receiver waiting
     ack {busy}      twice a period to all other peers of either end, meanwhile
     ack             twice a period, while frames stream in; `waiting` if they hold up a ping
 
-Nodes of earlier releases announce nothing, so we wait for their answers as for announced frames.
+Nodes of earlier releases announce nothing, so we wait for their responses as for announced frames.
 They take every ack as a sign of life.
 
-A line that holds up one link delays the others too, and drops some of their packets. So a node
-whose line is busy and its peers give each other a few seconds to answer.
+A saturated network that delays one link delays the others too, and drops some of their packets. So
+a node whose network is busy and its peers give each other a few seconds to respond.
 """
 
 from math import inf
@@ -33,11 +33,11 @@ that we read: a third of `Limits.blocked_for`."""
 _LAGS_FOR = 5
 """Periods for which a link that kept us waiting counts as full: pings show it only at times."""
 _BUSY_FOR = 2
-"""Periods for which the line counts as busy after a frame kept an end waiting."""
+"""Periods for which the network counts as busy after a frame kept an end waiting."""
 
 
 def send_announced(context: Context, links: list[Link], frame: bytes, periods: float) -> None:
-    """Send a frame, after an announcement if the slowest line needs over so many probe periods."""
+    """Send a frame, after an announcement if the slowest link needs over so many probe periods."""
     if len(frame) > SLOWEST * periods * context.config.probe_interval:
         context.send([link for link in links if link.native], framed(Ack(follows=len(frame))))
     context.send(links, frame)
@@ -46,7 +46,7 @@ def send_announced(context: Context, links: list[Link], frame: bytes, periods: f
 
 
 class SlowLinks:
-    """Tells silence from a long frame under way, and keeps our peers from taking us for silent."""
+    """Distinguishes silence from a long frame in flight, and shows our peers that we are alive."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
@@ -57,7 +57,7 @@ class SlowLinks:
         self._polling = False
 
     def is_busy(self, link: Link, since: float) -> bool:
-        """Whether long frames have filled the line at either end of this link since then."""
+        """Whether long frames have saturated the network at either end since then."""
         return max(self._busy_at, link.line.busy_at) >= since - _BUSY_FOR * self._period
 
     def lags(self, link: Link) -> bool:
@@ -89,7 +89,7 @@ class SlowLinks:
             line.arrived, line.counted_from = 0, now
 
     def _on_stream(self, link: Link) -> None:
-        """Answer a stream of frames, and find out by a ping whether it fills the line."""
+        """Ack a stream of frames, and find out by a ping whether it saturates the link."""
         context, line, now = self._context, link.line, self._context.now.monotonic
         waited = now - line.pinged_at
         if waited >= (context.config.suspicion_timeout if line.ping_open else 2 * self._period):
@@ -106,14 +106,14 @@ class SlowLinks:
         self._ack(link, Ack(waiting=True))
 
     def on_ack(self, link: Link, ack: Ack) -> None:
-        """Take what an ack says about the line."""
+        """Update the timing of a link from an ack."""
         now = self._context.now.monotonic
         if ack.follows:
             link.line.announces = True
             link.line.announced = min(ack.follows, self._context.config.limits.frame_sent)
             self._start_polling()
         elif link.blocked_since is not None:
-            # The peer reads, as fast as the line lets it.
+            # The peer reads, as fast as the network allows.
             link.blocked_since = now
         if ack == Ack():
             link.line.ping_open = False
@@ -124,15 +124,15 @@ class SlowLinks:
             self._start_polling()
 
     def expect(self, link: Link, name: str, size: int) -> None:
-        """Note that we asked for an answer of so many bytes about the set of this name."""
+        """Note that we requested a response of so many bytes about the set of this name."""
         if not link.line.announces:
             by, held = self._context.now.monotonic + size / SLOWEST, link.line.response_deadline
-            # The answer to a request that we gave up may still be under way.
+            # The response to a request that we gave up may still be under way.
             held[name] = max(by, held.get(name, by))
             self._start_polling()
 
     def on_response(self, link: Link, name: str) -> None:
-        """Note that an answer about the set of this name has come."""
+        """Note that a response about the set of this name has come."""
         link.line.response_deadline.pop(name, None)
 
     def _start_polling(self) -> None:

@@ -1,7 +1,8 @@
-"""Tags: texts by name in the record of a member, which say what stands beside it.
+"""Tags: key-value metadata in the record of a member, as in Serf.
 
-Tags from the settings last. A tag set at run time lives in memory, and covers one of the settings
-with its name. Only its owner ends it, by a later record: others need no clock for that.
+Tags from the settings are permanent. A tag set at run time lives in memory, and overrides the
+configured tag of its name. Only its owner expires it, by a later record: others need no clock for
+that.
 """
 
 import re
@@ -52,7 +53,7 @@ def checked_value(value: object) -> str:
 
 
 def notify_change(context: Context, before: dict[str, str], record: PeerRecord) -> None:
-    """Tell the operator and the watchers if this record has other tags than `before`."""
+    """Notify the operator and the watchers if this record has other tags than `before`."""
     after = record.tags
     if after == before:
         return
@@ -92,7 +93,7 @@ class OwnTags:
                 raise WriteRefused("setting", f"the tag '{name}' is from GOSSIP_TAGS, and lasts")
             return
         tags = {**self._context.me.tags, name: value}
-        # A covered tag of the settings returns, so it keeps its room.
+        # An overridden tag of the settings returns, so it keeps its room.
         for each, lasting in self._settings.items():
             tags[each] = max(tags[each], lasting, key=lambda text: len(to_json(text)))
         if why := _too_large(self._context.me, tags):

@@ -1,1 +1,12 @@
-"""The messages between nodes, and how they are encoded and decoded."""
+"""The wire format: the messages between nodes, and how they are encoded and decoded.
+
+    messages             the message types
+    encoding, decoding   messages to bytes, and back
+    fields               the JSON shapes, and checks of single fields
+    json_split           splits JSON that is long or partly malformed
+    ciphers              key agreement and encryption of a link
+    addresses            validates URLs and IP addresses
+    exported             reads the lines of an export
+
+Begin with `messages`. docs/protocol.md has an example of each message.
+"""

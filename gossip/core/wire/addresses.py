@@ -1,4 +1,4 @@
-"""Which endpoints and addresses a node may dial or pass on, whatever their source."""
+"""Validates the URLs and IP addresses that a node dials or passes on, whatever their source."""
 
 import ipaddress
 import re
@@ -49,7 +49,7 @@ def http_url(url: str) -> str:
 
 
 class Place(NamedTuple):
-    """Where a URL leads: equal for all spellings of it."""
+    """A normalised URL: equal for all spellings of it."""
 
     scheme: str
     host: str
@@ -123,7 +123,7 @@ def _split(text: object, limits: Limits) -> SplitResult | None:
     return parts
 
 
-# What Node.js takes. It follows the URL standard of browsers, which is stricter than `urlsplit`.
+# What Node.js accepts. It follows the URL standard of browsers, which is stricter than `urlsplit`.
 
 _authority = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^\[\]%:]+))(?::[0-9]*)?").fullmatch
 _numeric = re.compile(r"[0-9]+|0x[0-9a-f]*").fullmatch
@@ -139,11 +139,12 @@ _one_direction = re.compile(
 
 @lru_cache(maxsize=4_096)
 def node_js_takes(url: str) -> bool:
-    """Whether `new URL()` surely takes a URL that `gossip_url` or `api_url` accepted.
+    """Whether `new URL()` surely accepts a URL that `gossip_url` or `api_url` accepted.
 
-    A legacy node dies of any other. These two do not ask it themselves, since earlier releases sign
-    records with such addresses, and must stay members. The answer is also no for a few hosts that
-    Node.js takes: those with `%`, and international ones with symbols or recent letters.
+    Any other URL crashes a legacy node. Those two functions do not check this themselves, since
+    earlier releases sign records with such addresses, and must stay members. The result is also
+    False for a few hosts that Node.js accepts: those with `%`, and international ones with symbols
+    or recent letters.
     """
     found = _authority(urlsplit(url).netloc.lower())
     if found is None:

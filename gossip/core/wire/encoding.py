@@ -85,7 +85,7 @@ class Encoder:
         return self._frame(b"join", to_json(fields))
 
     def discovery(self, records: Iterable[PeerRecord]) -> Iterator[bytes]:
-        """Frames that name these nodes to a peer, but for those that it could not dial."""
+        """Frames that name these nodes to a peer, except those that it could not dial."""
         dialable = (each for each in records if _legacy_safe(each.gossip_endpoint))
         named = (to_json(WireRecord(id=each.node_id, **_description(each))) for each in dialable)
         for page in pages(named, self._config.limits.frame_sent):
@@ -108,7 +108,7 @@ class Encoder:
             yield self._frame(b"sync", b"[%b]" % b",".join(page), hops=hops)
 
 
-# Exchanges. Their envelope leaves out what the link already tells, such as the sender.
+# Exchanges. Their envelope leaves out what the link already implies, such as the sender.
 
 
 def framed(exchange: Exchange, about: str = "data") -> bytes:

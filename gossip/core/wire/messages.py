@@ -20,15 +20,15 @@ _LIMITS = Limits()
 AT_ONCE = 64
 """Parts whose sketches one request asks for: 22 kB."""
 MOST_LINKS = 64
-"""Links that one answer names: more than a node wants in a cluster that is small enough to draw."""
+"""Links in one response: more than a node wants in a cluster that is small enough to draw."""
 MOST_MISSED = 100
-"""Members that one question names: 7 kB with ids like ours, and less than a frame with any."""
+"""Members that one request names: 7 kB with ids like ours, and less than a frame with any."""
 MOST_NAMED = 16_384
 """Elements that one request names: 175 kB."""
 MOST_POSTED = 500
 """Messages of users in one frame, which a node checks without a pause."""
 LONGEST_TIMEOUT = 86_400_000
-"""Milliseconds that an asker may say that it waits: far more than ours do."""
+"""Milliseconds that the sender of a query may give as its timeout: far more than ours do."""
 MOST_HOPS = 16
 """Nodes that may forward such a frame one after another. Each forwards only its first copy, which
 may have come a long way round."""
@@ -55,7 +55,7 @@ class Body(msgspec.Struct, frozen=True):
 
 
 class Greeting(msgspec.Struct, frozen=True):
-    """The part of a `join` that is for admission (`members.gate`)."""
+    """The part of a `join` that is for admission (`members.admission`)."""
 
     cluster: str = ""
     """The name of the sender's cluster."""
@@ -159,29 +159,30 @@ class RootExchange(Exchange, frozen=True, tag="root"):
 
     root: Root
     answer: bool = False
-    """Whether it is now the receiver's turn to pull."""
+    """Whether the receiver should pull now."""
     leaving: bool = False
-    """The sender is about to stop: the receiver is to pull at once, and to answer `Pulled`."""
+    """The sender is about to stop: the receiver pulls at once, and responds with
+    `Pulled`."""
 
 
 class Pulled(Exchange, frozen=True, tag="pulled"):
     """The sender has all entries of the receiver, which is about to stop."""
 
     stored: bool = False
-    """They are on its disk. Earlier releases answer before that, and do not say it."""
+    """They are on its disk. Earlier releases respond before that, and do not say it."""
 
 
 class Keep(Exchange, frozen=True, tag="keep"):
-    """Pushes entries of a write, and asks the receiver to store them now and to answer `Kept`."""
+    """Pushes entries of a write, which the receiver stores at once and confirms with `Kept`."""
 
     n: Count
-    """The number of this frame, which returns in the answer."""
+    """The number of this frame, which returns in the response."""
     entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
     hops: Annotated[int, Meta(ge=0, le=MOST_TTL)] = 0
 
 
 class Kept(Exchange, frozen=True, tag="kept"):
-    """The answer to a `Keep`."""
+    """The response to a `Keep`."""
 
     n: Count
     stored: bool
@@ -189,7 +190,7 @@ class Kept(Exchange, frozen=True, tag="kept"):
 
 
 class SketchRequest(Exchange, frozen=True, tag="sketch-req"):
-    """Asks for the sketch of the receiver's set, or for those of some of its parts."""
+    """Requests the sketch of the receiver's set, or those of some of its parts."""
 
     parts: Annotated[bytes, Meta(max_length=AT_ONCE)] = b""
     """The number of each part in one byte; empty: the whole set."""
@@ -204,7 +205,7 @@ class Cells(Exchange, frozen=True, tag="sketch"):
 
 
 class PageRequest(Exchange, frozen=True, tag="page-req"):
-    """Asks for the entries in these ranges that the sender lacks."""
+    """Requests the entries in these ranges that the sender lacks."""
 
     ranges: Annotated[bytes, Meta(min_length=RANGE, max_length=PARTS * CELLS * RANGE)]
     """Packed."""
@@ -215,11 +216,11 @@ class PageRequest(Exchange, frozen=True, tag="page-req"):
     room: Count = 0
     """The page is to end with the entry that fills so many bytes; 0: the receiver decides."""
     after: Annotated[str, Meta(max_length=_LIMITS.key)] | None = None
-    """Asks instead for all entries whose keys follow this one, in the order of their keys."""
+    """Requests instead all entries whose keys follow this one, in the order of their keys."""
 
 
 class EntryPage(Exchange, frozen=True, tag="page"):
-    """The entries that were asked for, as many as fit into a frame."""
+    """The entries that were requested, as many as fit into a frame."""
 
     entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
     next: Element = b""
@@ -227,31 +228,31 @@ class EntryPage(Exchange, frozen=True, tag="page"):
 
 
 class Ping(Exchange, frozen=True, tag="ping"):
-    """Asks whether the receiver is alive."""
+    """A probe: the receiver responds with `Ack`."""
 
     target: MaybeNodeId = ""
-    """The receiver is to ping this member too, and to tell the sender if it answers."""
+    """An indirect probe (SWIM's ping-req): the receiver pings this member, and relays its ack."""
     asker: MaybeNodeId = ""
-    """The member for which the sender asks. It returns in the answer."""
+    """The member that requested the indirect probe. The ack repeats it."""
 
 
 class Ack(Exchange, frozen=True, tag="ack"):
     """The sender is alive."""
 
     target: MaybeNodeId = ""
-    """This member has answered the sender."""
+    """This member has acked the sender's ping."""
     asker: MaybeNodeId = ""
     """See `Ping`."""
     follows: Count = 0
-    """Bytes of the sender's next frame, which is long (`members.slow`)."""
+    """Bytes of the sender's next frame, which is long (`members.slow_links`)."""
     waiting: bool = False
     """The sender has been waiting for a long frame of the receiver."""
     busy: bool = False
-    """Long frames fill the sender's line, so its next answers may be late."""
+    """Long frames saturate the sender's network, so its next responses may be late."""
 
 
 class LinkRequest(Exchange, frozen=True, tag="links-req"):
-    """Asks to which members the receiver is linked."""
+    """Requests the receiver's `LinkList`."""
 
 
 class LinkList(Exchange, frozen=True, tag="links"):
@@ -283,7 +284,8 @@ class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     sent: Count = 0
     """For a query, milliseconds of the sender's clock."""
     timeout: Annotated[int, Meta(ge=0, le=LONGEST_TIMEOUT)] = 0
-    """Milliseconds for which its asker waits from then on. Earlier releases do not say."""
+    """Milliseconds for which the sender of the query waits from then on. Earlier releases do not
+    say."""
 
 
 class Post(Exchange, frozen=True, tag="post"):
@@ -296,13 +298,13 @@ class Post(Exchange, frozen=True, tag="post"):
     idle: Count = 0
     """Milliseconds since the last frame with messages for this destination."""
     items: Annotated[tuple[Raw, ...], Meta(max_length=MOST_POSTED)] = ()
-    """Each is an `PostItem`. They stay text, which the signature covers."""
+    """Each is a `PostItem`. They stay text, which the signature covers."""
     to: MaybeNodeId = ""
     """Empty: all members."""
     origin: MaybeNodeId = ""
     """The sender, in a frame that others forward. Only such a frame has the following fields."""
     at: Count = 0
-    """Milliseconds of most clocks when it was sent."""
+    """Milliseconds of the majority's clocks when it was sent."""
     signature: Annotated[bytes, Meta(max_length=64)] = b""
     hops: Annotated[int, Meta(ge=0, le=MOST_HOPS)] = 0
     flood: bool = False
@@ -310,7 +312,7 @@ class Post(Exchange, frozen=True, tag="post"):
 
 
 class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
-    """Asks the receiver to prove that it may take part."""
+    """Requests a `Proof`: the receiver must authenticate."""
 
     id: NodeId
     node_key: Hex
@@ -326,7 +328,7 @@ class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
 
 
 class Proof(Exchange, frozen=True, tag="proof"):
-    """The answer to a challenge, or to a proof."""
+    """The response to a challenge, or to a proof."""
 
     signature: bytes = b""
     """With the node key; empty: the sender proves nothing."""

@@ -1,4 +1,4 @@
-"""The proofs of admission: what the two ends of a link sign.
+"""The admission rules (mode, cluster keys, members file), and the proofs of the handshake.
 
 A proof is an HMAC with a cluster key and a signature with the node key. Both cover the first
 `join`, the challenge as it was sent, the dialer's share, and the role of the prover. So a proof is
@@ -19,10 +19,12 @@ from gossip.core.wire.messages import Envelope, Greeting, Join, Proof
 
 SECRET = 32
 """Bytes of a cluster key."""
+DIALER, ACCEPTOR = b"dialer", b"acceptor"
+_LABEL = b"gossipnode admission 1"
 
 
 class Admission(StrEnum):
-    """What a node asks of its peers (`GOSSIP_ADMISSION`)."""
+    """What a node requires of its peers (`GOSSIP_ADMISSION`)."""
 
     OFF = "off"
     """Nothing: every node that reaches it takes part."""
@@ -71,7 +73,7 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         """Whether the members file names this node; without one it names everybody."""
         return self.members is None or (node_id, node_key) in self.members
 
-    def lets_in(self, node_id: str, node_key: str) -> bool:
+    def allows(self, node_id: str, node_key: str) -> bool:
         """Whether this node may take part, as far as the members file says."""
         return self.mode is not Admission.REQUIRE or self.lists(node_id, node_key)
 
@@ -86,31 +88,27 @@ def _ids(members: frozenset[tuple[str, str]]) -> frozenset[str]:
     return frozenset(node_id for node_id, _ in members)
 
 
-DIALER, ACCEPTOR = b"dialer", b"acceptor"
-_LABEL = b"gossipnode admission 1"
-
-
 class Handshake(msgspec.Struct, kw_only=True):
-    """What both ends of a link said, and the identity that the other end must prove."""
+    """The transcript of one link's handshake, and the identity that the other end must prove."""
 
     dialer: str
     """Node id of the end that dialed."""
     greeting: Greeting
-    """What that end said for admission in its first `join`."""
+    """The admission fields of that end's first `join`."""
     challenge: bytes = b""
     """The frame as it was sent; empty unless we wait for a proof."""
     node_id: str = ""
     node_key: str = ""
     offered: KeyPair | None = None
-    """Of the acceptor, from its first challenge until the answer."""
+    """The acceptor's key pair, from its first challenge until the response."""
     share: bytes = b""
-    """Of the dialer, during the first exchange."""
+    """The dialer's public key, during the first exchange."""
     receive_cipher: Cipher | None = None
-    """Of the dialer, until the proof of the acceptor, which comes in the clear."""
+    """The dialer keeps it here until the proof of the acceptor, which comes in the clear."""
     exchange_hash: bytes = b""
     """The hash of the exchange that encrypted the link, once that is over."""
     record: PeerRecord | None = None
-    """What the dialer said of itself, for the log of the other end."""
+    """The dialer's unverified record, for the acceptor's log."""
     waiting: tuple[Envelope, Join] | None = None
     """The full `join` to accept once there is a proof."""
 
@@ -121,8 +119,8 @@ class Handshake(msgspec.Struct, kw_only=True):
 
     def _text(self, role: bytes) -> bytes:
         """The text that the end with this role signs."""
-        said = self.dialer, self.greeting.node_key, self.greeting.cluster, self.greeting.nonce
-        parts = [_LABEL, role, *(each.encode() for each in said), self.challenge]
+        fields = self.dialer, self.greeting.node_key, self.greeting.cluster, self.greeting.nonce
+        parts = [_LABEL, role, *(each.encode() for each in fields), self.challenge]
         if self.share or self.exchange_hash:
             parts += self.share, self.exchange_hash
         return b"".join(len(part).to_bytes(8) + part for part in parts)

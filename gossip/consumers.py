@@ -8,7 +8,7 @@ from django.conf import settings
 
 from gossip.runtime import registry
 from gossip.runtime.ports import Hub, OpenLink
-from gossip.runtime.websocket import shortened
+from gossip.runtime.websocket import truncate_reason
 from gossip.utils.asgi import Receive, Scope, Send
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
@@ -93,7 +93,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             return
         self._closed, self._sent_code = True, code
         try:
-            await super().close(code, shortened(reason))
+            await super().close(code, truncate_reason(reason))
         except (OSError, RuntimeError):
             pass  # The peer was faster.
         except Exception:
@@ -114,8 +114,8 @@ def remote_is_loopback(scope: Scope) -> bool:
 
 def came_by_tls(scope: Scope) -> bool:
     """Whether the server, or else the proxy before it, says that the peer uses TLS."""
-    said = (value.lower() for name, value in scope["headers"] if name == b"x-forwarded-proto")
-    return scope.get("scheme") == "wss" or any(value in (b"https", b"wss") for value in said)
+    schemes = (value.lower() for name, value in scope["headers"] if name == b"x-forwarded-proto")
+    return scope.get("scheme") == "wss" or any(value in (b"https", b"wss") for value in schemes)
 
 
 def _origin_is_allowed(scope: Scope) -> bool:

@@ -1,15 +1,13 @@
-"""The local clients that wait for the node to answer their writes.
+"""Backpressure for local clients: `Writers` for their writes, `Senders` for their messages.
 
-Large batches take turns, and pause while a link is congested. Otherwise one commit could release
-more than a link or a watcher may have waiting, and an import would outrun the peers. A turn ends
-with the commit, so that batches wait for their copies side by side.
+Large batches of writes are committed one at a time, and pause while a link is congested. Otherwise
+one commit could overflow the queue of a link or a watcher, and an import would outrun the peers. A
+batch releases the lock at its commit, so that batches wait for their copies concurrently.
 
-The local clients that send messages.
-
-Theory of operation. A message is accepted at once while no congested link holds it up and less than
-`BATCH_BYTES` bytes wait for the node. The node takes all accepted messages in one event, so those of one
-turn of the event loop share a frame. Other senders wait, and are refused after `SEND_TIMEOUT`. Those
-with the same destinations keep the order of their calls; they wait for no others.
+A message is accepted at once while no congested link holds it up and less than `BATCH_BYTES` bytes
+wait for the node. The node takes all accepted messages in one event, so those of one iteration of
+the event loop share a frame. Other senders wait, and are refused after `SEND_TIMEOUT`. Senders with
+the same destinations keep the order of their calls; they wait for no others.
 """
 
 import asyncio
@@ -35,182 +33,15 @@ from gossip.core.posts import Outgoing
 from gossip.core.replica.entries import Entry
 
 SMALL_KEYS: Final = 50
-"""Keys of a batch that needs no turn, unless it is larger than a single value may be."""
+"""Keys of a batch that skips the lock, unless it is larger than a single value may be."""
 LARGE_WAITING: Final = 100
-"""Full batches that may wait for their answer; beyond it one is refused as `overloaded`."""
+"""Full batches that may be pending; the next is refused as `overloaded`."""
 SUBMITTED: Final = 128 * 1_048_576
-"""Bytes of all writes that the node has not answered: room for small ones beside the large."""
+"""Bytes of all pending writes: room for small ones beside the large."""
 PAUSE: Final = 0.5
 """Seconds that a full batch waits for congested links: a frozen peer must not stop an import."""
 _POLL: Final = 0.005
 _LIMITS: Final = Limits()
-
-T = TypeVar("T")
-
-
-class Written(msgspec.Struct, Generic[T], frozen=True, array_like=True):
-    """The result of an acknowledged write."""
-
-    result: T
-    copies: int | None = None
-    """The nodes that have stored it; None if neither the writer nor the default asked for any."""
-
-
-_Answer = asyncio.Future[Reply]
-
-
-class Writers:
-    """Passes batches to the node with `submit`, and its replies back. `most` may be under way.
-
-    `refused` is told the reason of each refusal. `copies` applies to writers that name none.
-    """
-
-    def __init__(
-        self,
-        submit: Callable[[WriteRequested], None],
-        refused: Callable[[str], None],
-        congested: Callable[[], bool],
-        most: int,
-        copies: Copies = 1,
-    ) -> None:
-        self.copies = copies
-        self._submit = submit
-        self._refused = refused
-        self._congested = congested
-        self._most = most
-        self._replies: dict[RequestId, _Answer] = {}
-        self._sizes: dict[RequestId, int] = {}
-        self._submitted = 0
-        """The sum of `_sizes`. A write counts until its reply, even if its writer has left."""
-        self._request_ids = count(1)
-        self._turns = asyncio.Lock()
-        self._turn: tuple[RequestId, asyncio.Future[None]] | None = None
-        """The batch that has the turn, and the end of its commit."""
-        self._large = 0
-        """Bytes of the large batches that wait, as `_weight` counts them."""
-        self._open = True
-        self.committing: set[RequestId] = set()
-        """The requests that the journal has."""
-        self._made: set[RequestId] = set()
-        """The requests that are committed, and wait for their copies."""
-
-    def __len__(self) -> int:
-        return len(self._replies)
-
-    async def write(
-        self, writes: Sequence[KeyWrite | Entry], copies: Copies | None = None
-    ) -> Written[tuple[Entry, ...]]:
-        """Return the entries that the node wrote for this batch.
-
-        Raises `WriteRefused`, `WriteUnconfirmed`, or `WriteUnanswered` if the node ends while the
-        journal commits the batch. If the caller is cancelled, the batch may still be written.
-        """
-        wanted = self.copies if copies is None else copies
-        if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value):
-            reply = await self._replies[self._ask(writes, wanted)]
-        else:
-            reply = await self._write_large(writes, wanted)
-        return Written(reply.entries, None if copies is None and wanted == 1 else reply.copies)
-
-    def committed(self, requests: Iterable[RequestId]) -> None:
-        """Note commits that the node has handled. Those without a reply wait for their copies."""
-        for request in requests:
-            if request in self._replies:
-                self._made.add(request)
-                if self._turn is not None and self._turn[0] == request:
-                    self._turn[1].set_result(None)
-
-    def reply(self, effect: Reply) -> None:
-        """Give a writer the answer of the node."""
-        self.committing.discard(effect.request)
-        self._made.discard(effect.request)
-        self._submitted -= self._sizes.pop(effect.request)
-        reply = self._replies.pop(effect.request)
-        if reply.done():  # the writer was cancelled
-            return
-        if effect.refused is not None:
-            self._refused(effect.refused)
-            reply.set_exception(WriteRefused(effect.refused, effect.detail, effect.key))
-        elif effect.confirmed:
-            reply.set_result(effect)
-        else:
-            reply.set_exception(WriteUnconfirmed(effect.copies, effect.detail))
-
-    async def settle(self, within: float) -> None:
-        """Refuse new writes, and give the others these seconds to be answered."""
-        self._open = False
-        if self._replies:
-            await asyncio.wait(self._replies.values(), timeout=within)
-
-    def dismiss(self) -> None:
-        """Answer the writers that still wait. The journal commits what it has when it closes."""
-        self._open = False
-        for request, reply in self._replies.items():
-            if reply.done():
-                continue
-            if request in self._made:
-                detail = "the write is made, but the node stopped before it had counted the copies"
-                reply.set_exception(WriteUnconfirmed(1, detail))
-            elif request in self.committing:
-                reply.set_exception(WriteUnanswered("the node is stopping"))
-            else:
-                reply.set_exception(WriteRefused("stopping", "the node is stopping"))
-        self._replies.clear()
-
-    async def _write_large(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> Reply:
-        self._check(self._large, LARGE_WAITING * _LIMITS.batch_bytes)
-        weight = _weight(writes)
-        self._large += weight
-        try:
-            async with self._turns:
-                await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
-                reply = await self._commit(self._ask(writes, copies))
-            return await reply
-        finally:
-            self._large -= weight
-
-    async def _commit(self, request: RequestId) -> _Answer:
-        """Return the future of the reply, once the batch is committed or answered."""
-        reply = self._replies[request]
-        committed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._turn = request, committed
-        try:
-            await asyncio.wait((reply, committed), return_when=asyncio.FIRST_COMPLETED)
-        except asyncio.CancelledError:
-            reply.cancel()
-            raise
-        finally:
-            self._turn = None
-        return reply
-
-    def _ask(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> RequestId:
-        self._check(len(self._replies), self._most)
-        self._check(self._submitted, SUBMITTED)
-        request = RequestId(next(self._request_ids))
-        self._sizes[request] = size = batch_size(writes)
-        self._submitted += size
-        self._replies[request] = asyncio.get_running_loop().create_future()
-        self._submit(WriteRequested(request, tuple(writes), copies))
-        return request
-
-    def _check(self, waiting: int, most: int) -> None:
-        if not self._open:
-            raise WriteRefused("stopping", "the node is stopping")
-        if waiting >= most:
-            self._refused("overloaded")
-            raise WriteRefused("overloaded", "too many writes are under way")
-
-    async def _let_links_drain(self, within: float) -> None:
-        loop = asyncio.get_running_loop()
-        ends = loop.time() + within
-        while self._open and self._congested() and loop.time() < ends:  # noqa: ASYNC110  # no event says so
-            await asyncio.sleep(_POLL)
-
-
-def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
-    """The bytes of a batch, or more if its keys are the greater part of a full batch."""
-    return max(batch_size(writes), len(writes) * _LIMITS.batch_bytes // _LIMITS.batch_keys)
-
 
 BATCH_BYTES: Final = 65_536
 """Bytes after which the node first has to take the accepted messages: milliseconds of work."""
@@ -218,7 +49,7 @@ SEND_TIMEOUT: Final = 3.0
 """Seconds that a sender waits. A guess: longer than a busy peer lags, and well below the time-outs
 of clients."""
 WAITING: Final = 16 * 1_048_576
-"""Bytes of the senders that wait for the same destinations; beyond it one is refused at once."""
+"""Bytes of the senders that wait for the same destinations; the next is refused at once."""
 ALL_WAITING: Final = 2 * WAITING
 """Likewise for all senders: those that wait for one slow member leave room for the others."""
 RECORD: Final = 200
@@ -236,6 +67,173 @@ _UNPROVEN: Final = (
     " list all members in GOSSIP_MEMBERS_FILE"
 )
 
+T = TypeVar("T")
+
+
+class Written(msgspec.Struct, Generic[T], frozen=True, array_like=True):
+    """The result of an acknowledged write."""
+
+    result: T
+    copies: int | None = None
+    """The nodes that have stored it; None if neither the writer nor the default asked for any."""
+
+
+_PendingReply = asyncio.Future[Reply]
+
+
+class Writers:
+    """Passes batches to the node with `submit`, and returns its replies to the writers.
+
+    At most `max_pending` may be pending. `refused` is called with the reason of each refusal.
+    `copies` is the default for writers that name none.
+    """
+
+    def __init__(
+        self,
+        submit: Callable[[WriteRequested], None],
+        refused: Callable[[str], None],
+        congested: Callable[[], bool],
+        max_pending: int,
+        copies: Copies = 1,
+    ) -> None:
+        self.copies = copies
+        self._submit = submit
+        self._refused = refused
+        self._congested = congested
+        self._max_pending = max_pending
+        self._replies: dict[RequestId, _PendingReply] = {}
+        self._sizes: dict[RequestId, int] = {}
+        self._submitted = 0
+        """The sum of `_sizes`. A write counts until its reply, even if its writer has left."""
+        self._request_ids = count(1)
+        self._large_lock = asyncio.Lock()
+        self._lock_holder: tuple[RequestId, asyncio.Future[None]] | None = None
+        """The batch that holds the lock, and a future that is done at its commit."""
+        self._large_bytes = 0
+        """Bytes of the large batches that wait, as `_weight` counts them."""
+        self._open = True
+        self.committing: set[RequestId] = set()
+        """The requests that the journal has."""
+        self._awaiting_copies: set[RequestId] = set()
+        """The requests that are committed, and wait for their copies."""
+
+    def __len__(self) -> int:
+        return len(self._replies)
+
+    async def write(
+        self, writes: Sequence[KeyWrite | Entry], copies: Copies | None = None
+    ) -> Written[tuple[Entry, ...]]:
+        """Return the entries that the node wrote for this batch.
+
+        Raises `WriteRefused`, `WriteUnconfirmed`, or `WriteUnanswered` if the node ends while the
+        journal commits the batch. If the caller is cancelled, the batch may still be written.
+        """
+        wanted = self.copies if copies is None else copies
+        if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value):
+            reply = await self._replies[self._submit_batch(writes, wanted)]
+        else:
+            reply = await self._write_large(writes, wanted)
+        return Written(reply.entries, None if copies is None and wanted == 1 else reply.copies)
+
+    def committed(self, requests: Iterable[RequestId]) -> None:
+        """Note commits that the node has handled. Those without a reply wait for their copies."""
+        for request in requests:
+            if request in self._replies:
+                self._awaiting_copies.add(request)
+                if self._lock_holder is not None and self._lock_holder[0] == request:
+                    self._lock_holder[1].set_result(None)
+
+    def reply(self, effect: Reply) -> None:
+        """Pass the node's reply to the writer that waits for it."""
+        self.committing.discard(effect.request)
+        self._awaiting_copies.discard(effect.request)
+        self._submitted -= self._sizes.pop(effect.request)
+        reply = self._replies.pop(effect.request)
+        if reply.done():  # the writer was cancelled
+            return
+        if effect.refused is not None:
+            self._refused(effect.refused)
+            reply.set_exception(WriteRefused(effect.refused, effect.detail, effect.key))
+        elif effect.confirmed:
+            reply.set_result(effect)
+        else:
+            reply.set_exception(WriteUnconfirmed(effect.copies, effect.detail))
+
+    async def settle(self, within: float) -> None:
+        """Refuse new writes, and wait up to `within` seconds for the pending ones."""
+        self._open = False
+        if self._replies:
+            await asyncio.wait(self._replies.values(), timeout=within)
+
+    def fail_pending(self) -> None:
+        """Fail the writers that still wait. The journal commits what it has when it closes."""
+        self._open = False
+        for request, reply in self._replies.items():
+            if reply.done():
+                continue
+            if request in self._awaiting_copies:
+                detail = "the write is made, but the node stopped before it had counted the copies"
+                reply.set_exception(WriteUnconfirmed(1, detail))
+            elif request in self.committing:
+                reply.set_exception(WriteUnanswered("the node is stopping"))
+            else:
+                reply.set_exception(WriteRefused("stopping", "the node is stopping"))
+        self._replies.clear()
+
+    async def _write_large(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> Reply:
+        self._check_capacity(self._large_bytes, LARGE_WAITING * _LIMITS.batch_bytes)
+        weight = _weight(writes)
+        self._large_bytes += weight
+        try:
+            async with self._large_lock:
+                await self._let_links_drain(PAUSE * weight / _LIMITS.batch_bytes)
+                reply = await self._commit(self._submit_batch(writes, copies))
+            return await reply
+        finally:
+            self._large_bytes -= weight
+
+    async def _commit(self, request: RequestId) -> _PendingReply:
+        """Return the future of the reply, once the batch is committed or has a reply."""
+        reply = self._replies[request]
+        committed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._lock_holder = request, committed
+        try:
+            await asyncio.wait((reply, committed), return_when=asyncio.FIRST_COMPLETED)
+        except asyncio.CancelledError:
+            reply.cancel()
+            raise
+        finally:
+            self._lock_holder = None
+        return reply
+
+    def _submit_batch(self, writes: Sequence[KeyWrite | Entry], copies: Copies) -> RequestId:
+        self._check_capacity(len(self._replies), self._max_pending)
+        self._check_capacity(self._submitted, SUBMITTED)
+        request = RequestId(next(self._request_ids))
+        self._sizes[request] = size = batch_size(writes)
+        self._submitted += size
+        self._replies[request] = asyncio.get_running_loop().create_future()
+        self._submit(WriteRequested(request, tuple(writes), copies))
+        return request
+
+    def _check_capacity(self, waiting: int, limit: int) -> None:
+        if not self._open:
+            raise WriteRefused("stopping", "the node is stopping")
+        if waiting >= limit:
+            self._refused("overloaded")
+            raise WriteRefused("overloaded", "too many writes are under way")
+
+    async def _let_links_drain(self, within: float) -> None:
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + within
+        while self._open and self._congested() and loop.time() < deadline:  # noqa: ASYNC110  # no event says so
+            await asyncio.sleep(_POLL)
+
+
+def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
+    """Return the bytes of a batch, or more if it is nearer to the key limit than the byte limit."""
+    return max(batch_size(writes), len(writes) * _LIMITS.batch_bytes // _LIMITS.batch_keys)
+
 
 class SendRefused(GossipError):
     """Nothing was sent.
@@ -251,7 +249,7 @@ class SendRefused(GossipError):
 
 
 class RouteStatus(Protocol):
-    """What `gossip.core.node.Node` tells senders."""
+    """What senders need to know of `gossip.core.node.Node`."""
 
     def unreachable(self, to: str) -> str | None: ...
     @property
@@ -263,7 +261,7 @@ class _Queue:
     """The senders that wait for the same destinations."""
 
     def __init__(self) -> None:
-        self.turns: OrderedDict[asyncio.Future[None], Sequence[Outgoing]] = OrderedDict()
+        self.waiters: OrderedDict[asyncio.Future[None], Sequence[Outgoing]] = OrderedDict()
         self.size = 0
 
 
@@ -284,7 +282,7 @@ class Senders:
 
     def __len__(self) -> int:
         """How many senders wait."""
-        return sum(len(queue.turns) for queue in self._queues.values())
+        return sum(len(queue.waiters) for queue in self._queues.values())
 
     async def send(self, messages: Sequence[Outgoing]) -> None:
         """Return once all these messages are accepted. Raises `SendRefused`, and sends none."""
@@ -293,7 +291,7 @@ class Senders:
         self._check_addressees(messages)
         destinations = frozenset(message.to for message in messages)
         queue = self._queues.get(destinations)
-        if not (queue and queue.turns) and self._has_room(destinations):
+        if not (queue and queue.waiters) and self._has_room(destinations):
             self._accept(messages)
         else:
             await self._wait(destinations, messages)
@@ -308,28 +306,28 @@ class Senders:
     def admit(self) -> None:
         """Accept the messages of waiting senders while there is room. Call it after events."""
         for destinations, queue in list(self._queues.items()):
-            while queue.turns and self._has_room(destinations):
+            while queue.waiters and self._has_room(destinations):
                 self._queues.move_to_end(destinations)
-                self._admit(*queue.turns.popitem(last=False))
+                self._admit(*queue.waiters.popitem(last=False))
 
-    def _admit(self, turn: asyncio.Future[None], messages: Sequence[Outgoing]) -> None:
-        if turn.done():  # the sender was cancelled, or refused
+    def _admit(self, waiter: asyncio.Future[None], messages: Sequence[Outgoing]) -> None:
+        if waiter.done():  # the sender was cancelled, or refused
             return
         try:
             # The congestion may have ended because the addressee is gone.
             self._check_addressees(messages)
         except SendRefused as refusal:
-            turn.set_exception(refusal)
+            waiter.set_exception(refusal)
         else:
             self._accept(messages)
-            turn.set_result(None)
+            waiter.set_result(None)
 
     def close(self) -> None:
         """Refuse the senders that wait, and all later ones."""
         self._open = False
-        for turn in (turn for queue in self._queues.values() for turn in queue.turns):
-            if not turn.done():
-                turn.set_exception(SendRefused("stopping", "the node is stopping"))
+        for waiter in (waiter for queue in self._queues.values() for waiter in queue.waiters):
+            if not waiter.done():
+                waiter.set_exception(SendRefused("stopping", "the node is stopping"))
 
     def _has_room(self, destinations: frozenset[str]) -> bool:
         if self._accepted_size >= BATCH_BYTES:
@@ -356,25 +354,25 @@ class Senders:
         if queue.size + size > WAITING or self._waiting_size + size > ALL_WAITING:
             raise self._overloaded("too many messages wait to be sent")
         loop = asyncio.get_running_loop()
-        turn = loop.create_future()
-        timer = loop.call_later(SEND_TIMEOUT, self._give_up, turn)
+        waiter = loop.create_future()
+        timer = loop.call_later(SEND_TIMEOUT, self._time_out, waiter)
         self._queues[destinations] = queue
-        queue.turns[turn] = messages
+        queue.waiters[waiter] = messages
         queue.size += size
         self._waiting_size += size
         try:
-            await turn
+            await waiter
         finally:
             timer.cancel()
-            queue.turns.pop(turn, None)
+            queue.waiters.pop(waiter, None)
             queue.size -= size
             self._waiting_size -= size
             if not queue.size:
                 del self._queues[destinations]
 
-    def _give_up(self, turn: asyncio.Future[None]) -> None:
-        if not turn.done():
-            turn.set_exception(self._overloaded("the peers do not take messages as fast"))
+    def _time_out(self, waiter: asyncio.Future[None]) -> None:
+        if not waiter.done():
+            waiter.set_exception(self._overloaded("the peers do not take messages as fast"))
 
     def _overloaded(self, detail: str) -> SendRefused:
         self.refused += 1

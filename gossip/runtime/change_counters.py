@@ -1,6 +1,6 @@
-"""Change counters in shared memory: they tell other processes that an entry is still current.
+"""Change counters in shared memory, which invalidate the read caches of other processes.
 
-Theory of operation. The engine raises the counter of a key before anybody hears of its change. So
+Theory of operation. The engine increments a key's counter before it reports the key's change. So
 an entry that was read after its counter is current while the counter stays, provided that no other
 engine has begun. Two checks exclude that, and neither depends on a thread of the reader:
 
@@ -33,8 +33,8 @@ _ALL: Final = SLOTS
 _UNTIL: Final = SLOTS + 1
 """The index of the monotonic nanoseconds until which no other engine can begin."""
 _BYTES: Final = 8 * (SLOTS + 2)
-_LONGEST: Final = 3_600.0
-"""Seconds that stand for a right without an end. Every call of a reader renews them."""
+_MAX_LEASE: Final = 3_600.0
+"""Seconds that stand for a lease without an end. Every call of a reader renews them."""
 _WRITE_LOCK: Final = struct.pack("h", fcntl.F_WRLCK)
 _WHOLE_FILE: Final = _WRITE_LOCK.ljust(64, b"\0")
 """A `struct flock` of Linux, which begins with the type of the lock on every processor."""
@@ -92,10 +92,10 @@ class ChangeCounters:
         if self.shared:
             # The clock first: this process may be frozen between the two.
             now = monotonic_ns()
-            self._numbers[_UNTIL] = now + int(max(0.0, min(seconds_left(), _LONGEST)) * 1e9)
+            self._numbers[_UNTIL] = now + int(max(0.0, min(seconds_left(), _MAX_LEASE)) * 1e9)
 
     def close(self) -> None:
-        """Make all that readers have kept invalid, for good."""
+        """Invalidate all that readers have cached, permanently."""
         self.shared, self._closed, self._numbers = False, True, memoryview(b"")
         if self._descriptor >= 0:
             os.close(self._descriptor)
@@ -103,7 +103,7 @@ class ChangeCounters:
 
 
 class CounterReader:
-    """The side of another process, for any of its threads."""
+    """The reading side, in another process. Any of its threads may use it."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -112,13 +112,13 @@ class CounterReader:
         self._numbers = memoryview(mmap.mmap(descriptor, _BYTES, prot=mmap.PROT_READ)).cast("Q")
 
     @classmethod
-    def open(cls, location: Location, asked_at: int) -> Self | None:
+    def open(cls, location: Location, requested_at: int) -> Self | None:
         """Return None if the engine is on another machine, in another container or another user's.
 
-        `asked_at`: the monotonic nanoseconds before the engine was asked for this location.
+        `requested_at`: the monotonic nanoseconds before this location was requested.
         """
         # A process does not see its own lock, and would release it by closing any descriptor.
-        if location.pid == os.getpid() or not asked_at <= location.now <= monotonic_ns():
+        if location.pid == os.getpid() or not requested_at <= location.now <= monotonic_ns():
             return None
         path = Path(f"/proc/{location.pid}/fd/{location.descriptor}")
         with suppress(OSError, ValueError):

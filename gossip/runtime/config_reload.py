@@ -1,4 +1,4 @@
-"""Follows files that an operator may change while the node runs."""
+"""Reloads the admission rules when an operator changes their files while the node runs."""
 
 import asyncio
 from collections.abc import Callable
@@ -8,11 +8,11 @@ from gossip.core.members.admission_rules import Rules
 from gossip.runtime.tasks import in_thread
 
 RELOAD_INTERVAL: Final = 2.0
-"""Seconds between two looks at the files. A change counts when the second look finds it too."""
+"""Seconds between two polls of the files. A change applies when the second poll finds it too."""
 
 
 class RulesFiles(Protocol):
-    """The files that say who may take part (`gossip.stores.admission_files`)."""
+    """The files with the admission rules (`gossip.stores.admission_files`)."""
 
     @property
     def problems(self) -> tuple[str, ...]:
@@ -22,22 +22,22 @@ class RulesFiles(Protocol):
         """Return new rules if a file has changed. Blocks as long as the disk does."""
 
 
-_of_the_process: Callable[[], tuple[str, ...]] = tuple
+_process_problems: Callable[[], tuple[str, ...]] = tuple
 
 
 def register_problems(problems: Callable[[], tuple[str, ...]]) -> None:
-    """Make health name the problems of a file that each process reads for itself."""
-    global _of_the_process  # noqa: PLW0603
-    _of_the_process = problems
+    """Add to the health report the problems of a file that each process reads for itself."""
+    global _process_problems  # noqa: PLW0603
+    _process_problems = problems
 
 
 def process_problems() -> tuple[str, ...]:
     """Return what the function given to `register_problems` returns now."""
-    return _of_the_process()
+    return _process_problems()
 
 
 async def reload_rules(files: RulesFiles, changed: Callable[[Rules], None]) -> None:
-    """Look at the files, and report changes, until cancelled."""
+    """Poll the files, and call `changed` with new rules, until cancelled."""
     while True:
         await asyncio.sleep(RELOAD_INTERVAL)
         if (rules := await in_thread(files.poll)) is not None:

@@ -1,4 +1,8 @@
-"""The queue in front of one socket, which never makes the node wait."""
+"""The node's connections: their send and receive queues, and the dials that open them.
+
+`Outbound` queues frames for one socket, so that the node never waits for it. `LinkConnection` adds
+the queue of received events. `DialRunner` opens connections.
+"""
 
 import asyncio
 from collections import deque
@@ -29,6 +33,12 @@ HARD_BOUND = Limits().outbox_bytes
 """Queued characters above which the link is closed, control frames included."""
 CLOSE_WITHIN = 1.0
 """Seconds that a closing link has to send what is queued; a whole stop may take five."""
+WAITING_FRAMES = 2_000
+"""Frames of one link that may wait before its socket is paused: a tenth of a second of work."""
+WAITING_SIZE = 1_048_576
+"""Characters or bytes that these frames may have; a single frame may be larger."""
+
+_log = get_logger()
 
 
 class Outbound:
@@ -46,8 +56,8 @@ class Outbound:
         self._blocked = False
         self._wake = asyncio.Event()
         self._closing = False
-        self._goodbye = (CloseCode.GOODBYE, "")
-        self._gone = False
+        self._close_frame = (CloseCode.GOODBYE, "")
+        self._socket_closed = False
         self._drained = False
         self._deadline: asyncio.TimerHandle | None = None
         self._task = asyncio.create_task(self._run(), name="wire")
@@ -86,14 +96,14 @@ class Outbound:
         if self._closing:
             return
         self._closing = True
-        self._goodbye = (code, reason)
+        self._close_frame = (code, reason)
         self._wake.set()
         loop = asyncio.get_running_loop()
         self._deadline = loop.call_later(CLOSE_WITHIN, self._task.cancel)
 
     def abandon(self) -> None:
         """Drop what is queued, because the socket is closed."""
-        self._closing = self._gone = True
+        self._closing = self._socket_closed = True
         self._queue.clear()
         if not self._drained:
             self._task.cancel()
@@ -107,8 +117,8 @@ class Outbound:
             self._queue.clear()
             if self._deadline is not None:
                 self._deadline.cancel()
-            if not self._gone:
-                await self._wire.close(*self._goodbye)
+            if not self._socket_closed:
+                await self._wire.close(*self._close_frame)
 
     async def _drain(self) -> None:
         while not self._closing or self._queue:
@@ -122,12 +132,6 @@ class Outbound:
             if self._blocked and self._waiting < LOW_WATER:
                 self._blocked = False
                 self._on_pressure(False)
-
-
-WAITING_FRAMES = 2_000
-"""Frames of one link that may wait before its socket is paused: a tenth of a second of work."""
-WAITING_SIZE = 1_048_576
-"""Characters or bytes that these frames may have; a single frame may be larger."""
 
 
 class LinkConnection:
@@ -227,9 +231,6 @@ class LinkConnection:
         self._inbox.enqueue(LinkBlocked(self.id) if blocked else LinkWritable(self.id))
 
 
-_log = get_logger()
-
-
 class DialRunner:
     """Carries out `Dial` effects through the injected dialer."""
 
@@ -241,7 +242,7 @@ class DialRunner:
     async def run(self, dial: Dial) -> None:
         """Dial, and return when the connection closes.
 
-        If none opened, the answer is `DialFailed`, whatever went wrong.
+        If none opened, report `DialFailed`, whatever went wrong.
         """
         attempt = _Attempt(self._hub)
         refused, detail = False, ""

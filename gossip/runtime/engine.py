@@ -1,13 +1,12 @@
-"""The engine: the core, its driver and its store. `gossip.host.runner` calls these steps.
+"""Starts and stops a node: the core, its driver and its store. `gossip.host.runner` calls:
 
     prepare   start a new epoch, load the state in slices         then the server binds its port
-    begin     start the node, which dials its bootstrap peers     `serving.running()` finds it
-    finish    answer writes, hand over, send `leave`, close links, flush the journal
+    begin     start the node, which dials its bootstrap peers     `registry.running()` finds it
+    finish    settle writes, hand over, send `leave`, close links, flush the journal
 
 `finish` works in every state and may be called repeatedly. If a bug ends the node, or if another
-process takes it over, the engine finishes by itself and `wait_failed` returns or raises.
-A node that was taken over sends no `leave`, because it goes on
-elsewhere.
+process takes it over, the engine finishes by itself and `wait_failed` returns or raises. A node
+that was taken over sends no `leave`, because it continues in the other process.
 """
 
 import asyncio
@@ -75,32 +74,32 @@ class EngineComponents:
     dialer: Dialer
     fetcher: Fetcher
     offline_dir: str = ""
-    """The directory whose copy this node shows, read-only; empty for a node that takes writes."""
+    """The data directory whose copy this node serves read-only; empty for a normal node."""
     rules: RulesFiles | None = None
-    """The files that say who may take part, if there are any."""
+    """The files with the admission rules, if there are any."""
     copies: Copies = 1
-    """For the writes of clients that name none."""
+    """The default for writes that name none."""
 
 
 class Engine:
     """One node, its driver and its store."""
 
-    def __init__(self, parts: EngineComponents) -> None:
-        self._parts = parts
+    def __init__(self, components: EngineComponents) -> None:
+        self._components = components
         self._driver: Driver | None = None
         self._port: InProcessPort | None = None
         self._started: Started | None = None
-        self._running: asyncio.Task[None] | None = None
-        self._storing: asyncio.Task[None] | None = None
-        self._guarding: asyncio.Task[None] | None = None
-        self._others = Tasks()
+        self._driver_task: asyncio.Task[None] | None = None
+        self._journal_task: asyncio.Task[None] | None = None
+        self._guard_task: asyncio.Task[None] | None = None
+        self._background = Tasks()
         """Tasks whose failure does not end the node."""
-        self._ending: asyncio.Task[None] | None = None
+        self._shutdown_task: asyncio.Task[None] | None = None
         self._failed = asyncio.Event()
-        self._conditions: dict[str, None] = {}
-        self._wrong: Callable[[], Iterable[str]] = tuple
-        self._stays = False
-        """Whether the node goes on in another process, so that it must not leave the cluster."""
+        self._added_reasons: dict[str, None] = {}
+        self._extra_reasons: Callable[[], Iterable[str]] = tuple
+        self._skip_leave = False
+        """Whether the node continues in another process, so it must not leave the cluster."""
         self.error: BaseException | None = None
         """What ended the node: `TakenOver`, or the exception of a bug."""
 
@@ -118,52 +117,52 @@ class Engine:
 
     @property
     def counters(self) -> ChangeCounters:
-        """What tells other processes of changed entries. Available after `prepare`."""
+        """The change counters for other processes. Available after `prepare`."""
         return self._prepared.counters
 
     @property
     def tags(self) -> SharedTags:
-        """The tags that other processes carry over a takeover. Available after `prepare`."""
+        """The tags that other processes preserve across a takeover. Available after `prepare`."""
         return self._prepared.tags
 
     @property
     def ready(self) -> bool:
         """Whether the node runs, has caught up and is not stopping, and its store works."""
         return (
-            self._running is not None
-            and self._ending is None
+            self._driver_task is not None
+            and self._shutdown_task is None
             and self.error is None
             and self._prepared.journal.error is None
-            and self._parts.node.unready is None
+            and self._components.node.unready is None
         )
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """Human-readable problems around the node."""
-        reasons = [*self._conditions, *self._wrong(), *process_problems()]
-        if unready := self._parts.node.unready:
-            # Only the word: no other thread may ask the core how far it is.
+        """Human-readable health problems outside the core."""
+        reasons = [*self._added_reasons, *self._extra_reasons(), *process_problems()]
+        if unready := self._components.node.unready:
+            # Without details: no other thread may ask the core for its progress.
             reasons.append(unready)
-        if self._parts.offline_dir:
-            reasons.append(f"offline: this is what {self._parts.offline_dir} holds")
-        if self._parts.rules is not None:
-            reasons += self._parts.rules.problems
+        if self._components.offline_dir:
+            reasons.append(f"offline: this is what {self._components.offline_dir} holds")
+        if self._components.rules is not None:
+            reasons += self._components.rules.problems
         if self._driver is not None and self._driver.journal.error is not None:
             reasons.append(f"journal: {self._driver.journal.error}")
-        if self._ending is not None:
+        if self._shutdown_task is not None:
             reasons.append("stopping")
         return tuple(reasons)
 
     def add_reason(self, reason: str) -> None:
-        """Add a reason that health names until the process ends."""
-        self._conditions[reason] = None
+        """Add a reason to the health report until the process ends."""
+        self._added_reasons[reason] = None
 
     async def prepare(self) -> None:
         """Take the node over and load its state.
 
         Raises the errors of the store. Call `finish` even then.
         """
-        node, stored_state = self._parts.node, self._parts.stored_state
+        node, stored_state = self._components.node, self._components.stored_state
         # A start that is cancelled does not wait for the store.
         incarnation = await in_thread(lambda: stored_state.begin_epoch(instant().wall))
         slices = stored_state.entries()
@@ -175,65 +174,67 @@ class Engine:
             await in_thread(stored_state.sync_status),
             await in_thread(stored_state.damaged),
         )
-        if self._parts.offline_dir and not sync_status.complete:
+        if self._components.offline_dir and not sync_status.complete:
             self.add_reason("behind: the node had not caught up when this copy was made")
         self._started = Started(incarnation, peers, sync_status, damaged)
         self._driver = Driver(
             node,
-            dialer=self._parts.dialer,
-            fetcher=self._parts.fetcher,
-            journal=self._parts.journal,
-            pending_writes=self._parts.config.limits.pending_writes,
-            copies=self._parts.copies,
+            dialer=self._components.dialer,
+            fetcher=self._components.fetcher,
+            journal=self._components.journal,
+            pending_writes=self._components.config.limits.pending_writes,
+            copies=self._components.copies,
         )
         self._driver.recorder.history.restore(records)
-        self._port = InProcessPort(node, self._driver, self, self._parts.offline_dir)
+        self._port = InProcessPort(node, self._driver, self, self._components.offline_dir)
 
     def share(
         self,
         guard: OwnershipGuard,
-        wrong: Callable[[], Iterable[str]] = tuple,
-        complete: Callable[[Vitals], Vitals] = lambda vitals: vitals,
+        extra_reasons: Callable[[], Iterable[str]] = tuple,
+        extend_vitals: Callable[[Vitals], Vitals] = lambda vitals: vitals,
     ) -> None:
         """Share this node with other processes. Call it between `prepare` and `begin`.
 
-        `wrong` returns the problems of the other processes, for health; `complete` adds what is
-        known of them to the metrics.
+        `extra_reasons` returns the health problems of the other processes; `extend_vitals` adds
+        what is known of them to the metrics.
         """
         self._prepared.guard = guard
-        self._wrong = wrong
+        self._extra_reasons = extra_reasons
         if self._port is not None:
-            self._port.complete = complete
+            self._port.extend_vitals = extend_vitals
 
     async def begin(self) -> None:
         """Start the node. The port that its peers dial must be bound."""
         if self._started is None:
             raise RuntimeError("the engine is not prepared")
         registry.register(self)
-        if not self._parts.offline_dir:
+        if not self._components.offline_dir:
             # A backup shows the history of its node, not that of this process.
-            self._prepared.recorder.begin(self._parts.config.software)
+            self._prepared.recorder.begin(self._components.config.software)
         self._prepared.start(self._started)
-        if self._parts.rules is not None:
-            self._others.start(reload_rules(self._parts.rules, self._prepared.change_rules))
-        self._running = asyncio.create_task(self._prepared.run())
-        self._running.add_done_callback(self._part_ended)
-        self._storing = asyncio.create_task(self._prepared.journal.wait_ended())
-        self._storing.add_done_callback(self._part_ended)
+        if self._components.rules is not None:
+            self._background.start(
+                reload_rules(self._components.rules, self._prepared.change_rules)
+            )
+        self._driver_task = asyncio.create_task(self._prepared.run())
+        self._driver_task.add_done_callback(self._on_task_done)
+        self._journal_task = asyncio.create_task(self._prepared.journal.wait_ended())
+        self._journal_task.add_done_callback(self._on_task_done)
         if self._prepared.guard is not None:
-            self._guarding = asyncio.create_task(self._prepared.guard.run())
-            self._guarding.add_done_callback(self._part_ended)
-        self._others.start(self._prepared.recorder.run(self.port))
+            self._guard_task = asyncio.create_task(self._prepared.guard.run())
+            self._guard_task.add_done_callback(self._on_task_done)
+        self._background.start(self._prepared.recorder.run(self.port))
 
     async def finish(self, *, leave: bool = True) -> None:
         """Leave the cluster and release everything, within four seconds.
 
         `leave` is false when another process is about to continue this node.
         """
-        if self._ending is None:
-            self._stays = not leave
-            self._ending = asyncio.create_task(self._end())
-        await asyncio.shield(self._ending)
+        if self._shutdown_task is None:
+            self._skip_leave = not leave
+            self._shutdown_task = asyncio.create_task(self._shut_down())
+        await asyncio.shield(self._shutdown_task)
 
     async def wait_failed(self) -> None:
         """Wait until a bug ends the node; `error` is its exception.
@@ -250,7 +251,7 @@ class Engine:
             raise RuntimeError("the engine is not prepared")
         return self._driver
 
-    def _part_ended(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         if task.cancelled() or (error := task.exception()) is None:
             return
         if isinstance(self.error, TakenOver):
@@ -261,48 +262,48 @@ class Engine:
         else:
             _log.error("node_failed", exc_info=error)
         self.error = error
-        self._stays = self._stays or isinstance(error, TakenOver)
+        self._skip_leave = self._skip_leave or isinstance(error, TakenOver)
         self._failed.set()
-        if self._ending is None:
-            self._ending = asyncio.create_task(self._end())
+        if self._shutdown_task is None:
+            self._shutdown_task = asyncio.create_task(self._shut_down())
 
-    async def _end(self) -> None:
+    async def _shut_down(self) -> None:
         if self._driver is not None:
             # First, so that watchers learn why their watch ends.
             self._driver.feed.close()
             self._driver.listeners.close()
             self._driver.counters.close()
-        await self._others.stop()
+        await self._background.stop()
         try:
             if self._driver is not None:
-                await self._end_driver(self._driver)
+                await self._stop_driver(self._driver)
         finally:
             registry.unregister(self)
-            if self.error is None and self._running is not None:
+            if self.error is None and self._driver_task is not None:
                 _log.info("stopped")
 
-    async def _end_driver(self, driver: Driver) -> None:
-        if self._running is not None and not self._running.done():
+    async def _stop_driver(self, driver: Driver) -> None:
+        if self._driver_task is not None and not self._driver_task.done():
             if self.error is None:
                 _log.info("stopping")
                 driver.recorder.end()
             if not isinstance(self.error, TakenOver):
                 await driver.settle()
-            if self._stays:
-                self._running.cancel()
+            if self._skip_leave:
+                self._driver_task.cancel()
             else:
                 if self.error is None:
                     await driver.hand_over()
                 driver.leave()
-            # If it fails now, `_part_ended` logs the error.
-            _, late = await asyncio.wait((self._running,), timeout=LEAVE_WITHIN)
+            # If it fails now, `_on_task_done` logs the error.
+            _, late = await asyncio.wait((self._driver_task,), timeout=LEAVE_WITHIN)
             if late:
                 # It may still wait for `OwnershipGuard.check`.
-                self._running.cancel()
-                await asyncio.wait((self._running,))
+                self._driver_task.cancel()
+                await asyncio.wait((self._driver_task,))
         await driver.close()
-        if self._guarding is not None:
-            await cancel(self._guarding)
-        if self._storing is not None:
+        if self._guard_task is not None:
+            await cancel(self._guard_task)
+        if self._journal_task is not None:
             # If the store hangs, the thread of the journal may never end.
-            self._storing.cancel()
+            self._journal_task.cancel()

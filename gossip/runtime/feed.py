@@ -1,6 +1,6 @@
 """Sends changes to watchers, and keeps the latest for those that reconnect.
 
-Theory of operation. Without watchers nothing is recorded, and the driver only looks at `watched`.
+Theory of operation. Without watchers nothing is recorded, and the driver only checks `watched`.
 The first watcher starts a ring of the latest changes. A watcher that lost its connection names the
 last id that it saw, and gets all later changes if the ring still has them. A minute after the last
 watcher left, the ring is dropped. Ids are `<epoch>-<number>`. Each ring has an epoch of its own, so
@@ -36,6 +36,8 @@ LINGER: Final = 60.0
 """Seconds that changes are recorded after the last watcher left: a guess, longer than browsers take
 to reconnect."""
 
+_MEMBER_KINDS = frozenset(kind.value for kind in ChangeKind if kind.value.startswith("peer_"))
+
 
 class Feed:
     """Sends changes to watchers. Everything here runs in the node's event loop."""
@@ -43,14 +45,14 @@ class Feed:
     def __init__(self, *, ring: int = RING, linger: float = LINGER, held: int = HELD) -> None:
         self.watched = False
         """Whether changes are recorded. If not, `entry` and `member` need not be called."""
-        self._most_kept = ring
+        self._ring_limit = ring
         self._linger = linger
         self._watchers: Watchers[Change] = Watchers(self._leave, held)
         self._ring: deque[Change] = deque()
-        self._kept = 0
+        self._ring_size = 0
         self._epoch = ""
         self._number = 0
-        self._forgetting: asyncio.TimerHandle | None = None
+        self._linger_timer: asyncio.TimerHandle | None = None
         self._closed: WatchEnded | None = None
 
     @property
@@ -84,7 +86,7 @@ class Feed:
     def member(self, notice: Notice) -> None:
         """Record a notice if it is about a member that joined, left or changed.
 
-        One about withheld keys is a gap: they have left the listings, and no change says so.
+        A notice of withheld keys is a gap: they have left the listings without a change.
         """
         if notice.kind is NoticeKind.KEYS_WITHHELD:
             self._report_withheld()
@@ -99,7 +101,7 @@ class Feed:
         for watch in self._watchers:
             watch.end(self._closed)
             self._watchers.remove(watch)
-        self._forget()
+        self._drop_ring()
 
     def _report_withheld(self) -> None:
         """End the watches that ask for it, and let none resume from before."""
@@ -125,9 +127,9 @@ class Feed:
 
     def _keep(self, change: Change) -> None:
         self._ring.append(change)
-        self._kept += change.size
-        while self._kept > self._most_kept:
-            self._kept -= self._ring.popleft().size
+        self._ring_size += change.size
+        while self._ring_size > self._ring_limit:
+            self._ring_size -= self._ring.popleft().size
 
     def _since(self, after: str) -> list[Change] | None:
         """Return the changes after this id; None if the ring does not reach back so far."""
@@ -143,28 +145,25 @@ class Feed:
         return f"{self._epoch}-{self._number}"
 
     def _open(self) -> None:
-        if self._forgetting is not None:
-            self._forgetting.cancel()
-            self._forgetting = None
+        if self._linger_timer is not None:
+            self._linger_timer.cancel()
+            self._linger_timer = None
         if not self.watched:
             self._epoch = secrets.token_hex(4)
             self.watched = True
 
     def _leave(self, watch: Subscription[Change]) -> None:
         if self._watchers.remove(watch) and not self._watchers:
-            self._forget_soon()
+            self._start_linger()
 
-    def _forget_soon(self) -> None:
+    def _start_linger(self) -> None:
         loop = asyncio.get_running_loop()
-        self._forgetting = loop.call_later(self._linger, self._forget)
+        self._linger_timer = loop.call_later(self._linger, self._drop_ring)
 
-    def _forget(self) -> None:
-        if self._forgetting is not None:
-            self._forgetting.cancel()
-            self._forgetting = None
+    def _drop_ring(self) -> None:
+        if self._linger_timer is not None:
+            self._linger_timer.cancel()
+            self._linger_timer = None
         self.watched = False
         self._ring.clear()
-        self._kept = self._number = 0
-
-
-_MEMBER_KINDS = frozenset(kind.value for kind in ChangeKind if kind.value.startswith("peer_"))
+        self._ring_size = self._number = 0

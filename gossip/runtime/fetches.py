@@ -1,4 +1,4 @@
-"""Runs fetches: each gets exactly one answer."""
+"""Runs the node's HTTP fetches: each ends in exactly one `Fetched` event."""
 
 import asyncio
 from collections.abc import Callable
@@ -18,15 +18,15 @@ _log = get_logger()
 class FetchRunner:
     """Carries out `Fetch` effects through the injected fetcher, `PARALLEL` at a time, in order."""
 
-    def __init__(self, fetcher: Fetcher, answered: Callable[[Fetched], None]) -> None:
+    def __init__(self, fetcher: Fetcher, on_fetched: Callable[[Fetched], None]) -> None:
         self._fetcher = fetcher
-        self._answered = answered
-        self._turns = asyncio.Semaphore(PARALLEL)
+        self._on_fetched = on_fetched
+        self._slots = asyncio.Semaphore(PARALLEL)
 
     async def run(self, fetch: Fetch) -> None:
-        """Fetch. The answer is `Fetched`, whatever went wrong; if cancelled, there is none."""
-        async with self._turns:
-            self._answered(Fetched(fetch.url, *await self._fetch(fetch)))
+        """Fetch, and report `Fetched` whatever went wrong; report nothing if cancelled."""
+        async with self._slots:
+            self._on_fetched(Fetched(fetch.url, *await self._fetch(fetch)))
 
     async def _fetch(self, fetch: Fetch) -> tuple[bytes | None, str]:
         """Return the body, or None and the reason."""

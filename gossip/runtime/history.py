@@ -16,7 +16,7 @@ SAMPLE: Final = "sample"
 
 
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Something that happened."""
+    """One event in the history."""
 
     number: int
     """Greater than the numbers of all earlier records."""
@@ -49,9 +49,9 @@ class Sample(msgspec.Struct, frozen=True):
 class History:
     """The records of this run of the node and of earlier ones."""
 
-    def __init__(self, keep: Callable[[Record], None]) -> None:
-        """`keep` hands a record to the journal."""
-        self._keep = keep
+    def __init__(self, store: Callable[[Record], None]) -> None:
+        """`store` hands a record to the journal."""
+        self._store = store
         self._records: deque[Record] = deque(maxlen=MOST)
 
     def restore(self, records: Iterable[Record]) -> None:
@@ -63,7 +63,7 @@ class History:
         number = self._records[-1].number + 1 if self._records else 1
         record = Record(number, at, kind, subject, name, detail)
         self._records.append(record)
-        self._keep(record)
+        self._store(record)
 
     def page(
         self, kind: str = "", before: int | None = None, limit: int | None = None
@@ -72,9 +72,9 @@ class History:
 
         Without a kind, return all kinds but `SAMPLE`.
         """
-        return list(islice(self._wanted(kind, before), limit))
+        return list(islice(self._matching(kind, before), limit))
 
-    def _wanted(self, kind: str, before: int | None) -> Iterator[Record]:
+    def _matching(self, kind: str, before: int | None) -> Iterator[Record]:
         for record in reversed(self._records):
             if before is not None and record.number >= before:
                 continue

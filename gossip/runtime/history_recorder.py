@@ -1,7 +1,7 @@
 """Records the history of a node, so that an operator learns in the morning what happened at night.
 
 Theory of operation. The history has the notices of the node, its starts and its stops. Every few
-seconds the recorder looks at health, and records each reason that appeared or disappeared. A look
+seconds the recorder polls health, and records each reason that appeared or disappeared. A poll
 that comes late shows that the process was paused. Once a minute, the recorder adds a sample for the
 charts and the number of refused writes.
 """
@@ -23,25 +23,25 @@ from gossip.runtime.timers import instant
 from gossip.utils.log import get_logger
 
 POLL_INTERVAL: Final = 5.0
-"""Seconds between two looks at health."""
+"""Seconds between two polls of health."""
 SAMPLE_EVERY: Final = 60.0
 """Seconds that a sample sums up."""
 PAUSED: Final = 5.0
-"""Seconds by which a look is late if the process was paused; no load delays it so much."""
-MEETING: Final = 10.0
+"""Seconds by which a poll is late if the process was paused; no load delays it so much."""
+JOIN_WINDOW: Final = 10.0
 """Seconds after a start in which members that join are only counted: a thousand are one record."""
-AN_HOUR: Final = 500
+NOTICES_PER_HOUR: Final = 500
 """Notices of one kind that are recorded in an hour, so that a flood of strangers does not push out
 what else happened. The log has all.
 """
-TAGS_AN_HOUR: Final = 50
-"""The same for changes of tags, which a sound cluster may have every second for weeks."""
+TAG_CHANGES_PER_HOUR: Final = 50
+"""The same for changes of tags, which a healthy cluster may have every second for weeks."""
 _log = get_logger()
-_OF_THE_LOG: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL}
+_LOG_ONLY: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL}
 """Notices that are not recorded: they matter only without other members, which health reports."""
 
 
-class _Counted(NamedTuple):
+class _Baseline(NamedTuple):
     """The counters at the beginning of a sample."""
 
     at: float
@@ -57,13 +57,13 @@ class Recorder:
     def __init__(self, history: History) -> None:
         self.history = history
         self._began: float | None = None
-        self._looked: float | None = None
+        self._polled_at: float | None = None
         self._hour = 0
         self._this_hour: Counter[NoticeKind] = Counter()
-        self._met = 0
-        self._wrong: set[str] = set()
+        self._early_joins = 0
+        self._problems: set[str] = set()
         self._refused: Counter[str] = Counter()
-        self._counted: _Counted | None = None
+        self._baseline: _Baseline | None = None
 
     def begin(self, software: str) -> None:
         """Record that the node starts."""
@@ -83,63 +83,63 @@ class Recorder:
     def on_notice(self, notice: Notice) -> None:
         """Record a notice of the node."""
         now, kind = instant(), notice.kind
-        if kind is NoticeKind.PEER_JOINED and self._is_meeting(now.monotonic):
-            self._met += 1
+        if kind is NoticeKind.PEER_JOINED and self._in_join_window(now.monotonic):
+            self._early_joins += 1
             return
         if not 0 <= now.wall - self._hour < 3_600_000:
             self._hour = now.wall
             self._this_hour.clear()
         self._this_hour[kind] += 1
-        most = TAGS_AN_HOUR if kind is NoticeKind.PEER_UPDATED else AN_HOUR
-        if kind not in _OF_THE_LOG and self._this_hour[kind] <= most:
+        limit = TAG_CHANGES_PER_HOUR if kind is NoticeKind.PEER_UPDATED else NOTICES_PER_HOUR
+        if kind not in _LOG_ONLY and self._this_hour[kind] <= limit:
             self.history.add(now.wall, kind.value, notice.subject, notice.name, notice.detail)
 
     def refused(self, reason: str) -> None:
-        """Count a refused local write, unless its condition did not hold: that is no trouble."""
+        """Count a refused local write, unless its condition did not hold: that is no fault."""
         if reason != "condition":
             self._refused[reason] += 1
 
     async def run(self, port: NodePort) -> None:
-        """Look at health and take samples, until cancelled."""
+        """Poll health and take samples, until cancelled."""
         while True:
             await asyncio.sleep(POLL_INTERVAL)
             now, overview = instant(), await port.overview()
             self.poll(now, overview.reasons)
-            if self._counted is None or now.monotonic - self._counted.at >= SAMPLE_EVERY:
+            if self._baseline is None or now.monotonic - self._baseline.at >= SAMPLE_EVERY:
                 self.sample(now, overview, await port.vitals())
 
     def poll(self, now: Instant, reasons: tuple[str, ...]) -> None:
-        """Record what has changed since the last look."""
+        """Record what has changed since the last poll."""
         up = uptime()
-        if self._looked is not None and up - self._looked - POLL_INTERVAL > PAUSED:
-            away = f"{up - self._looked - POLL_INTERVAL:.0f}"
+        if self._polled_at is not None and up - self._polled_at - POLL_INTERVAL > PAUSED:
+            away = f"{up - self._polled_at - POLL_INTERVAL:.0f}"
             _log.warning("paused", seconds=away)
             self.history.add(now.wall, "paused", detail=away)
-        self._looked = up
-        if self._met and not self._is_meeting(now.monotonic):
-            self.history.add(now.wall, "met", detail=str(self._met))
-            self._met = 0
+        self._polled_at = up
+        if self._early_joins and not self._in_join_window(now.monotonic):
+            self.history.add(now.wall, "met", detail=str(self._early_joins))
+            self._early_joins = 0
         named = {reason.partition(":")[0]: reason for reason in reasons}
-        wrong = named.keys() - {"offline", "stopping"}
+        problems = named.keys() - {"offline", "stopping"}
         # The history names each lost member as it is lost.
-        for word in sorted(wrong - self._wrong - {"lost"}):
+        for word in sorted(problems - self._problems - {"lost"}):
             self.history.add(now.wall, "trouble", word, detail=named[word])
-        for word in sorted(self._wrong - wrong):
+        for word in sorted(self._problems - problems):
             self.history.add(now.wall, "trouble_over", word)
-        self._wrong = wrong
+        self._problems = problems
 
     def sample(self, now: Instant, overview: Overview, vitals: Vitals) -> None:
         """Sum up the time since the last sample."""
-        before, counted = self._counted, _count(now, overview, vitals)
-        self._counted = counted
+        before, current = self._baseline, _read_counters(now, overview, vitals)
+        self._baseline = current
         if before is None:
             return
-        seconds = counted.at - before.at
+        seconds = current.at - before.at
         summed = Sample(
-            writes=round((counted.writes - before.writes) / seconds, 2),
-            frames=round((counted.frames - before.frames) / seconds, 2),
-            commit=_most(before.commits, counted.commits),
-            lag=_most(before.lag, counted.lag),
+            writes=round((current.writes - before.writes) / seconds, 2),
+            frames=round((current.frames - before.frames) / seconds, 2),
+            commit=_p99(before.commits, current.commits),
+            lag=_p99(before.lag, current.lag),
             members=overview.active,
             keys=overview.live,
         )
@@ -148,8 +148,8 @@ class Recorder:
             self.history.add(now.wall, "writes_refused", reason, detail=str(count))
         self._refused.clear()
 
-    def _is_meeting(self, monotonic: float) -> bool:
-        return self._began is not None and monotonic - self._began < MEETING
+    def _in_join_window(self, monotonic: float) -> bool:
+        return self._began is not None and monotonic - self._began < JOIN_WINDOW
 
 
 def uptime() -> float:
@@ -157,18 +157,18 @@ def uptime() -> float:
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
-def _count(now: Instant, overview: Overview, vitals: Vitals) -> _Counted:
+def _read_counters(now: Instant, overview: Overview, vitals: Vitals) -> _Baseline:
     stats = overview.stats
-    return _Counted(
+    return _Baseline(
         now.monotonic, stats.writes, stats.messages_received, vitals.commits, vitals.loop_lag
     )
 
 
-def _most(before: Distribution, after: Distribution) -> float | None:
+def _p99(before: Distribution, after: Distribution) -> float | None:
     """Return the bound that 99 % of the durations in between do not exceed, in milliseconds."""
     counts = [new - old for old, new in zip(before.counts, after.counts, strict=True)]
     if not counts[-1]:
         return None
-    place = next(place for place, count in enumerate(counts) if count >= 0.99 * counts[-1])
+    bucket = next(bucket for bucket, count in enumerate(counts) if count >= 0.99 * counts[-1])
     # Durations above the last bound are not known more exactly.
-    return 1000 * after.bounds[min(place, len(after.bounds) - 1)]
+    return 1000 * after.bounds[min(bucket, len(after.bounds) - 1)]

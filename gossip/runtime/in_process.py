@@ -1,4 +1,4 @@
-"""The port between services and a node in the same process.
+"""The `NodePort` for a node that runs in this process.
 
 It returns the node's own entry objects, which never change, so other threads may read them too.
 """
@@ -43,25 +43,25 @@ class PortOwner(Protocol):
 
     @property
     def reasons(self) -> Iterable[str]:
-        """Human-readable problems around the node."""
+        """Human-readable health problems outside the core."""
 
 
 class InProcessPort:
     """Implements `gossip.runtime.ports.NodePort`. Create it in the node's event loop.
 
     Once the node has caught up, its reads do not yield to the event loop, so successive reads see
-    the same state. Only `entries` yields, between its steps. `shows` names the directory whose
-    copy the node shows, read-only.
+    the same state. Only `entries` yields, between its steps. `offline_dir` names the data directory
+    whose copy the node serves read-only.
     """
 
-    def __init__(self, node: Core, driver: Driver, owner: PortOwner, shows: str = "") -> None:
+    def __init__(self, node: Core, driver: Driver, owner: PortOwner, offline_dir: str = "") -> None:
         self._node = node
         self._driver = driver
         self._owner = owner
-        self._shows = shows
+        self._offline_dir = offline_dir
         self._loop = asyncio.get_running_loop()
         self._stale: tuple[int, str | None] = -1, None
-        self.complete: Callable[[Vitals], Vitals] = lambda vitals: vitals
+        self.extend_vitals: Callable[[Vitals], Vitals] = lambda vitals: vitals
         """Adds the metrics of the processes that share the node."""
 
     @property
@@ -78,7 +78,7 @@ class InProcessPort:
 
     @property
     def stale(self) -> str | None:
-        # The node looks at each silent member, and only an event changes the result.
+        # Cached: the node scans all silent members, and only an event changes the result.
         if (sequence := self._driver.sequence) != self._stale[0]:
             self._stale = sequence, self._node.stale
         return self._stale[1]
@@ -125,10 +125,10 @@ class InProcessPort:
                 found[key] = entry
         return found
 
-    async def _wait_while(self, lasts: Callable[[], bool], within: float) -> None:
-        ends = self._loop.time() + within
-        # At a stop, the server will not wait for the answer.
-        while lasts() and self._driver.accepting and self._loop.time() < ends:  # noqa: ASYNC110  # no event says so
+    async def _wait_while(self, condition: Callable[[], bool], within: float) -> None:
+        deadline = self._loop.time() + within
+        # At a stop, the server will not wait for the response.
+        while condition() and self._driver.accepting and self._loop.time() < deadline:  # noqa: ASYNC110  # no event says so
             await asyncio.sleep(_POLL)
 
     async def _wait_for_catch_up(self) -> None:
@@ -162,15 +162,15 @@ class InProcessPort:
 
     async def overview(self) -> Overview:
         overview = self._node.overview(instant())
-        # The core says more about what both know.
+        # If both report a reason, the core's text has more detail.
         words = {reason.partition(":")[0] for reason in overview.reasons}
-        around = (reason for reason in self._owner.reasons if reason not in words)
-        reasons = dict.fromkeys((*overview.reasons, *around))
+        others = (reason for reason in self._owner.reasons if reason not in words)
+        reasons = dict.fromkeys((*overview.reasons, *others))
         return msgspec.structs.replace(overview, reasons=tuple(reasons))
 
     async def vitals(self) -> Vitals:
         driver = self._driver
-        return self.complete(
+        return self.extend_vitals(
             Vitals(
                 ready=self.ready,
                 loop_lag=driver.timer_lag,
@@ -236,8 +236,8 @@ class InProcessPort:
         return await writers.write(writes, copies)
 
     def _check_writable(self) -> None:
-        if self._shows:
-            raise WriteRefused("offline", f"this is what {self._shows} holds, to be read")
+        if self._offline_dir:
+            raise WriteRefused("offline", f"this is what {self._offline_dir} holds, to be read")
 
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
@@ -250,8 +250,8 @@ class InProcessPort:
         return self._driver.feed.counts
 
     async def send(self, messages: list[Outgoing]) -> None:
-        if self._shows:
-            raise SendRefused("offline", f"this is what {self._shows} holds, to be read")
+        if self._offline_dir:
+            raise SendRefused("offline", f"this is what {self._offline_dir} holds, to be read")
         await self._wait_for_first_dials()
         await self._driver.senders.send(messages)
 

@@ -1,11 +1,11 @@
-"""The events that wait for the node, and the order in which it takes them.
+"""The node's event queue, with priorities and fair scheduling.
 
     urgent    timers, commits, failed dials, flow control: few, bounded by what the node asked for
     writes    of local clients: bounded by `Limits.pending_writes`
-    links     each with a bounded queue of its own (see `links`)
+    links     each with a bounded queue of its own (see `connections`)
 
-Urgent events go first. Writes and links alternate, and the links take turns event by event, so
-that neither a flooding peer nor a busy client delays the others.
+Urgent events go first. Writes and links alternate, and the links are served round-robin, one event
+each, so that neither a flooding peer nor a busy client delays the others.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ class Inbox:
     def __init__(self) -> None:
         self._urgent: deque[Event] = deque()
         self._writes: deque[WriteRequested] = deque()
-        self._turns: deque[Source] = deque()
+        self._ready: deque[Source] = deque()
         self._held: list[Source] = []
         self._served: Source | None = None
         self._writes_next = True
@@ -53,10 +53,10 @@ class Inbox:
         self._wake.set()
 
     def enlist(self, source: Source) -> None:
-        """Give a source turns until it has no more events."""
+        """Add a source to the round-robin until it has no more events."""
         if not source.enlisted:
             source.enlisted = True
-            self._turns.append(source)
+            self._ready.append(source)
             self._wake.set()
 
     def pause_links(self) -> None:
@@ -68,7 +68,7 @@ class Inbox:
         self._wake.set()
 
     def hold(self) -> None:
-        """Give the link whose event was taken last no further turn until `release`.
+        """Skip the link whose event was taken last until `release`.
 
         Otherwise a link with more work than fits into one slice would pile it up in the node.
         """
@@ -77,17 +77,17 @@ class Inbox:
             return
         self._served = None
         if source.enlisted:
-            self._turns.remove(source)
+            self._ready.remove(source)
         # It stays set, so that the source cannot enlist itself.
         source.enlisted = True
         self._held.append(source)
 
     def finish(self) -> None:
-        """Note that the event taken last is handled: what follows is no link's doing."""
+        """Note that the last event is handled, so that `hold` does not blame its link."""
         self._served = None
 
     def release(self) -> None:
-        """Give the held links turns again."""
+        """Return the held links to the round-robin."""
         for source in self._held:
             self._put_back(source)
         self._held.clear()
@@ -99,7 +99,7 @@ class Inbox:
     @property
     def waiting(self) -> bool:
         """Whether `next` would return an event."""
-        return bool(self._urgent or self._writes or (self._turns and not self._paused))
+        return bool(self._urgent or self._writes or (self._ready and not self._paused))
 
     async def wait(self) -> None:
         """Return once something was added since the last call."""
@@ -111,20 +111,20 @@ class Inbox:
         self._served = None
         if self._urgent:
             return self._urgent.popleft()
-        links = bool(self._turns) and not self._paused
+        links = bool(self._ready) and not self._paused
         if self._writes and (self._writes_next or not links):
             self._writes_next = False
             return self._writes.popleft()
         if not links:
             return None
         self._writes_next = True
-        source = self._served = self._turns.popleft()
+        source = self._served = self._ready.popleft()
         event = source.take()
         self._put_back(source)
         return event
 
     def _put_back(self, source: Source) -> None:
         if source.waiting:
-            self._turns.append(source)
+            self._ready.append(source)
         else:
             source.enlisted = False

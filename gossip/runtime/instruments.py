@@ -66,7 +66,7 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """Entries and members that wait to be written behind."""
     journal_failing: bool
     writes_waiting: int
-    """Local writes that wait for an answer."""
+    """Local writes that wait for the node's reply."""
     events_waiting: int
     """Events that wait for the node, mostly frames."""
     outbound_waiting: int

@@ -1,4 +1,4 @@
-"""The messages that reach this node, and those who listen to them.
+"""Delivers the messages and queries that reach this node to its listeners.
 
 Listeners have the queues and the rules of watchers (`gossip.runtime.watchers`), but a feed of their
 own: so a flood of messages drops no watcher, and no watcher sees a message. Nothing is kept for a
@@ -26,7 +26,7 @@ RECORD: Final = 300
 REPLIES: Final = "_reply/"
 """The prefix of the topics of replies, which only the asker gets."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
-"""Half as many as watchers if file descriptors are scarce, so that a quarter is left to others."""
+"""If file descriptors are scarce, allow half as many as watchers: that leaves a quarter free."""
 LOG_EVERY: Final = 10.0
 """Seconds between two lines about expired queries."""
 
@@ -108,7 +108,7 @@ class _ExpiredQueries:
         self._total = 0
 
     def skips(self, item: Message | Gap) -> bool:
-        """Whether a listener is not to start on this item. Ask just before it would."""
+        """Return whether to skip this item as expired. Call it just before handling the item."""
         if isinstance(item, Gap) or not item.expired:
             return False
         self._total += 1
@@ -147,7 +147,7 @@ class Topics(msgspec.Struct, frozen=True):
 
     prefix: str = ""
     internal: bool = False
-    """See `Interest.internal`."""
+    """See `ChangeFilter.internal`."""
     key: str | None = None
     """For an asker, the topic of its replies. It gets nothing else, not even gaps."""
     sender: str | None = None
@@ -182,7 +182,7 @@ class Listeners:
         return listener
 
     def deliver(self, items: Iterable[posts.DeliveredMessage | posts.DeliveryGap]) -> None:
-        """Give what the core delivers to those who want it."""
+        """Pass what the core delivers to the listeners whose topics match."""
         if self._listeners:
             for item in items:
                 self._listeners.send(to_listener_item(item))

@@ -29,15 +29,7 @@ _WARNINGS = frozenset(
     }
 )
 
-
-def log_notice(notice: Notice) -> None:
-    """Log a notice; as a warning if an operator may have to act."""
-    tell = _log.warning if notice.kind in _WARNINGS else _log.info
-    named = {"name": notice.name} if notice.name else {}
-    tell(notice.kind.value, subject=notice.subject, **named, detail=notice.detail)
-
-
-_LEVELS_OF_LIBRARIES: Final = {
+_LIBRARY_LEVELS: Final = {
     # Logs a line for each connection or refused request, so strangers could fill the log.
     "daphne": logging.ERROR,
     # Logs a traceback each second while Redis is away; `gossip.rpc` reports that once.
@@ -64,6 +56,13 @@ _COMMON: Final[tuple[Processor, ...]] = (
 )
 
 
+def log_notice(notice: Notice) -> None:
+    """Log a notice; as a warning if an operator may have to act."""
+    log = _log.warning if notice.kind in _WARNINGS else _log.info
+    named = {"name": notice.name} if notice.name else {}
+    log(notice.kind.value, subject=notice.subject, **named, detail=notice.detail)
+
+
 def configure(level: str, *, embedded: bool = False) -> None:
     """Log events at or above `level`, a level of `logging` in any case. May be called again.
 
@@ -71,7 +70,7 @@ def configure(level: str, *, embedded: bool = False) -> None:
     of the project takes them.
     """
     if embedded:
-        _show_own_events(level)
+        _configure_embedded(level)
         return
     structlog.configure(
         processors=[
@@ -85,12 +84,12 @@ def configure(level: str, *, embedded: bool = False) -> None:
     )
     handler = _handler(*_COMMON, structlog.stdlib.add_logger_name)
     logging.basicConfig(level=level.upper(), handlers=[handler], force=True)
-    for name, threshold in _LEVELS_OF_LIBRARIES.items():
+    for name, threshold in _LIBRARY_LEVELS.items():
         logging.getLogger(name).setLevel(threshold)
-    logging.getLogger("django.request").addFilter(_tells_of_a_defect)
+    logging.getLogger("django.request").addFilter(_has_exception)
 
 
-def _show_own_events(level: str) -> None:
+def _configure_embedded(level: str) -> None:
     logger = logging.getLogger(NAME)
     if not logger.hasHandlers():
         logger.addHandler(_handler(*_COMMON, _unpack_fields))
@@ -119,7 +118,7 @@ def _unpack_fields(_logger: Any, _name: str, event: EventDict) -> EventDict:
     return {**event, **fields}
 
 
-def _tells_of_a_defect(record: logging.LogRecord) -> bool:
+def _has_exception(record: logging.LogRecord) -> bool:
     """Whether the record has an exception that a view did not handle.
 
     Django logs every 503 as an error: a line for each health check of a node that is not ready, and

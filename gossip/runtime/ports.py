@@ -27,6 +27,9 @@ from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 
+STEP: Final = 500
+"""Maximum number of entries in one step of `NodePort.entries`."""
+
 
 class Wire(Protocol):
     """The sending half of one open WebSocket, dialed or accepted."""
@@ -67,7 +70,7 @@ class Journal(Protocol):
         """Make all these entries durable or none, then call back `committed` or `failed`.
 
         If the connection to the store breaks during the commit, neither is called before the store
-        tells whether the write is there.
+        reports whether the write is there.
         """
 
     def store_entry(self, entry: Entry) -> None:
@@ -79,9 +82,9 @@ class Journal(Protocol):
     def store_sync_status(
         self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
     ) -> None:
-        """Write the standing behind all entries queued so far; call `stored` once it is durable.
+        """Write the sync status after all entries queued so far; call `stored` once it is durable.
 
-        A later standing replaces one that still waits, which is then not reported.
+        A later status replaces one that still waits, which is then not reported.
         """
 
     def store_peer(self, peer: PeerRecord) -> None:
@@ -124,25 +127,21 @@ class Journal(Protocol):
 
 
 class OwnershipGuard(Protocol):
-    """The right to run this node, which another process may take over."""
+    """Guards this process's ownership of the node, which another process may take over."""
 
     @property
     def late(self) -> bool:
         """Whether `check` must return before the node does anything else. Cheap."""
 
     async def check(self) -> None:
-        """Return once it is certain that this process has the right; raise `TakenOver` if not."""
+        """Return once it is certain that this process owns the node; raise `TakenOver` if not."""
 
     async def run(self) -> None:
-        """Keep the right until cancelled. Raises `TakenOver` once it is lost."""
+        """Keep the ownership until cancelled. Raises `TakenOver` once it is lost."""
 
 
 Committed = Callable[[tuple[RequestId, ...]], None]
 Failed = Callable[[tuple[RequestId, ...], str], None]
-
-
-STEP: Final = 500
-"""Maximum number of entries in one step of `NodePort.entries`."""
 
 
 class Unavailable(GossipError):
@@ -166,7 +165,7 @@ class NodePort(Protocol):
     A read that begins after a write was acknowledged to any client sees that write, or a later one
     of its key. No read sees a write that is not durable. Several reads see the same state only if
     an implementation says so. Returned objects never change. Reads and `forget` may raise
-    `Unavailable`, within seconds if the node does not answer.
+    `Unavailable`, within seconds if the node does not respond.
 
     While the node catches up, all that depends on absent keys waits a moment. After that `get`,
     the first step of `entries` and `watch` raise `Unsure`, and a write with a condition is refused.
@@ -182,16 +181,16 @@ class NodePort(Protocol):
 
     @property
     def stale_for(self) -> float:
-        """Seconds since the node answered this process; 0 while it does, or runs here.
+        """Seconds since the node responded to this process; 0 while it does, or runs here.
 
         Reads still work, but may miss what peers have changed, or what has expired, since then.
         """
 
     @property
     def stale(self) -> str | None:
-        """Why the latest answer may be partial: a word of `Node.stale`, or `worker`; else None.
+        """Why the latest result may be stale: a value of `Node.stale`, or `worker`; else None.
 
-        Read it right after that answer. It does not ask the node.
+        Read it right after that result. It does not call the node.
         """
 
     @property
@@ -199,7 +198,7 @@ class NodePort(Protocol):
         """Like `stale`: whether the latest listing omits damaged or withheld keys."""
 
     async def get(self, key: str) -> Entry | None:
-        """Return the entry of this key, be it a tombstone; None for a key never written."""
+        """Return the entry of this key, even a tombstone; None for a key never written."""
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """Like `get`, for the first of 1 to `STEP` keys, and as many more as fit into one step."""
@@ -229,7 +228,7 @@ class NodePort(Protocol):
         """Return all other members, ordered by node id."""
 
     async def absent(self) -> list[MemberView]:
-        """Return the members that left in order and are off the lists, ordered by node id."""
+        """Return the members that left gracefully and are off the lists, ordered by node id."""
 
     async def overview(self) -> Overview:
         """Return the present state of this node."""
@@ -300,7 +299,7 @@ class NodePort(Protocol):
         """Send messages within `Limits`, in order: all of them or none.
 
         Returns once the node has accepted them, and waits while it is congested. Raises
-        `SendRefused`, or `WriteUnanswered` if the answer of another process is lost.
+        `SendRefused`, or `WriteUnanswered` if the response of another process is lost.
         """
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
@@ -342,7 +341,7 @@ class Hub(Protocol):
 
 
 class DialRefused(GossipError):
-    """A dial led to no connection. `refused`: the host answered that nothing listens there."""
+    """A dial led to no connection. `refused`: the host reported that nothing listens there."""
 
     def __init__(self, detail: str, *, refused: bool = False) -> None:
         super().__init__(detail)

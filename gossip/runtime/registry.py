@@ -1,7 +1,7 @@
-"""Where services find the node: in this process, or beside it on this machine.
+"""Where services find the node: in this process, or in another one on this machine.
 
-An engine is registered here while it serves. A process without one, such as a job or a shell, looks
-for the node of another process (`set_fallback`).
+An engine is registered here while it serves. A process without one, such as a job or a shell, falls
+back to the node of another process (`set_fallback`).
 """
 
 import asyncio
@@ -25,35 +25,51 @@ class NodeHandle(Protocol):
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """Human-readable problems around the node, known without a request to it."""
+        """Human-readable health problems that are known without a call to the node."""
 
     def add_reason(self, reason: str) -> None:
-        """Add a reason that health names until the process ends."""
+        """Add a reason to the health report until the process ends."""
 
 
-_serving: NodeHandle | None = None
+class _Lookup:
+    """The places where this process looks for its node."""
+
+    def __init__(self) -> None:
+        self.registered: NodeHandle | None = None
+        self.fallback: Callable[[], NodeHandle | None] = lambda: None
+        self.offline_reader: Callable[[], NodePort | None] = lambda: None
+        self.used = False
+
+
+_lookup = _Lookup()
 _draining = False
 _runs_itself = False
-_used = False
-_beside: Callable[[], NodeHandle | None] = lambda: None  # noqa: E731
 
 
 def running() -> NodeHandle | None:
-    """Return the node of this process, or else the one beside it; None if neither serves."""
-    global _used  # noqa: PLW0603
-    _used = True
-    return _serving or (None if _runs_itself else _beside())
+    """Return the node of this process, or else that of the fallback; None if neither serves."""
+    _lookup.used = True
+    return _lookup.registered or (None if _runs_itself else _lookup.fallback())
 
 
 def was_used() -> bool:
     """Whether this process has asked for the node, or its parent had before the fork."""
-    return _used
+    return _lookup.used
 
 
 def set_fallback(find: Callable[[], NodeHandle | None]) -> None:
     """Make `running` call `find` if this process has no node."""
-    global _beside  # noqa: PLW0603
-    _beside = find
+    _lookup.fallback = find
+
+
+def set_offline_reader(find: Callable[[], NodePort | None]) -> None:
+    """Make `offline_port` call `find`."""
+    _lookup.offline_reader = find
+
+
+def offline_port() -> NodePort | None:
+    """Return a port for reads while no node runs; None if the project's node has not run lately."""
+    return _lookup.offline_reader()
 
 
 def has_own_node() -> bool:
@@ -62,33 +78,31 @@ def has_own_node() -> bool:
 
 
 def claim() -> None:
-    """Note that this process will run a node itself, so that `running` looks for no other."""
+    """Note that this process will run a node itself, so that `running` uses no fallback."""
     global _runs_itself  # noqa: PLW0603
     _runs_itself = True
 
 
-def register(serving: NodeHandle) -> None:
+def register(node: NodeHandle) -> None:
     """Make `running` return this node. Raises `RuntimeError` if the process already has one."""
-    global _serving  # noqa: PLW0603  # a process is one node; views find it here
-    if _serving is not None:
+    if _lookup.registered is not None:
         raise RuntimeError("this process runs a node already")
-    _serving = serving
+    _lookup.registered = node
 
 
-def unregister(serving: NodeHandle) -> None:
+def unregister(node: NodeHandle) -> None:
     """Remove this node, if it is the one that is registered."""
-    global _serving  # noqa: PLW0603
-    if _serving is serving:
-        _serving = None
+    if _lookup.registered is node:
+        _lookup.registered = None
 
 
-def _start_anew() -> None:
-    """Reset a forked process: it does not run its parent's node, but finds it beside itself."""
-    global _serving, _draining, _runs_itself
-    _serving, _draining, _runs_itself = None, False, False
+def _reset_after_fork() -> None:
+    """Reset a forked process: it does not run its parent's node, but finds it by the fallback."""
+    global _draining, _runs_itself
+    _lookup.registered, _draining, _runs_itself = None, False, False
 
 
-os.register_at_fork(after_in_child=_start_anew)
+os.register_at_fork(after_in_child=_reset_after_fork)
 
 
 async def drain(seconds: float) -> None:
@@ -101,17 +115,3 @@ async def drain(seconds: float) -> None:
 def draining() -> bool:
     """Whether the node of this process is about to stop."""
     return _draining
-
-
-_find: Callable[[], NodePort | None] = lambda: None  # noqa: E731
-
-
-def set_offline_reader(find: Callable[[], NodePort | None]) -> None:
-    """Make `port` call `find`."""
-    global _find  # noqa: PLW0603
-    _find = find
-
-
-def offline_port() -> NodePort | None:
-    """Return a port for reads; None if the project's settings name no node that ran lately."""
-    return _find()

@@ -1,13 +1,14 @@
-"""The tags that were set at run time, as the engine shares them with the node's other processes.
+"""Replicates the tags that were set at run time to the node's other processes, for a takeover.
 
-Theory of operation. Nothing is stored. Every process that could outlive the engine keeps a copy of
-the table (`gossip.rpc.tag_carrier`), and a change returns only once all of them have confirmed it. The
-next engine begins with the copy of its own process. For its first seconds it also takes a later one
-that another process offers, except for the names that it has changed itself.
+Theory of operation. Nothing is stored. Every process that could outlive the engine is a follower:
+it keeps a replica of the table (`gossip.rpc.tag_carrier`), and a change returns only once all
+followers have confirmed it. The next engine begins with the replica of its own process. For its
+first seconds it also accepts a newer one that another process offers, except for the names that it
+has changed itself.
 
 A server may recycle all its processes at once, so each waits until it is not the last with the tags
-(`release`). An engine marks the table as `orphaned` and goes once a carrier has confirmed that. A
-carrier goes only while it is connected and its table has no such mark. So two never both rely on
+(`release`). An engine marks the table as `orphaned` and exits once a follower has confirmed that. A
+follower exits only while it is connected and its table has no such mark. So two never both rely on
 the other.
 """
 
@@ -26,7 +27,7 @@ OFFERS_WITHIN: Final = 30.0
 """Seconds after its start in which an engine takes offers. Processes find it within three."""
 REPLACED_WITHIN: Final = 15.0
 """Seconds in which a server replaces a process. gunicorn kills one that takes 30 to stop."""
-_MOST_CHANGED: Final = 1_000
+_MAX_CHANGED: Final = 1_000
 """Names that an engine remembers as changed. After more, it takes no offer."""
 
 
@@ -36,20 +37,20 @@ class TagTable(msgspec.Struct, frozen=True, array_like=True):
     revision: tuple[int, int] = (0, 0)
     """The epoch of the engine, and the number of its changes."""
     tags: dict[str, tuple[str, float | None]] = {}
-    """For each name: the value, and its end in monotonic seconds, if it has one."""
+    """For each name: the value, and its expiry in monotonic seconds, if it has one."""
     orphaned: bool = False
-    """Whether the engine is about to stop, and relies on the carriers."""
+    """Whether the engine is about to stop, and relies on the followers."""
 
     def shifted(self, seconds: float) -> Self:
-        """Move all ends. A table travels with the time that is left, since clocks differ."""
+        """Shift all expiries. A table is sent with the remaining times, since clocks differ."""
         tags = {
-            name: (value, None if ends is None else ends + seconds)
-            for name, (value, ends) in self.tags.items()
+            name: (value, None if expires is None else expires + seconds)
+            for name, (value, expires) in self.tags.items()
         }
         return msgspec.structs.replace(self, tags=tags)
 
     def lasting(self) -> Self:
-        """Return the table without the tags whose time is over."""
+        """Return the table without the expired tags."""
         now = monotonic()
         tags = {name: tag for name, tag in self.tags.items() if tag[1] is None or tag[1] > now}
         return msgspec.structs.replace(self, tags=tags)
@@ -73,22 +74,22 @@ class SharedTags:
         self._inherited = (0, 0)
         self._changed: set[str] = set()
         self._offers_end = 0.0
-        self._copies: set[TagReplica] = set()
+        self._replicas: set[TagReplica] = set()
         self._progress = asyncio.Event()
         self._other_left = -inf
-        """When another process of the node last went, in monotonic seconds."""
+        """When another process of the node last disconnected, in monotonic seconds."""
         self._on_tags: Callable[[], None] = lambda: None
 
     def begin(
-        self, epoch: int, carried: TagTable, on_tags: Callable[[], None] = lambda: None
+        self, epoch: int, replicated: TagTable, on_tags: Callable[[], None] = lambda: None
     ) -> None:
-        """Begin with the table that this process has carried. Call it before the node starts.
+        """Begin with the table that this process has replicated. Call it before the node starts.
 
         `on_tags` is called for each table that has tags.
         """
         self.table, self._on_tags = TagTable((epoch, 0)), on_tags
         self._offers_end = monotonic() + OFFERS_WITHIN
-        self.offer(carried)
+        self.offer(replicated)
 
     def offer(self, offered: TagTable) -> None:
         """Take the table of an earlier engine, if it is the latest so far."""
@@ -99,37 +100,37 @@ class SharedTags:
         # First, to make room.
         for name in sorted(self.table.tags.keys() - offered.tags.keys() - self._changed):
             self._inherit(TagRequested(name, None, None))
-        for name, (value, ends) in offered.tags.items():
-            left = None if ends is None else ceil((ends - monotonic()) * 1000)
+        for name, (value, expires) in offered.tags.items():
+            left = None if expires is None else ceil((expires - monotonic()) * 1000)
             if name not in self._changed:
                 over = left is not None and left <= 0
                 self._inherit(TagRequested(name, None if over else value, left))
 
     async def changed(self, change: TagRequested) -> None:
-        """Note a change that the node has made for a client; wait until all copies have it."""
-        if len(self._changed) >= _MOST_CHANGED:
+        """Note a change that the node has made for a client; wait until all replicas have it."""
+        if len(self._changed) >= _MAX_CHANGED:
             self._offers_end = 0.0
         else:
             self._changed.add(change.name)
         self._record(change)
         revision = self.table.revision
-        while any(copy.revision < revision for copy in self._copies):
+        while any(copy.revision < revision for copy in self._replicas):
             self._progress.clear()
             await self._progress.wait()
 
     @contextmanager
     def copy(self) -> Iterator[TagReplica]:
-        """Make changes wait for one more copy during this block."""
-        self._copies.add(copy := TagReplica())
+        """Make changes wait for one more replica during this block."""
+        self._replicas.add(copy := TagReplica())
         try:
             yield copy
         finally:
-            self._copies.remove(copy)
+            self._replicas.remove(copy)
             self._other_left = monotonic()
             self._progress.set()
 
     def confirm(self, copy: TagReplica, revision: tuple[int, int]) -> None:
-        """Note that this copy has that revision."""
+        """Note that this replica has that revision."""
         copy.revision = revision
         self._progress.set()
 
@@ -139,8 +140,8 @@ class SharedTags:
             return True
         if not self.table.orphaned:
             self._publish(self.table.tags, orphaned=True)
-        if self._copies:
-            return any(copy.revision == self.table.revision for copy in self._copies)
+        if self._replicas:
+            return any(copy.revision == self.table.revision for copy in self._replicas)
         return monotonic() > self._other_left + REPLACED_WITHIN
 
     def _inherit(self, change: TagRequested) -> None:
@@ -152,8 +153,8 @@ class SharedTags:
         if change.value is None:
             tags.pop(change.name, None)
         else:
-            ends = None if change.lifetime is None else monotonic() + change.lifetime / 1000
-            tags[change.name] = change.value, ends
+            expires = None if change.lifetime is None else monotonic() + change.lifetime / 1000
+            tags[change.name] = change.value, expires
         self._publish(tags, orphaned=self.table.orphaned)
 
     def _publish(self, tags: dict[str, tuple[str, float | None]], *, orphaned: bool) -> None:
@@ -161,5 +162,5 @@ class SharedTags:
         self.table = TagTable((epoch, number + 1), tags, orphaned)
         if tags:
             self._on_tags()
-        for copy in self._copies:
+        for copy in self._replicas:
             copy.outdated.set()

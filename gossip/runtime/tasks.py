@@ -1,4 +1,4 @@
-"""Tasks that run beside the node and must not outlive it."""
+"""Helpers for asyncio tasks that must not outlive the node, and for calls that may hang."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -25,24 +25,24 @@ def in_thread(call: Callable[[], T]) -> asyncio.Future[T]:
     A process that ends waits for the threads of `asyncio.to_thread` and of pools, but not for this.
     """
     loop = asyncio.get_running_loop()
-    answer: asyncio.Future[T] = loop.create_future()
+    future: asyncio.Future[T] = loop.create_future()
 
-    def settle(give: Callable[[Any], None], outcome: object) -> None:
-        if not answer.done():
-            give(outcome)
+    def settle(setter: Callable[[Any], None], outcome: object) -> None:
+        if not future.done():
+            setter(outcome)
 
     def run() -> None:
         outcome: tuple[Callable[[Any], None], object]
         try:
-            outcome = answer.set_result, call()
+            outcome = future.set_result, call()
         except BaseException as error:  # noqa: BLE001  # the caller gets it
-            outcome = answer.set_exception, error
+            outcome = future.set_exception, error
         # The loop may be closed by now: then nobody waits.
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(settle, *outcome)
 
     Thread(target=run, daemon=True).start()
-    return answer
+    return future
 
 
 def report_failure(task: asyncio.Task[None]) -> None:
@@ -57,11 +57,11 @@ async def cancel(*tasks: asyncio.Task[Any]) -> None:
     Once may not be enough. Before Python 3.12, `asyncio.wait_for` swallows a cancellation that
     comes just as its awaitable is done, and redis-py sends everything through it.
     """
-    going = {task for task in tasks if not task.done()}
-    while going:
-        for task in going:
+    pending = {task for task in tasks if not task.done()}
+    while pending:
+        for task in pending:
             task.cancel()
-        _, going = await asyncio.wait(going, timeout=CANCEL_EVERY)
+        _, pending = await asyncio.wait(pending, timeout=CANCEL_EVERY)
 
 
 class Tasks:

@@ -1,4 +1,4 @@
-"""Time for the node: instants, its named timers, and how late the event loop runs."""
+"""The node's clock and named timers, with a histogram of the event-loop lag."""
 
 import asyncio
 import time
@@ -17,8 +17,8 @@ def instant() -> Instant:
 class Timers:
     """The node's timers. At most one is set for each name."""
 
-    def __init__(self, post: Callable[[Event], None]) -> None:
-        self._post = post
+    def __init__(self, enqueue: Callable[[Event], None]) -> None:
+        self._enqueue = enqueue
         self.lag = Histogram()
         """How many seconds late each timer fired. One of them is due every second."""
         self._handles: dict[str, asyncio.TimerHandle] = {}
@@ -41,4 +41,4 @@ class Timers:
     def _fire(self, effect: SetTimer) -> None:
         del self._handles[effect.timer]
         self.lag.observe(max(0.0, time.monotonic() - effect.at))
-        self._post(TimerFired(effect.timer, effect.generation))
+        self._enqueue(TimerFired(effect.timer, effect.generation))

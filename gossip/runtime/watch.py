@@ -1,4 +1,4 @@
-"""One watcher: the changes that it wants, and the queue from which it reads them.
+"""One subscription: the filter and the bounded queue of a watcher or a listener.
 
 WatchRefused   the watch did not begin: there are too many, or the node does not serve
 WatchEnded     the watch is over: `slow`, the reader lagged too far behind; `lost`, the web process
@@ -25,7 +25,7 @@ QUEUED: Final = 4 * 1_048_576
 BATCH: Final = 65_536
 """Bytes after which a reader gets its batch, so that no step takes long."""
 FEW: Final = 8
-"""Changes that a reader may take without waiting for its turn."""
+"""Changes that a reader may take without first yielding to other readers."""
 RECORD: Final = 350
 """Bytes that a change and its entry take without key and value."""
 TAG: Final = 120
@@ -54,7 +54,7 @@ class Change(msgspec.Struct, frozen=True, weakref=True):
     subject: str
     """The key, or the node id of the member."""
     entry: Entry | None = None
-    """The new entry of the key, be it a tombstone; None if the change is about a member."""
+    """The new entry of the key, perhaps a tombstone; None if the change is about a member."""
     detail: str = ""
     """Human-readable details about a member."""
     tags: dict[str, str] | None = None
@@ -158,14 +158,14 @@ class Subscription(Generic[T]):
         """A reader in the node's event loop awaits this before it takes many changes."""
         self._bound = bound
         self._leave = leave
-        self._reader = reader
-        self._owner = asyncio.get_running_loop()
+        self._reader_loop = reader
+        self._node_loop = asyncio.get_running_loop()
         self._queue = deque(missed or ())
-        self._put = sum(change.size for change in self._queue)
-        self._taken = 0
+        self._bytes_put = sum(change.size for change in self._queue)
+        self._bytes_taken = 0
         self._put_at_sweep = 0
         self._ended: WatchEnded | None = None
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._alarm: asyncio.TimerHandle | None = None
         """Wakes the reader at its deadline or before. Waits share it: timers are costly."""
         self._batch: deque[T] = deque()
@@ -175,9 +175,9 @@ class Subscription(Generic[T]):
         if self._ended is not None:
             # Items may be missing already, so the reader must not get a later one.
             return True
-        self._put += size or change.size
-        if self._put - self._taken > self._bound:
-            return self._give_up()
+        self._bytes_put += size or change.size
+        if self._bytes_put - self._bytes_taken > self._bound:
+            return self._drop_as_slow()
         self._queue.append(change)
         # A reader that has yet to take an earlier change finds this one behind it.
         if len(self._queue) == 1:
@@ -187,16 +187,16 @@ class Subscription(Generic[T]):
     @property
     def unread(self) -> int:
         """Bytes that wait for the reader."""
-        return self._put - self._taken
+        return self._bytes_put - self._bytes_taken
 
     def sweep(self, *, strict: bool) -> bool:
         """If `strict` and a change has waited since the last call, end the watch; return False."""
-        if strict and self._taken < self._put_at_sweep:
-            return self._give_up()
-        self._put_at_sweep = self._put
+        if strict and self._bytes_taken < self._put_at_sweep:
+            return self._drop_as_slow()
+        self._put_at_sweep = self._bytes_put
         return True
 
-    def _give_up(self) -> bool:
+    def _drop_as_slow(self) -> bool:
         self._queue.clear()
         self.end(WatchEnded("slow", "the reader was too slow for what happened"))
         return False
@@ -224,7 +224,7 @@ class Subscription(Generic[T]):
         while True:
             if len(self._queue) > FEW:
                 await self.wait_for_turn()
-            # Looked at first, because the feed may run in another thread: what it put before the
+            # Read first, because the feed may run in another thread: what it put before the
             # end is in the queue by now.
             ended = self._ended
             if self._queue and (changes := self._take()):
@@ -232,28 +232,28 @@ class Subscription(Generic[T]):
             if ended is not None:
                 raise ended
             if deadline is not None and (self._alarm is None or deadline < self._alarm.when()):
-                if deadline <= self._reader.time():
+                if deadline <= self._reader_loop.time():
                     return []
                 self._cancel_alarm()
-                self._alarm = self._reader.call_at(deadline, self._on_alarm)
+                self._alarm = self._reader_loop.call_at(deadline, self._on_alarm)
             # Another thread notifies through the reader's event loop, so not before this waits.
-            self._news.clear()
-            await self._news.wait()
+            self._wakeup.clear()
+            await self._wakeup.wait()
 
     async def wait_for_turn(self) -> None:
         """Let other readers of the node's event loop go first, before a large piece of work."""
-        if self.turn is not None and self._reader is self._owner:
+        if self.turn is not None and self._reader_loop is self._node_loop:
             await self.turn()
 
     def close(self) -> None:
         """Stop watching. Call it in the event loop of the reader, any number of times."""
         self._cancel_alarm()
-        if asyncio.get_running_loop() is self._owner:
+        if asyncio.get_running_loop() is self._node_loop:
             self._leave(self)
             return
         # The node's event loop may have ended, and its feed with it.
         with suppress(RuntimeError):
-            self._owner.call_soon_threadsafe(self._leave, self)
+            self._node_loop.call_soon_threadsafe(self._leave, self)
 
     def __aiter__(self) -> Self:
         return self
@@ -270,11 +270,11 @@ class Subscription(Generic[T]):
 
     def _take(self) -> list[T]:
         taken: list[T] = []
-        if self._reader is self._owner and self._put - self._taken <= BATCH:
+        if self._reader_loop is self._node_loop and self._bytes_put - self._bytes_taken <= BATCH:
             # The usual case, which spares each reader of a change the sum of its size.
             taken += self._queue
             self._queue.clear()
-            self._taken = self._put
+            self._bytes_taken = self._bytes_put
             return taken
         size = 0
         # The feed may empty the queue of a slow reader right now.
@@ -283,20 +283,20 @@ class Subscription(Generic[T]):
                 change = self._queue.popleft()
                 size += change.size
                 taken.append(change)
-        self._taken += size
+        self._bytes_taken += size
         return taken
 
     def _wake(self) -> None:
-        if self._reader is self._owner:
-            self._news.set()
+        if self._reader_loop is self._node_loop:
+            self._wakeup.set()
             return
         # If the reader's event loop has ended, the watch ends once its queue is full.
         with suppress(RuntimeError):
-            self._reader.call_soon_threadsafe(self._news.set)
+            self._reader_loop.call_soon_threadsafe(self._wakeup.set)
 
     def _on_alarm(self) -> None:
         self._alarm = None
-        self._news.set()
+        self._wakeup.set()
 
     def _cancel_alarm(self) -> None:
         if self._alarm is not None:

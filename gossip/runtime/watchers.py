@@ -1,4 +1,4 @@
-"""The watchers of one process: how many there may be, what they may hold, and who wants a change.
+"""The subscriptions of one process: limits on their number and memory, and an index by prefix.
 
 Watchers share the changes that wait for them, so a bound for each says little about their sum. The
 sum has its own rule: a sweep comes after every `HELD / 2` bytes of changes. If more than that is
@@ -28,7 +28,7 @@ two, and the other half is left to peers, clients and files."""
 HELD: Final = 64 * 1_048_576
 """Bytes of changes that may wait for all readers together."""
 AT_ONCE: Final = 16
-"""Readers that take a large batch in one turn of the event loop."""
+"""Readers that take a large batch in one iteration of the event loop."""
 
 _log = get_logger()
 
@@ -63,16 +63,16 @@ class Watchers(Generic[T]):
         self._kind = kind
         self._leave = leave
         self._between_sweeps = held // 2
-        self._handed_out = 0
+        self._bytes_since_sweep = 0
         self._all: dict[Subscription[T], None] = {}
-        self._by_start: dict[str, dict[Filter, dict[Subscription[T], None]]] = {}
-        """By the text with which their keys begin, so that a change costs only its own watchers."""
+        self._by_prefix: dict[str, dict[Filter, dict[Subscription[T], None]]] = {}
+        """By the prefix of their keys, so that a change costs only its own watchers."""
         self._lengths: Counter[int] = Counter()
-        """How many watchers have such a text of each length."""
+        """How many watchers have a prefix of each length."""
         self._internal = 0
         self._refused = 0
         self._dropped = 0
-        self._turns = asyncio.Semaphore(AT_ONCE)
+        self._slots = asyncio.Semaphore(AT_ONCE)
         self._warnings = ThrottledWarnings()
 
     def __iter__(self) -> Iterator[Subscription[T]]:
@@ -83,19 +83,19 @@ class Watchers(Generic[T]):
 
     @property
     def counts(self) -> WatchCounts:
-        """For any thread."""
+        """The present counts. Any thread may read them."""
         return WatchCounts(len(self._all) - self._internal, self._refused, self._dropped)
 
     def admit(self, interest: Filter, beginning: int = 0) -> None:
         """Raise `WatchRefused` if there is no room, beside `beginning` watches not yet added."""
-        most = INTERNAL if interest.internal else _room(self._kind.descriptors)
-        if (self._internal if interest.internal else self.counts.watching + beginning) < most:
+        limit = INTERNAL if interest.internal else _max_watchers(self._kind.descriptors)
+        if (self._internal if interest.internal else self.counts.watching + beginning) < limit:
             return
         remedy = "use another node"
-        if not interest.internal and most < WATCHERS:
+        if not interest.internal and limit < WATCHERS:
             remedy = f"raise its `ulimit -n` to {WATCHERS * self._kind.descriptors}"
         name = self._kind.name
-        refusal = WatchRefused(f"this node has as many {name}s as it can, {most}: {remedy}")
+        refusal = WatchRefused(f"this node has as many {name}s as it can, {limit}: {remedy}")
         self.count_refusal(interest, refusal)
         raise refusal
 
@@ -105,38 +105,38 @@ class Watchers(Generic[T]):
         self._warnings.warn(f"{self._kind.name}s_refused", detail=str(refusal))
 
     def add(self, watch: Subscription[T]) -> None:
-        interest, start = watch.interest, _start(watch.interest)
-        watch.turn = self._turn
+        interest, prefix = watch.interest, _prefix_of(watch.interest)
+        watch.turn = self._throttle
         self._all[watch] = None
-        self._by_start.setdefault(start, {}).setdefault(interest, {})[watch] = None
-        self._lengths[len(start)] += 1
+        self._by_prefix.setdefault(prefix, {}).setdefault(interest, {})[watch] = None
+        self._lengths[len(prefix)] += 1
         self._internal += interest.internal
 
     def remove(self, watch: Subscription[T]) -> bool:
         """Return whether the watch was there."""
         if watch not in self._all:
             return False
-        interest, start = watch.interest, _start(watch.interest)
+        interest, prefix = watch.interest, _prefix_of(watch.interest)
         del self._all[watch]
-        interests = self._by_start[start]
+        interests = self._by_prefix[prefix]
         del interests[interest][watch]
         if not interests[interest]:
             del interests[interest]
         if not interests:
-            del self._by_start[start]
-        self._lengths -= Counter([len(start)])
+            del self._by_prefix[prefix]
+        self._lengths -= Counter([len(prefix)])
         self._internal -= interest.internal
         return True
 
     def send(self, change: T) -> None:
-        """Give a change to all who want it."""
-        wanting: list[Subscription[T]] = []
-        for start in self._starts(change):
-            for interest, watches in self._by_start.get(start, {}).items():
+        """Queue a change for all watchers whose filter covers it."""
+        matching: list[Subscription[T]] = []
+        for prefix in self._prefixes_of(change):
+            for interest, watches in self._by_prefix.get(prefix, {}).items():
                 if interest.covers(change):
-                    wanting += watches
+                    matching += watches
         size = change.size
-        for watch in wanting:
+        for watch in matching:
             if not watch.put(change, size):
                 self.drop(watch)
         # Also if nobody wants it: a watcher that resumes may.
@@ -144,9 +144,9 @@ class Watchers(Generic[T]):
 
     def count_change(self, change: T) -> None:
         """Count the memory of a change, once for all its watchers."""
-        self._handed_out += change.size
-        if self._handed_out >= self._between_sweeps:
-            self._handed_out = 0
+        self._bytes_since_sweep += change.size
+        if self._bytes_since_sweep >= self._between_sweeps:
+            self._bytes_since_sweep = 0
             crowded = sum(watch.unread for watch in self) > self._between_sweeps
             for watch in self:
                 if not watch.sweep(strict=crowded):
@@ -159,23 +159,23 @@ class Watchers(Generic[T]):
             _log.info(f"{self._kind.name}_dropped", reason="slow")
         self._leave(watch)
 
-    async def _turn(self) -> None:
+    async def _throttle(self) -> None:
         """Keep a thousand readers with much to send from blocking the event loop together."""
         if len(self._all) > AT_ONCE:
-            async with self._turns:
+            async with self._slots:
                 await asyncio.sleep(0)
 
-    def _starts(self, change: T) -> list[str]:
+    def _prefixes_of(self, change: T) -> list[str]:
         if (key := change.key) is None:
-            return list(self._by_start)
+            return list(self._by_prefix)
         return [key[:length] for length in self._lengths if length <= len(key)]
 
 
-def _start(interest: Filter) -> str:
+def _prefix_of(interest: Filter) -> str:
     return interest.key or interest.prefix
 
 
-def _room(each: int) -> int:
+def _max_watchers(each: int) -> int:
     descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if descriptors == resource.RLIM_INFINITY:
         return WATCHERS

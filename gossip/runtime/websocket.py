@@ -1,7 +1,8 @@
-"""How much a link reads at once, so that many flooding links delay others no more than one.
+"""WebSocket limits and time-outs for both ends of a link, and the read budget.
 
-In each turn the event loop reads once from every socket that has data, and parses all of it. A
-request needs several turns. So the links that have more to read share one budget.
+In each iteration the event loop reads once from every socket that has data, and parses all of it. A
+request needs several iterations. So the links that have more to read share one budget: many
+flooding links then delay others no more than one does.
 """
 
 import asyncio
@@ -19,9 +20,14 @@ limits for other peers."""
 PING_INTERVAL: Final = 20.0
 """Seconds between pings of a quiet socket."""
 PING_TIMEOUT: Final = 20.0
-"""Seconds to answer a ping; then the socket is dropped."""
+"""Seconds to wait for a pong; then the socket is dropped."""
+BUDGET: Final = 16_384
+"""Bytes that the flooding links read together in one iteration: about 100 short frames."""
+LEAST: Final = 2_048
+"""Bytes that every link may read in one iteration. Shorter reads cost more than their frames."""
 
 _REASON_BYTES: Final = 123
+_flooding: Final["WeakSet[BudgetedReads]"] = WeakSet()
 
 
 def message_limit(admission: Admission) -> int:
@@ -32,17 +38,9 @@ def message_limit(admission: Admission) -> int:
     return Limits().frame_accepted if admission is Admission.REQUIRE else MESSAGE_LIMIT
 
 
-def shortened(reason: str) -> str:
+def truncate_reason(reason: str) -> str:
     """Cut a reason to what a close frame has room for, in whole characters (RFC 6455, 5.5)."""
     return reason.encode()[:_REASON_BYTES].decode(errors="ignore")
-
-
-BUDGET: Final = 16_384
-"""Bytes that the flooding links read together in one turn: about a hundred short frames."""
-LEAST: Final = 2_048
-"""Bytes that every link may read in one turn. Shorter reads would cost more than their frames."""
-
-_flooding: Final["WeakSet[BudgetedReads]"] = WeakSet()
 
 
 class BudgetedReads(asyncio.Protocol):

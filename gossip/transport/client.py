@@ -1,4 +1,4 @@
-"""Links that we dial."""
+"""The WebSocket client for the links that this node dials."""
 
 import asyncio
 import ipaddress
@@ -19,7 +19,7 @@ from gossip.runtime.websocket import (
     PING_INTERVAL,
     PING_TIMEOUT,
     BudgetedReads,
-    shortened,
+    truncate_reason,
 )
 from gossip.transport.connecting import ConnectFailed, connect_first
 from gossip.transport.resolver import Resolver
@@ -49,10 +49,10 @@ class WebsocketDialer:
         """
         host = urlsplit(dial.url).hostname or ""
         found = await self._resolver(host, loopback_allowed=dial.loopback_allowed)
-        shake_hands = partial(_open, without_final_dot(dial.url), self._tls)
+        handshake = partial(_open, without_final_dot(dial.url), self._tls)
         try:
             async with asyncio.timeout(self._timeout):
-                connection = await connect_first(found, place(dial.url).port, shake_hands)
+                connection = await connect_first(found, place(dial.url).port, handshake)
         except TimeoutError as error:
             raise DialRefused(f"no answer within {self._timeout:g} s") from error
         except ConnectFailed as error:
@@ -78,20 +78,20 @@ class SocketWire:
         try:
             await self._connection.send(frame)
         except ConnectionClosed:
-            # The receiving half tells the link.
+            # The receiving half notifies the link.
             return
 
     async def close(self, code: int, reason: str) -> None:
         """Send a close frame after all other frames; release the socket within two seconds."""
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT):
-                await self._connection.close(code, shortened(reason))
+                await self._connection.close(code, truncate_reason(reason))
         except TimeoutError:
             self._connection.transport.abort()
 
 
 class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
-    """A connection that is dropped if nothing at all arrives, not even the answer to a ping.
+    """A connection that is dropped if nothing at all arrives, not even a pong.
 
     The time-out of `websockets` waits for the pong itself. On a slow line that is queued behind
     frames that keep arriving.
@@ -99,21 +99,21 @@ class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        self._heard_at = self.loop.time()
-        self._watch()
+        self._last_data_at = self.loop.time()
+        self._check_idle()
 
     def data_received(self, data: bytes) -> None:
-        self._heard_at = self.loop.time()
+        self._last_data_at = self.loop.time()
         super().data_received(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._watching.cancel()
+        self._idle_timer.cancel()
         super().connection_lost(exc)
 
-    def _watch(self) -> None:
-        left = self._heard_at + PING_INTERVAL + PING_TIMEOUT - self.loop.time()
-        self._watching = self.loop.call_later(
-            left, self._watch if left > 0 else self.transport.abort
+    def _check_idle(self) -> None:
+        left = self._last_data_at + PING_INTERVAL + PING_TIMEOUT - self.loop.time()
+        self._idle_timer = self.loop.call_later(
+            left, self._check_idle if left > 0 else self.transport.abort
         )
 
 

@@ -1,4 +1,4 @@
-"""Connects to a name by trying its addresses side by side (RFC 8305)."""
+"""Connects to a name by trying its addresses concurrently (Happy Eyeballs, RFC 8305)."""
 
 import ipaddress
 import random
@@ -15,19 +15,23 @@ from gossip.transport.resolver import Address, Candidates, cause, errnos
 NEXT_AFTER: Final = 0.25
 """Seconds that an address has before the next one is tried as well (RFC 8305, section 8)."""
 
-_SHOWN = 3
+_MAX_CAUSES = 3
 
 T = TypeVar("T")
 
 
 class ConnectFailed(GossipError):
-    """No address was reached. `refused`: each host answered that nothing listens there."""
+    """No address was reached. `refused`: each host reported that nothing listens there."""
 
     def __init__(self, causes: Iterable[str], *, refused: bool = False) -> None:
         # Sorted, so that the order of the addresses does not change the text.
         different = sorted(set(causes))
-        more = [f"and {len(different) - _SHOWN} more causes"] if len(different) > _SHOWN else []
-        super().__init__("; ".join([*different[:_SHOWN], *more]))
+        more = (
+            [f"and {len(different) - _MAX_CAUSES} more causes"]
+            if len(different) > _MAX_CAUSES
+            else []
+        )
+        super().__init__("; ".join([*different[:_MAX_CAUSES], *more]))
         self.refused = refused
 
 
@@ -41,11 +45,11 @@ async def connect_first(
     """
     causes = list(found.refusals)
     refused = not causes
-    left = _in_turn(found.admitted)
+    left = _shuffled(found.admitted)
     while left:
         try:
             connected = await start_connection(
-                [_info(address, port) for address in left], happy_eyeballs_delay=NEXT_AFTER
+                [_addrinfo(address, port) for address in left], happy_eyeballs_delay=NEXT_AFTER
             )
             left.remove(_peer(connected))
         except OSError as error:
@@ -59,7 +63,7 @@ async def connect_first(
     raise ConnectFailed(causes)
 
 
-def _in_turn(addresses: list[Address]) -> list[Address]:
+def _shuffled(addresses: list[Address]) -> list[Address]:
     """Shuffle the addresses of each family; the family that the system prefers comes first.
 
     A name may stand for many nodes. The system's order is the same each time, and often begins with
@@ -69,7 +73,7 @@ def _in_turn(addresses: list[Address]) -> list[Address]:
     return sorted(shuffled, key=lambda address: address.version != addresses[0].version)
 
 
-def _info(address: Address, port: int) -> tuple[int, int, int, str, tuple[str, int]]:
+def _addrinfo(address: Address, port: int) -> tuple[int, int, int, str, tuple[str, int]]:
     """Return the address in the form that `getaddrinfo` returns."""
     family = socket.AF_INET if address.version == 4 else socket.AF_INET6
     return family, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (str(address), port)

@@ -29,7 +29,7 @@ LARGE: Final = 1_048_576
 LARGE_AT_ONCE: Final = 2
 """Large responses read at a time: each may take 100 MiB (`Fetch.most`)."""
 READ_SIZE: Final = 4_096
-"""Bytes parsed before others get a turn: few, because chunks of one byte are slow to parse."""
+"""Bytes parsed before yielding to other tasks: few, because one-byte chunks are slow to parse."""
 
 
 class HttpFetcher:
@@ -41,7 +41,7 @@ class HttpFetcher:
         self._resolver = resolver
         self._tls = tls or PeerTls()
         self._timeout = timeout
-        self._turns = asyncio.Semaphore(LARGE_AT_ONCE)
+        self._large_slots = asyncio.Semaphore(LARGE_AT_ONCE)
 
     async def __call__(self, fetch: Fetch) -> bytes:
         """Return the body, not decoded, of a response with status 200 and a JSON content type.
@@ -65,27 +65,27 @@ class HttpFetcher:
         except ConnectFailed as error:
             raise FetchRefused(str(error)) from error
         try:
-            async with AsyncExitStack() as turn:
-                answer = _exchange(url, fetch.most, reader, writer)
-                return await self._read(answer, deadline, turn)
+            async with AsyncExitStack() as slot:
+                chunks = _exchange(url, fetch.most, reader, writer)
+                return await self._read(chunks, deadline, slot)
         except h11.RemoteProtocolError as error:
             raise FetchRefused(f"not HTTP: {error}") from error
         except OSError as error:
             raise FetchRefused(f"broke off: {error.strerror or error}") from error
         finally:
-            # Nothing is left to send, and a peer that does not answer must not hold the socket.
+            # Nothing is left to send, and a peer that does not respond must not hold the socket.
             writer.transport.abort()
 
     async def _read(
-        self, answer: AsyncIterator[bytes], deadline: asyncio.Timeout, turn: AsyncExitStack
+        self, chunks: AsyncIterator[bytes], deadline: asyncio.Timeout, slot: AsyncExitStack
     ) -> bytes:
-        """Collect the body. The time-out does not count the wait for a turn."""
+        """Collect the body. The time-out does not count the wait for a slot of `LARGE_AT_ONCE`."""
         body = bytearray()
-        async for data in answer:
+        async for data in chunks:
             if len(body) <= LARGE < len(body) + len(data):
                 left = (deadline.when() or 0.0) - asyncio.get_running_loop().time()
                 deadline.reschedule(None)
-                await turn.enter_async_context(self._turns)
+                await slot.enter_async_context(self._large_slots)
                 deadline.reschedule(asyncio.get_running_loop().time() + left)
             body += data
             deadline.reschedule((deadline.when() or 0.0) + len(data) / SLOWEST)
@@ -103,23 +103,23 @@ class HttpFetcher:
 
 
 async def _exchange(
-    url: SplitResult, most: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    url: SplitResult, limit: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> AsyncIterator[bytes]:
     """Send the request, and yield the parts of the body."""
     http = h11.Connection(h11.CLIENT)
-    for said in (_request(url), h11.EndOfMessage()):
-        writer.write(http.send(said) or b"")
+    for event in (_request(url), h11.EndOfMessage()):
+        writer.write(http.send(event) or b"")
     size = 0
     while True:
         match await _next_event(http, reader):
             case h11.InformationalResponse():
                 pass
             case h11.Response() as head:
-                _check(head, most)
+                _check(head, limit)
             case h11.Data(data=data):
                 size += len(data)
-                if size > most:
-                    raise FetchRefused(f"over {most} bytes")
+                if size > limit:
+                    raise FetchRefused(f"over {limit} bytes")
                 yield bytes(data)
             case h11.EndOfMessage():
                 return
@@ -146,7 +146,7 @@ async def _next_event(http: h11.Connection, reader: asyncio.StreamReader) -> obj
     return event
 
 
-def _check(head: h11.Response, most: int) -> None:
+def _check(head: h11.Response, limit: int) -> None:
     headers = dict(head.headers)
     media_type = headers.get(b"content-type", b"").partition(b";")[0].strip().lower()
     if head.status_code != 200:
@@ -155,5 +155,5 @@ def _check(head: h11.Response, most: int) -> None:
         raise FetchRefused(f"not JSON: {media_type!r}")
     if b"content-encoding" in headers:
         raise FetchRefused("packed")
-    if int(headers.get(b"content-length", b"0")) > most:
-        raise FetchRefused(f"over {most} bytes")
+    if int(headers.get(b"content-length", b"0")) > limit:
+        raise FetchRefused(f"over {limit} bytes")

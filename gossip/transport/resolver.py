@@ -1,11 +1,10 @@
-"""Finds the addresses of a name to which we may connect.
+"""Resolves host names, and filters their addresses by the dial rules.
 
 Always connect to one of these addresses, never to the name: a second look-up could return another.
 
-Resolves host names to addresses, in threads that nothing else waits for.
-
-The event loop has `getaddrinfo` too, but runs it in its default executor, which pages and logins
-also use: ten names and a silent name server would block it for half a minute.
+Look-ups run in threads that nothing else waits for. The event loop has `getaddrinfo` too, but runs
+it in its default executor, which pages and logins also use: ten names and a silent name server
+would block it for half a minute.
 """
 
 import asyncio
@@ -22,12 +21,19 @@ from gossip.conf.parsers import HostRule
 from gossip.core.wire.addresses import forbidden
 from gossip.runtime.tasks import in_thread
 
-_LONGEST = 200
+MAX_PENDING: Final = 256
+"""Names that may be looked up at once. There are more only if the name servers are silent."""
+TIMEOUT: Final = 10.0
+"""Seconds to wait for a result: the system asks a second name server after five."""
+
+_MAX_TEXT = 200
 _ERRNO = re.compile(r"\[Errno (\d+)\]")
 # Errors of a machine without IPv6 for such an address. They say nothing about the other end.
-_NOT_FROM_HERE = frozenset({EADDRNOTAVAIL, EAFNOSUPPORT, ENETUNREACH})
+_LOCAL_ERRNOS = frozenset({EADDRNOTAVAIL, EAFNOSUPPORT, ENETUNREACH})
 # OpenSSL's codes for a certificate whose issuer we do not trust.
 _UNTRUSTED = frozenset({18, 19, 20, 21})
+
+Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 def cause(error: Exception) -> str:
@@ -42,56 +48,50 @@ def cause(error: Exception) -> str:
     if isinstance(error, socket.gaierror):
         return str(error.strerror).lower()
     # The text may contain what the other end sent.
-    said = "".join(each if each.isprintable() else "?" for each in str(error)[:_LONGEST])
-    return said or "the other end broke off the connection"
+    text = "".join(each if each.isprintable() else "?" for each in str(error)[:_MAX_TEXT])
+    return text or "the other end broke off the connection"
 
 
 def errnos(error: Exception) -> set[int]:
     """Return the error numbers in the text, which joins the errors of several addresses."""
     found = {int(number) for number in _ERRNO.findall(str(error))}
-    return found - _NOT_FROM_HERE or found
-
-
-MOST: Final = 256
-"""Names that may be looked up at once. There are more only if the name servers are silent."""
-TIMEOUT: Final = 10.0
-"""Seconds to wait for an answer: the system asks a second name server after five."""
+    return found - _LOCAL_ERRNOS or found
 
 
 class Lookups:
     """Runs look-ups, one at a time for each name.
 
-    A look-up goes on when nobody waits for it any more, and the next caller gets its answer. So a
+    A look-up goes on when nobody waits for it any more, and the next caller gets its result. So a
     name is found in the end, however many silent name servers there are.
     """
 
     def __init__(
-        self, ask: Callable[..., list[Any]] = socket.getaddrinfo, *, timeout: float = TIMEOUT
+        self,
+        getaddrinfo: Callable[..., list[Any]] = socket.getaddrinfo,
+        *,
+        timeout: float = TIMEOUT,
     ) -> None:
-        self._ask = ask
+        self._getaddrinfo = getaddrinfo
         self._timeout = timeout
-        self._under_way: dict[str, asyncio.Future[list[Any]]] = {}
+        self._pending: dict[str, asyncio.Future[list[Any]]] = {}
 
     async def __call__(self, host: str) -> list[str]:
         """Return the addresses of this name, each once, in the system's order.
 
         Raises `OSError` or `UnicodeError` if it has none, and `TimeoutError`.
         """
-        if host not in self._under_way:
-            if len(self._under_way) >= MOST:
+        if host not in self._pending:
+            if len(self._pending) >= MAX_PENDING:
                 raise TimeoutError
-            asking = in_thread(lambda: self._ask(host, None, type=socket.SOCK_STREAM))
-            self._under_way[host] = asking
-            # Nobody may wait any more; asyncio logs errors that nobody looks at.
-            asking.add_done_callback(lambda _: self._under_way.pop(host).exception())
-        answer = self._under_way[host]
-        await asyncio.wait((answer,), timeout=self._timeout)
-        if not answer.done():
+            started = in_thread(lambda: self._getaddrinfo(host, None, type=socket.SOCK_STREAM))
+            self._pending[host] = started
+            # Nobody may wait any more; asyncio logs errors that nobody retrieves.
+            started.add_done_callback(lambda _: self._pending.pop(host).exception())
+        lookup = self._pending[host]
+        await asyncio.wait((lookup,), timeout=self._timeout)
+        if not lookup.done():
             raise TimeoutError
-        return list(dict.fromkeys(str(sockaddr[0]) for *_, sockaddr in answer.result()))
-
-
-Address = ipaddress.IPv4Address | ipaddress.IPv6Address
+        return list(dict.fromkeys(str(sockaddr[0]) for *_, sockaddr in lookup.result()))
 
 
 class Candidates(NamedTuple):

@@ -21,9 +21,9 @@ class PeerTls:
 
         Blocks while it reads. Raises `ConfigurationError` if a file cannot be used.
         """
-        self._context = None if authorities is None else _trusting(authorities)
+        self._context = None if authorities is None else _context_with_authorities(authorities)
         if certificate is not None:
-            _show(certificate, self.context)
+            _load_client_certificate(certificate, self.context)
 
     @property
     def context(self) -> ssl.SSLContext:
@@ -55,7 +55,7 @@ def server_context(certificate: Path, key: Path | None) -> ssl.SSLContext:
     return context
 
 
-def _trusting(authorities: Path) -> ssl.SSLContext:
+def _context_with_authorities(authorities: Path) -> ssl.SSLContext:
     context = _read_certificates(authorities, f"GOSSIP_CA_FILE={authorities}")
     # A context that is created with a file does not load the system's authorities.
     context.load_default_certs()
@@ -77,7 +77,7 @@ def _read_certificates(file: Path, name: str) -> ssl.SSLContext:
     return context
 
 
-def _show(certificate: Path, context: ssl.SSLContext) -> None:
+def _load_client_certificate(certificate: Path, context: ssl.SSLContext) -> None:
     name = f"GOSSIP_CLIENT_CERT_FILE={certificate}"
     try:
         # If no password is given, OpenSSL asks for one at the terminal.

@@ -25,7 +25,7 @@ async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> N
         await writers.write(LARGE)
     writers.reply(Reply(asked[0].request))
     await until(lambda: len(asked) == 3)
-    writers.dismiss()
+    writers.fail_pending()
     done, *others = await asyncio.gather(*tasks, return_exceptions=True)
     assert (done.result, {error.reason for error in others}) == ((), {"stopping"})
 
@@ -83,7 +83,7 @@ async def test_a_stop_tells_each_writer_how_far_its_write_got() -> None:
     assert {each.copies for each in asked} == {"all"}
     writers.committing.update(each.request for each in asked[:2])
     writers.committed([asked[0].request])
-    writers.dismiss()
+    writers.fail_pending()
     errors = await asyncio.gather(*tasks, return_exceptions=True)
     assert list(map(type, errors)) == [WriteUnconfirmed, WriteUnanswered, WriteRefused]
 

@@ -467,7 +467,7 @@ async def test_an_exception_in_the_node_ends_the_run_and_closes_links() -> None:
 
 @pytest.mark.parametrize("effect", Effect.__subclasses__())
 def test_every_effect_is_carried_out(effect: type[Effect]) -> None:
-    assert effect in make(ScriptedNode())._carry_out
+    assert effect in make(ScriptedNode())._handlers
 
 
 async def test_each_notice_is_one_line_in_the_log() -> None:

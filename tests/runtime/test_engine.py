@@ -324,7 +324,7 @@ async def test_a_node_that_was_taken_over_handles_no_more_frames(world: World) -
     with pytest.raises(EpochOver):
         await asyncio.wait_for(world.engine.wait_failed(), 5)
     # The driver ends by itself; how many turns of the loop that takes depends on the Python.
-    await until(world.engine._running.done)
+    await until(world.engine._driver_task.done)
     link.received("late")
     await world.engine.finish()
     assert world.node.frames == []

@@ -11,7 +11,12 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.stats import Overview, Stats
 from gossip.runtime import history_recorder
 from gossip.runtime.history import SAMPLE, History, Sample
-from gossip.runtime.history_recorder import AN_HOUR, MEETING, TAGS_AN_HOUR, Recorder
+from gossip.runtime.history_recorder import (
+    JOIN_WINDOW,
+    NOTICES_PER_HOUR,
+    TAG_CHANGES_PER_HOUR,
+    Recorder,
+)
 from gossip.runtime.instruments import Histogram, Vitals
 from tests.support.runtime import overview, vitals
 
@@ -48,7 +53,7 @@ def recorder(clock: Clock) -> Recorder:
     """The recorder of a node that has met its cluster."""
     recorder = Recorder(History(lambda _: None))
     recorder.begin("0.1.0")
-    recorder.poll(clock.wait(MEETING), ())
+    recorder.poll(clock.wait(JOIN_WINDOW), ())
     return recorder
 
 
@@ -124,19 +129,19 @@ def test_a_clock_that_is_set_is_no_pause(recorder: Recorder, clock: Clock) -> No
 def test_a_flood_of_notices_leaves_room_for_what_else_happened(
     recorder: Recorder, clock: Clock
 ) -> None:
-    for _ in range(3 * AN_HOUR):
+    for _ in range(3 * NOTICES_PER_HOUR):
         recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
-    assert len(told(recorder)) == AN_HOUR
+    assert len(told(recorder)) == NOTICES_PER_HOUR
     recorder.on_notice(JOINED)
     clock.wait(3_600.0)
     recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
-    assert len(told(recorder)) == AN_HOUR + 2
+    assert len(told(recorder)) == NOTICES_PER_HOUR + 2
 
 
 def test_tags_that_change_all_the_time_take_little_of_the_history(recorder: Recorder) -> None:
-    for _ in range(TAGS_AN_HOUR + 1):
+    for _ in range(TAG_CHANGES_PER_HOUR + 1):
         recorder.on_notice(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
-    assert len(told(recorder)) == TAGS_AN_HOUR
+    assert len(told(recorder)) == TAG_CHANGES_PER_HOUR
 
 
 def figures(commits: Histogram, stats: Stats) -> tuple[Overview, Vitals]:

@@ -1,6 +1,6 @@
 import pytest
 
-from gossip.runtime.websocket import shortened
+from gossip.runtime.websocket import truncate_reason
 
 
 @pytest.mark.parametrize(
@@ -13,4 +13,4 @@ from gossip.runtime.websocket import shortened
     ],
 )
 def test_a_close_reason_is_cut_at_whole_characters_to_123_bytes(reason: str, sent: str) -> None:
-    assert shortened(reason) == sent
+    assert truncate_reason(reason) == sent

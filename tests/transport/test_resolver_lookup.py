@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from gossip.transport.resolver import MOST, Lookups
+from gossip.transport.resolver import MAX_PENDING, Lookups
 from tests.support.runtime import until
 
 
@@ -34,14 +34,14 @@ async def test_a_look_up_returns_each_address_once() -> None:
 async def test_silent_name_servers_do_not_block_the_default_thread_pool() -> None:
     server = Server()
     look_up = Lookups(server)
-    asking = [asyncio.create_task(look_up(f"{number}.example")) for number in range(MOST)]
-    await until(lambda: len(server.asked) == MOST)
+    asking = [asyncio.create_task(look_up(f"{number}.example")) for number in range(MAX_PENDING)]
+    await until(lambda: len(server.asked) == MAX_PENDING)
     # The default thread pool prepares pages, logins and static files.
     assert await asyncio.wait_for(asyncio.to_thread(lambda: "served"), 5) == "served"
     with pytest.raises(TimeoutError):
         await look_up("one.too.many.example")
     server.answers.set()
-    assert await asyncio.gather(*asking) == [["192.0.2.1"]] * MOST
+    assert await asyncio.gather(*asking) == [["192.0.2.1"]] * MAX_PENDING
     assert await look_up("one.too.many.example") == ["192.0.2.1"]
 
 
@@ -84,7 +84,7 @@ async def test_a_name_is_looked_up_again_after_the_system_had_no_thread_for_it(
 def test_an_unfinished_look_up_does_not_delay_the_end_of_the_process() -> None:
     program = """
 import asyncio, time
-from gossip.transport.lookup import Lookups
+from gossip.transport.resolver import Lookups
 
 async def main():
     try:

@@ -69,7 +69,7 @@ class WithJobs:
 
 
 def _is_cancelled() -> bool:
-    """Whether this task is to end, rather than another that it waited for."""
+    """Whether this task was cancelled itself, rather than another that it waited for."""
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0
 

@@ -42,7 +42,7 @@ of any sender."""
 RETRY: Final = 1.0
 """Seconds before a watch that ended begins again."""
 
-_OF_DATA: Final = {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
+_DATA_KINDS: Final = {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 
 
 @run_in_background
@@ -65,7 +65,7 @@ async def send_changes(
             async with services.watch(kinds=kinds, after=after) as changes:
                 missed = (late or has_read()) if after is None else not changes.resumed
                 if missed:
-                    await _send_present(kinds)
+                    await _send_current_state(kinds)
                 after = changes.start
                 begun()
                 async for change in changes:
@@ -87,16 +87,16 @@ async def send_messages(begun: Callable[[], None] = lambda: None) -> None:
             async with services.alisten() as listener:
                 begun()
                 if late:
-                    await _send_heard([None])
+                    await _send_received([None])
                 while True:
-                    await _send_heard(await listener.batch())
+                    await _send_received(await listener.batch())
         late = True
         begun()
         await asyncio.sleep(RETRY)
     begun()
 
 
-async def _send_heard(items: Iterable[Message | Gap | None]) -> None:
+async def _send_received(items: Iterable[Message | Gap | None]) -> None:
     await sync_to_async(close_old_connections)()
     for item in items:
         if not isinstance(item, Message):
@@ -108,12 +108,12 @@ async def _send_heard(items: Iterable[Message | Gap | None]) -> None:
         await asyncio.sleep(0)
 
 
-async def _send_present(kinds: set[ChangeKind]) -> None:
+async def _send_current_state(kinds: set[ChangeKind]) -> None:
     """Send all members and entries as they are now, in place of changes that were missed."""
     await sync_to_async(close_old_connections)()
     if ChangeKind.PEER_JOINED in kinds:
         await _send_members()
-    if kinds & _OF_DATA:
+    if kinds & _DATA_KINDS:
         await _send_entries()
 
 
@@ -137,7 +137,7 @@ async def _send_entries() -> None:
 async def _send(change: Change) -> None:
     # Django closes broken connections after a request, but receivers run outside of requests.
     await sync_to_async(close_old_connections)()
-    if change.kind in _OF_DATA:
+    if change.kind in _DATA_KINDS:
         await entry_changed.asend_robust(None, key=change.subject, entry=change.entry)
     else:
         await member_changed.asend_robust(
@@ -146,4 +146,4 @@ async def _send(change: Change) -> None:
 
 
 def _signal(kind: ChangeKind) -> Signal:
-    return entry_changed if kind in _OF_DATA else member_changed
+    return entry_changed if kind in _DATA_KINDS else member_changed

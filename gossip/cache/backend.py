@@ -1,4 +1,4 @@
-"""Django's cache interface on the services.
+"""The Django cache backend, built on `gossip.services`.
 
 `BaseCache` builds `get_or_set`, `has_key`, `decr` and `decr_version`, and their coroutines, from
 the methods here. Overriding one of them for threads alone would make Django 6 run its coroutine in
@@ -30,7 +30,7 @@ Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
 class GossipCache(BaseCache):
     """A cache whose content is the replicated state.
 
-    Every method raises the errors of `gossip.services`: a node that cannot answer is never a miss.
+    Every method raises the errors of `gossip.services`: an unavailable node is never a miss.
     """
 
     def __init__(self, _location: str, params: dict[str, Any]) -> None:
@@ -211,8 +211,8 @@ def _copies(options: Mapping[str, Any]) -> Copies | None:
         raise ImproperlyConfigured(f"OPTIONS of GossipCache: {fault}") from None
 
 
-def _wait(instead: str, write: Write[T]) -> T:
-    return dispatch.wait(instead, write, services.WriteUnanswered)
+def _wait(async_name: str, write: Write[T]) -> T:
+    return dispatch.wait(async_name, write, services.WriteUnanswered)
 
 
 async def _run(write: Write[T]) -> T:

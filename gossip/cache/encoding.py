@@ -1,4 +1,4 @@
-"""Admits the values that come back from JSON equal to what was stored."""
+"""Maps cache keys to keys of the state, and encodes values that survive a JSON round trip."""
 
 import re
 from typing import Final
@@ -8,6 +8,7 @@ from gossip.services import LIMITS, EntryFault
 from gossip.services.validation import value_text
 
 SEPARATOR: Final = "/"
+_SUPPORTED = "GossipCache stores JSON (None, bool, int, float, str, list, dict with str keys)"
 
 _looks_versioned = re.compile(":[^:]+:").match
 
@@ -24,7 +25,7 @@ def state_key(key: object, key_prefix: str, version: object) -> str:
 
 
 def namespace(key_prefix: str, made_key: str) -> str | None:
-    """Return the prefix with its separator, as a key that the cache made begins; None if not so.
+    """Return the prefix and separator with which `made_key` begins; None if it has none.
 
     Without the separator, `shop` would include the keys of `shopping`.
     """
@@ -37,34 +38,31 @@ def namespace(key_prefix: str, made_key: str) -> str | None:
     return None
 
 
-_ADMITTED = "GossipCache stores JSON (None, bool, int, float, str, list, dict with str keys)"
-
-
 def encode(value: object) -> bytes:
     """Return the JSON text of a value.
 
     Raises `TypeError` if JSON would change it, and `EntryFault` if it is too large or too deep.
     """
-    _refuse_changes(value, LIMITS.depth)
+    _check_round_trip(value, LIMITS.depth)
     try:
         return value_text(value)
     except EntryFault as fault:
         if fault.reason == "value-json":
-            raise TypeError(f"{_ADMITTED}: {fault}") from None
+            raise TypeError(f"{_SUPPORTED}: {fault}") from None
         raise
 
 
-def _refuse_changes(value: object, depth: int) -> None:
+def _check_round_trip(value: object, depth: int) -> None:
     # Exact types: a subclass, such as an enum or a `SafeString`, would lose its behaviour.
     if type(value) is list or type(value) is dict:
         if depth == 0:
             raise EntryFault("depth", f"the value is nested deeper than {LIMITS.depth}")
         if type(value) is dict and (others := [key for key in value if type(key) is not str]):
-            raise TypeError(f"{_ADMITTED}, not a key of type {type(others[0]).__name__}")
+            raise TypeError(f"{_SUPPORTED}, not a key of type {type(others[0]).__name__}")
         for item in value.values() if type(value) is dict else value:
-            _refuse_changes(item, depth - 1)
+            _check_round_trip(item, depth - 1)
     elif type(value) is int:
         if abs(value) > MAX_SAFE_INTEGER:
-            raise TypeError(f"{_ADMITTED}, not an int beyond ±(2**53 - 1), which would be rounded")
+            raise TypeError(f"{_SUPPORTED}, not an int beyond ±(2**53 - 1), which would be rounded")
     elif value is not None and type(value) not in (bool, float, str):
-        raise TypeError(f"{_ADMITTED}, not {type(value).__name__}")
+        raise TypeError(f"{_SUPPORTED}, not {type(value).__name__}")

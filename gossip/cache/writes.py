@@ -1,8 +1,8 @@
 """The writes of the cache, on checked keys and values. Await them in the node's event loop.
 
-Theory of operation. A write that depends on the present value reads the entry, and writes on the
-condition that it is still the same. If another write came between, it begins again. Within one
-process such writes of a key take turns, so that only processes compete.
+Theory of operation. A write that depends on the present value is a compare-and-swap: it reads the
+entry, writes if that is unchanged, and otherwise retries. Within one process a lock serialises such
+writes of a key, so that only processes compete.
 
 `millis` is a lifetime in milliseconds: None is for ever, and `EXPIRED` is over at once. `copies` is
 that of `gossip.services.aset`.
@@ -31,7 +31,7 @@ _LONGEST_PAUSE: Final = 0.05
 
 T = TypeVar("T")
 
-_turns = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, str], asyncio.Lock]()
+_locks = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, str], asyncio.Lock]()
 """A lock for each key that is being written."""
 
 
@@ -66,7 +66,7 @@ async def batch(writes: list[KeyWrite], copies: Copies | None) -> None:
 async def add(key: str, text: bytes, millis: int | None, copies: Copies | None) -> bool:
     """Set a key unless it has a value. Returns whether it had none."""
 
-    # A refusal alone is no answer: the other write may still wait for its commit, and the `get`
+    # A refusal alone is not enough: the other write may still wait for its commit, and the `get`
     # that follows in `get_or_set` would miss it.
     async def attempt(entry: Entry | None) -> bool:
         if entry is None and millis != EXPIRED:
@@ -116,8 +116,8 @@ async def move(key: str, target: str, copies: Copies | None) -> None:
             raise ValueError(f"Key '{key}' not found")
         if target == key:
             return
-        ends = entry.expires_at
-        millis = None if ends is None else max(1, ends - time.time_ns() // 1_000_000)
+        expires_at = entry.expires_at
+        millis = None if expires_at is None else max(1, expires_at - time.time_ns() // 1_000_000)
         # The copy comes first, so that a failure between the two writes loses nothing.
         await aset_checked(target, entry.value, None, millis, copies)
         await delete(key, copies, _unchanged(entry))
@@ -131,7 +131,7 @@ def _unchanged(entry: Entry) -> OneOf:
 
 async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> T:
     """Call `attempt` with the present entry until its condition holds. Raises `WriteRefused`."""
-    async with _turns.setdefault((asyncio.get_running_loop(), key), asyncio.Lock()):
+    async with _locks.setdefault((asyncio.get_running_loop(), key), asyncio.Lock()):
         for number in range(ATTEMPTS):
             try:
                 return await attempt(await services.aget(key))

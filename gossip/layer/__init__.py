@@ -1,4 +1,4 @@
-"""Changes of the entries and the members, and messages, on the channel layer, for consumers.
+"""Publishes changes of entries and members, and messages, to groups of the channel layer.
 
     class Flags(AsyncWebsocketConsumer):
         async def connect(self):
@@ -12,7 +12,7 @@
             else:
                 await self.send(message["changes"])
 
-`groups` names the groups, `messages` says what arrives there, and `publisher` sends it.
+`groups` defines the groups and their messages, and `publisher` sends them.
 """
 
 from gossip.layer.groups import Position, entries_group, members_group, messages_group

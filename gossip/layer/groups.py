@@ -1,4 +1,7 @@
-"""The messages in a node's groups, and how a consumer notices that it missed one.
+"""A node's groups on the channel layer: their names, their messages, and gap detection.
+
+The names depend on the node's id. The instances of a site often share their settings and their
+layer, and each has a node that publishes the same change. A message looks like this:
 
     {"type": "gossip.entries", "stream": "5f0c…", "number": 7, "changes": '[{"kind": …}, …]'}
 
@@ -6,11 +9,6 @@
 publisher may have missed changes itself. `changes` is JSON text, for two reasons: MessagePack has
 no integers beyond 64 bits, and the layer in memory copies every list and dict for each consumer.
 In the group for the messages of members, that field is called `messages`.
-
-The names of a node's groups.
-
-They depend on the node's id. The instances of a site often share their settings and their layer,
-and each has a node that publishes the same change.
 """
 
 import asyncio
@@ -25,81 +23,19 @@ import msgspec
 from gossip import services
 from gossip.services import Change, Gap, Message
 
-Item: TypeAlias = Change | Message | Gap
-
-_encode = msgspec.json.Encoder().encode
-
-
-class Position:
-    """The last message that one consumer got from one group."""
-
-    def __init__(self) -> None:
-        self._next: tuple[str, int] | None = None
-
-    def missed(self, message: Mapping[str, Any]) -> bool:
-        """Note this message, and return whether changes before it may be missing.
-
-        That is so for the first message too: one may have been lost since `group_add`.
-        """
-        stream, number = message["stream"], message["number"]
-        expected, self._next = self._next, (stream, number + 1)
-        return expected != (stream, number)
-
-
-def message_of(
-    message_type: str, stream: str, number: int, changes: Iterable[Item]
-) -> dict[str, Any]:
-    """Return the message that carries these changes."""
-    text = _encode([_described(change) for change in changes]).decode()
-    field = "messages" if message_type == MESSAGES else "changes"
-    return {"type": message_type, "stream": stream, "number": number, field: text}
-
-
-def _described(item: Item) -> dict[str, object]:
-    if isinstance(item, Change):
-        return _described_change(item)
-    if isinstance(item, Gap):
-        return {"kind": "gap", "from": item.sender}
-    return {
-        "kind": "message",
-        "from": item.sender,
-        "topic": item.topic,
-        "value": msgspec.Raw(item.value),
-        "to": item.to,
-        "reply": item.reply,
-    }
-
-
-def _described_change(change: Change) -> dict[str, object]:
-    entry = change.entry
-    if entry is None:
-        # The text of an error may have lone surrogates. Keys, values and ids never do.
-        detail = change.detail.encode(errors="backslashreplace").decode()
-        return {
-            "kind": change.kind,
-            "nodeId": change.subject,
-            "detail": detail,
-            "tags": change.tags,
-        }
-    return {
-        "kind": change.kind,
-        "key": entry.key,
-        "value": None if entry.value is None else msgspec.Raw(entry.value),
-        "version": entry.version,
-        "expiresAt": entry.expires_at,
-        "origin": entry.origin,
-    }
-
-
 ENTRIES: Final = "gossip.entries"
 MEMBERS: Final = "gossip.members"
 MESSAGES: Final = "gossip.messages"
 """The types of the messages, with which the names of their groups begin."""
 
-_asked: Final[Future[None]] = Future()
+Item: TypeAlias = Change | Message | Gap
+
+_encode = msgspec.json.Encoder().encode
+
+_used: Final[Future[None]] = Future()
 """Done once this process has asked for a group. Unlike an event, it belongs to no event loop."""
 # A running future stays as it is when a task that waits for it is cancelled.
-_asked.set_running_or_notify_cancel()
+_used.set_running_or_notify_cancel()
 
 
 async def entries_group() -> str:
@@ -124,10 +60,71 @@ def group_name(message_type: str, node_id: str) -> str:
 
 async def wait_until_used() -> None:
     """Return once this process has asked for a group. Until then no consumer here is in one."""
-    await asyncio.wrap_future(_asked)
+    await asyncio.wrap_future(_used)
 
 
 async def _group(message_type: str) -> str:
     with suppress(InvalidStateError):
-        _asked.set_result(None)
+        _used.set_result(None)
     return group_name(message_type, (await services.aoverview()).me.node_id)
+
+
+class Position:
+    """The last message that one consumer got from one group."""
+
+    def __init__(self) -> None:
+        self._next: tuple[str, int] | None = None
+
+    def missed(self, message: Mapping[str, Any]) -> bool:
+        """Note this message, and return whether changes before it may be missing.
+
+        That is so for the first message too: one may have been lost since `group_add`.
+        """
+        stream, number = message["stream"], message["number"]
+        expected, self._next = self._next, (stream, number + 1)
+        return expected != (stream, number)
+
+
+def message_of(
+    message_type: str, stream: str, number: int, changes: Iterable[Item]
+) -> dict[str, Any]:
+    """Return the message that carries these changes."""
+    text = _encode([_as_json(change) for change in changes]).decode()
+    field = "messages" if message_type == MESSAGES else "changes"
+    return {"type": message_type, "stream": stream, "number": number, field: text}
+
+
+def _as_json(item: Item) -> dict[str, object]:
+    if isinstance(item, Change):
+        return _change_as_json(item)
+    if isinstance(item, Gap):
+        return {"kind": "gap", "from": item.sender}
+    return {
+        "kind": "message",
+        "from": item.sender,
+        "topic": item.topic,
+        "value": msgspec.Raw(item.value),
+        "to": item.to,
+        "reply": item.reply,
+    }
+
+
+def _change_as_json(change: Change) -> dict[str, object]:
+    entry = change.entry
+    if entry is None:
+        # The text of an error may have lone surrogates. Keys, values and ids never do.
+        detail = change.detail.encode(errors="backslashreplace").decode()
+        return {
+            "kind": change.kind,
+            "nodeId": change.subject,
+            "detail": detail,
+            "tags": change.tags,
+        }
+    return {
+        "kind": change.kind,
+        "key": entry.key,
+        "value": None if entry.value is None else msgspec.Raw(entry.value),
+        "version": entry.version,
+        "expiresAt": entry.expires_at,
+        "origin": entry.origin,
+    }

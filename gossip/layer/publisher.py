@@ -88,11 +88,11 @@ async def publish(layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...]
 
     async with asyncio.TaskGroup() as tasks:
         if prefixes:
-            watch = partial(services.watch, prefix=_only(prefixes), internal=True)
+            watch = partial(services.watch, prefix=_single_prefix(prefixes), internal=True)
             wanted = {ENTRIES: wanted_entry, MEMBERS: lambda item: item.key is None}
             tasks.create_task(_publish(layer, watch, wanted))
         if topics:
-            listen = partial(services.alisten, _only(topics), internal=True)
+            listen = partial(services.alisten, _single_prefix(topics), internal=True)
             tasks.create_task(_publish(layer, listen, {MESSAGES: wanted_message}))
 
 
@@ -118,7 +118,7 @@ async def _publish(
         await asyncio.sleep(RETRY)
 
 
-def _only(prefixes: tuple[str, ...]) -> str:
+def _single_prefix(prefixes: tuple[str, ...]) -> str:
     """Return the prefix for a subscription, which filters by one only."""
     return prefixes[0] if len(prefixes) == 1 else ""
 
@@ -141,11 +141,11 @@ class _Group:
         if not changes and monotonic() < self.due:
             return
         self._number += 1
-        sent = await self._try(message_of(self._type, self._stream, self._number, changes))
+        sent = await self._try_send(message_of(self._type, self._stream, self._number, changes))
         at_rest = sent and not changes and self._number > 1
         self.due = monotonic() + (HEARTBEAT if at_rest else HEARTBEAT_SOON)
 
-    async def _try(self, message: dict[str, Any]) -> bool:
+    async def _try_send(self, message: dict[str, Any]) -> bool:
         try:
             async with asyncio.timeout(SEND_WITHIN):
                 await self._layer.group_send(self._name, message)

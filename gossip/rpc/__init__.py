@@ -1,12 +1,18 @@
-"""Connects the processes of one node: one runs the engine, and the others are its clients.
+"""Connects the processes of one node: one, the worker, runs the engine; the others are its clients.
 
     a client process                              the engine's process
       peers     ── ForwardingHub ──┐
       requests  ── RemoteNode ─────┴─ RpcClient ── WebSocket ──▶ RpcServer ──▶ hub and port
 
-Calls travel over WebSockets, because a channel layer may lose messages: on a socket in the data
-directory (`local`), or to the address that the lease in Redis names (`addresses`). Clients on the
-engine's machine keep what they have read (`read_cache`), and no write waits for them. While no
-process runs the engine, they read the database (`stored`), and the worker's last view of the
-cluster (`view`). They carry the node's tags to the next engine (`carrier`).
+Calls travel over WebSockets, because a channel layer may lose messages: on a Unix socket in the
+data directory, or to the address that the lease in Redis names (`gossip.host.workers.addresses`).
+
+| module | content |
+|---|---|
+| `protocol`, `client`, `server` | requests and responses, and both ends of a connection |
+| `remote`, `subscriptions` | the proxy for the node, and its watchers and listeners |
+| `forwarding` | the links of peers that reach a client process |
+| `read_cache` | entries that clients on the engine's machine cache; no write waits for them |
+| `database_reads`, `snapshot` | entries and cluster state while no process runs the engine |
+| `tag_carrier` | replication of the node's tags, for the next engine |
 """

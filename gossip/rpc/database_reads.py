@@ -1,4 +1,4 @@
-"""Reads the entries of a node from its database, which other processes may do as well."""
+"""Reads entries directly from the node's database: the fallback while no worker responds."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -18,7 +18,7 @@ from gossip.stores.loading import load_entries, load_entry
 T = TypeVar("T")
 
 READ_WITHIN: Final = 2.5
-"""Seconds for one answer of the database."""
+"""Seconds for one read of the database."""
 KEYS: Final = 32
 """Keys in one step of `get_many`: few queries, and 2 MiB with the largest values."""
 
@@ -39,17 +39,17 @@ class StoredEntries:
     def close(self) -> None:
         """Refuse the reads that wait and all later ones, and end the thread."""
         self._closed = True
-        # Cancelling the waiting reads would cancel their requests, which then get no answer.
+        # Cancelling the waiting reads would cancel their requests, which then get no response.
         self._thread.shutdown(wait=False)
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """See `NodePort.get_many`."""
-        return await self._answer(lambda: [self._get(key) for key in keys[:KEYS]])
+        return await self._run(lambda: [self._get(key) for key in keys[:KEYS]])
 
     async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`."""
         steps = load_entries(STEP, size=STEP_BYTES, prefix=prefix, after=after, alias=self._alias)
-        while (step := await self._answer(partial(self._step, steps, prefix, after))) is not None:
+        while (step := await self._run(partial(self._step, steps, prefix, after))) is not None:
             yield list(step)
             after = step[-1].key
 
@@ -73,7 +73,7 @@ class StoredEntries:
         if why := gap(prefix, after, key=key, alias=self._alias):
             raise Unavailable(why)
 
-    async def _answer(self, read: Callable[[], T]) -> T:
+    async def _run(self, read: Callable[[], T]) -> T:
         self._check_open()
         self._waiting += 1
         try:

@@ -16,15 +16,15 @@ from gossip.rpc.client import RpcClient
 from gossip.runtime.ports import OpenLink, Unavailable, Wire
 from gossip.runtime.tasks import Tasks
 
-WAITS: Final = 10.0
+WORKER_TIMEOUT: Final = 10.0
 """Seconds that a peer waits for a process that runs the node."""
-LEAVES_WITHIN: Final = 1.0
+LINGER: Final = 1.0
 """Seconds that peers may stay when this process stops. Often the node stops at the same time, and
 peers that miss its `leave` take it for lost."""
-_RESTARTS: Final = 1012
+_SERVICE_RESTART: Final = 1012
 """Close code (RFC 6455 registry): the service restarts."""
 _SENDABLE: Final = {*range(1000, 1004), *range(1007, 1015), *range(3000, 5000)}
-"""Close codes that may stand in a frame (RFC 6455, 7.4)."""
+"""Close codes that may be sent in a frame (RFC 6455, 7.4)."""
 
 
 class ForwardingHub:
@@ -42,17 +42,17 @@ class ForwardingHub:
         remote_is_loopback: bool = False,
         tls: bool = False,
     ) -> OpenLink:
-        """Introduce an accepted connection; this process dials nobody."""
+        """Register an accepted connection; this process dials nobody."""
         if dialed is not None:
             raise ValueError("only the process that runs the node dials")
         link = ForwardedLink(wire, self._upstream, self._tasks)
         path = protocol.LOCAL_PEER if remote_is_loopback else protocol.PEER
-        self._tasks.start(link.carry(path + protocol.BY_TLS if tls else path))
+        self._tasks.start(link.forward(path + protocol.BY_TLS if tls else path))
         return link
 
     async def close(self) -> None:
         """Close all connections; if the node stops too, after its last frames."""
-        await self._tasks.ended(LEAVES_WITHIN)
+        await self._tasks.ended(LINGER)
         await self._tasks.stop()
 
 
@@ -82,32 +82,32 @@ class ForwardedLink:
                 try:
                     await self._connection.send(frame)
                 except ConnectionClosed:
-                    # `carry` notices that too, and tells the peer.
+                    # `forward` notices that too, and closes the peer's socket.
                     return
 
     def closed(self, code: int | None) -> None:
         """The peer's socket is gone. The node still gets what came before."""
         if not self._upstream.connected:
-            # Perhaps nobody comes for these frames, and thousands of peers may leave some.
+            # No node may ever take these frames, and thousands of peers may leave some.
             self._waiting.clear()
-        self._tasks.start(self._leave(code if code and code in _SENDABLE else 1000))
+        self._tasks.start(self._close_upstream(code if code and code in _SENDABLE else 1000))
 
-    async def _leave(self, code: int) -> None:
+    async def _close_upstream(self, code: int) -> None:
         await self.room()
         if self._connection is not None:
             await self._connection.close(code)
 
-    async def carry(self, path: str) -> None:
+    async def forward(self, path: str) -> None:
         """Connect to this path of the node, and send its frames until one end closes."""
         try:
-            await self._upstream.wait_connected(WAITS)
+            await self._upstream.wait_connected(WORKER_TIMEOUT)
             self._connection = connection = await self._upstream.connect(path)
         except Unavailable:
             await self._wire.close(TRY_AGAIN_LATER, "the node is not there")
             return
         finally:
             self._tried.set()
-        code, reason = _RESTARTS, "the node restarts"
+        code, reason = _SERVICE_RESTART, "the node restarts"
         try:
             while True:
                 await self._wire.send(await connection.recv())

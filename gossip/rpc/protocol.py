@@ -1,7 +1,7 @@
-"""Calls between the processes of a node: the methods of `NodePort`, by their names.
+"""The RPC protocol between the processes of a node: the methods of `NodePort`, called by name.
 
-The annotations of a method say how its arguments and its result travel. A process opens one
-connection for all its calls, which travel in groups, as do their answers. It opens one for each
+A method's annotations determine how its arguments and its result are encoded. A process opens one
+connection for all its calls; requests and responses are sent in groups. It opens one for each
 stream, so that a slow reader delays only itself, and one for each peer, which carries the peer's
 frames.
 """
@@ -28,6 +28,7 @@ from typing import (
 import msgspec
 from websockets.asyncio.connection import Connection
 from websockets.exceptions import ConnectionClosed
+from websockets.protocol import State
 
 from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.runtime.backpressure import SendRefused
@@ -47,9 +48,15 @@ LOCAL_PEER: Final = "/peer/local"
 BY_TLS: Final = "/tls"
 """Follows the path for a peer that came by TLS."""
 WORKER: Final = "worker"
-"""The word of `NodePort.stale` in a process that answers without the one that runs the node."""
+"""The value of `NodePort.stale` in a process that responds without the one that runs the node."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
-"""The methods that may have changed something if their answer is lost."""
+"""The methods that may have changed something if their response is lost."""
+
+GROUP: Final = 64
+"""Maximum messages in a group."""
+GROUP_BYTES: Final = 4_194_304
+"""Bytes that end a group. With one more batch it is still far below what the server accepts."""
+_TICK: Final = 0.05
 
 
 class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
@@ -82,7 +89,7 @@ Stream: TypeAlias = Callable[Concatenate[RemotePort, P], AsyncIterator[T]]
 
 
 class RpcRequest(msgspec.Struct, frozen=True, array_like=True):
-    """A call; its number, chosen by the caller, returns with the answer."""
+    """A call; its number, chosen by the caller, returns with the response."""
 
     number: int
     method: str
@@ -104,9 +111,9 @@ class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
     result: msgspec.Raw
     fault: RpcFault | None = None
     stale: str | None = None
-    """`NodePort.stale` at the time of this answer, so that nobody needs a call for it."""
+    """`NodePort.stale` at the time of this response, so that nobody needs a call for it."""
     partial: bool = False
-    """`NodePort.partial`, in the answers of a listing."""
+    """`NodePort.partial`, in the responses of a listing."""
 
 
 _ERRORS: Final[dict[str, type[GossipError]]] = {
@@ -118,7 +125,7 @@ _ERRORS: Final[dict[str, type[GossipError]]] = {
 }
 
 
-def _decoded(kind: type, value: Any) -> Any:
+def _decode_counter(kind: type, value: Any) -> Any:
     """Decode a type that MessagePack does not know."""
     if kind is Counter or get_origin(kind) is Counter:
         return Counter(value)
@@ -142,7 +149,7 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
         result = item | None
     return (
         msgspec.msgpack.Decoder(tuple[tuple(kinds.values())]),  # type: ignore[misc]
-        msgspec.msgpack.Decoder(result, dec_hook=_decoded),
+        msgspec.msgpack.Decoder(result, dec_hook=_decode_counter),
     )
 
 
@@ -151,20 +158,20 @@ def call(number: int, method: Callable[..., object], arguments: tuple[object, ..
     return RpcRequest(number, method.__name__, msgspec.Raw(encode(arguments)))
 
 
-def arguments_of(asked: RpcRequest) -> tuple[Any, ...]:
-    found: tuple[Any, ...] = _decoders(asked.method)[0].decode(asked.arguments)
+def arguments_of(request: RpcRequest) -> tuple[Any, ...]:
+    found: tuple[Any, ...] = _decoders(request.method)[0].decode(request.arguments)
     return found
 
 
 def result_response(
     number: int, result: Any, stale: str | None = None, partial: bool = False
 ) -> RpcResponse:
-    """Return the answer that carries this result."""
+    """Return the response that carries this result."""
     return RpcResponse(number, msgspec.Raw(encode(result)), None, stale, partial)
 
 
 def error_response(number: int, error: GossipError, stale: str | None = None) -> RpcResponse:
-    """Return the answer that makes the calling process raise this error."""
+    """Return the response that makes the calling process raise this error."""
     fault = RpcFault(type(error).__name__, str(error), vars(error))
     return RpcResponse(number, msgspec.Raw(encode(None)), fault, stale)
 
@@ -182,15 +189,11 @@ def to_exception(fault: RpcFault) -> GossipError:
     return error
 
 
-GROUP: Final = 64
-"""Maximum messages in a group."""
-GROUP_BYTES: Final = 4_194_304
-"""Bytes that end a group. With one more batch it is still far below what the server accepts."""
-
-
 class SendBuffer:
-    """Sends the messages of one turn of the event loop together, because a group costs hardly more
-    than one message. So the answers to writes of the same commit travel together.
+    """Sends the messages of one iteration of the event loop as one group.
+
+    A group costs hardly more than one message. So the responses to writes of the same commit are
+    sent together.
     """
 
     def __init__(self, connection: Connection, tasks: Tasks) -> None:
@@ -201,7 +204,7 @@ class SendBuffer:
     def put(self, message: RpcRequest | RpcResponse) -> None:
         """Send a message soon. If the connection breaks, its reader notices.
 
-        Raises what `calls.encode` raises, such as `UnicodeEncodeError` for half a surrogate pair.
+        Raises what `encode` raises, such as `UnicodeEncodeError` for half a surrogate pair.
         """
         self._waiting.append(msgspec.Raw(encode(message)))
         if len(self._waiting) == 1:
@@ -221,15 +224,19 @@ class SendBuffer:
         return group
 
 
-_TICK: Final = 0.05
+def abort(connection: Connection) -> None:
+    """Drop a connection without a close frame, unless it is closed."""
+    # asyncio's `abort` raises if the transport was closed with data waiting, as of a large batch.
+    if connection.state is not State.CLOSED:
+        connection.transport.abort()
 
 
 @asynccontextmanager
 async def lag_tolerant_timeout(seconds: float | None) -> AsyncIterator[None]:
-    """Like `asyncio.timeout`, but one turn of the loop counts for at most 50 ms.
+    """A timeout that excludes local event-loop lag: one iteration counts for at most 50 ms.
 
-    An answer needs several turns until its caller has it. Under a burst of requests these take
-    seconds, although the other process answered at once.
+    A response needs several iterations until its caller has it. Under a burst of requests these
+    take seconds, although the other process responded at once.
     """
     if seconds is None:
         yield

@@ -1,4 +1,4 @@
-"""The entries that this process has read from the node, for as long as they are current."""
+"""A per-process cache of entries read from the node, invalidated by its change counters."""
 
 from collections.abc import Iterable
 from time import time_ns
@@ -22,14 +22,14 @@ class ReadCache:
         """For each key: its count, whether it had a value then, and its entry."""
         self._size = 0
 
-    def keep(self, key: str, count: int, asked_at: int, entry: Entry | None) -> None:
+    def keep(self, key: str, count: int, requested_at: int, entry: Entry | None) -> None:
         """Keep a response. The key's `count` and the wall time are from before the request."""
         if (former := self._entries.get(key)) is not None:
             self._size -= _size(key, former[2])
         if self._size + _size(key, entry) > BYTES:
             self._entries, self._size = {}, 0
         self._size += _size(key, entry)
-        self._entries[key] = count, entry is not None and entry.lasts(asked_at), entry
+        self._entries[key] = count, entry is not None and entry.lasts(requested_at), entry
 
     def peek(self, keys: Iterable[str]) -> dict[str, Entry] | None:
         """See `NodePort.peek_many`."""
@@ -38,15 +38,15 @@ class ReadCache:
         for key, kept in [(key, self._entries.get(key)) for key in keys]:
             if kept is None:
                 return None
-            count, lasted, entry = kept
+            count, was_live, entry = kept
             if count != self.counters.count(key):
                 return None
             if entry is None:
                 continue
             # If the clock has passed the expiry, either way, the node decides: it may be behind.
-            if entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != lasted:
+            if entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != was_live:
                 return None
-            if lasted:
+            if was_live:
                 found[key] = entry
         return found if self.counters.valid else None
 

@@ -1,4 +1,4 @@
-"""The node as a process uses it that does not run it."""
+"""Proxy for a node that runs in another process."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
@@ -37,9 +37,9 @@ class RemoteNode:
     """Implements `gossip.runtime.registry.NodeHandle` and `gossip.runtime.ports.NodePort`.
 
     Create it in the event loop that uses it. `find` is that of `RpcClient`; `alias` names the
-    node's database, which has every acknowledged write. While the node does not answer, entries
-    come from there, and the rest is as it was last: as this process heard it, or as the worker left
-    it in the cache, whichever is newer.
+    node's database, which has every acknowledged write. While the node does not respond, entries
+    come from there. Other reads return this process's last response or the worker's snapshot from
+    the cache, whichever is newer.
     """
 
     def __init__(self, find: Callable[[], Awaitable[Address | None]], alias: str | None) -> None:
@@ -48,26 +48,29 @@ class RemoteNode:
         self.client = RpcClient(find, self._end_streams)
         self._stored = StoredEntries(alias)
         self._hub = ForwardingHub(self.client)
-        self._conditions: dict[str, None] = {}
+        self._added_reasons: dict[str, None] = {}
         self._loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
         self._listeners = RemoteListeners(self.client)
         self._cache: tuple[object, ReadCache | None] = None, None
-        """A session, and what its engine has responded, if that can share its counters."""
-        self._view: ClusterSnapshot | None = None
-        self._view_at = -inf
-        """When the worker took `_view`, by the monotonic clock of this process."""
+        """A session and its read cache; None if its engine cannot share its counters."""
+        self._snapshot: ClusterSnapshot | None = None
+        self._snapshot_at = -inf
+        """When the worker took `_snapshot`, by the monotonic clock of this process."""
 
-    def remember(self, view: ClusterSnapshot) -> None:
-        """Take a view from the cache. It stays when the cache loses it."""
+    def remember(self, snapshot: ClusterSnapshot) -> None:
+        """Keep a snapshot from the cache, even after the cache loses it."""
         now = instant()
         # The worker's clock may be ahead of ours.
-        self._view, self._view_at = view, now.monotonic - max(0, now.wall - view.at) / 1000
+        self._snapshot, self._snapshot_at = (
+            snapshot,
+            now.monotonic - max(0, now.wall - snapshot.at) / 1000,
+        )
 
     @property
     def away_for(self) -> float:
-        """Seconds since the node responded or left a view; infinity if it has done neither."""
-        return monotonic() - max(self._view_at, self.client.kept_at(RemotePort.vitals))
+        """Seconds since the node responded or left a snapshot; infinity if it has done neither."""
+        return monotonic() - max(self._snapshot_at, self.client.kept_at(RemotePort.vitals))
 
     async def close(self) -> None:
         """Close all connections."""
@@ -83,7 +86,7 @@ class RemoteNode:
         self._watches.end_silent()
         self._listeners.end_silent()
 
-    # `Serving`
+    # `NodeHandle`
 
     @property
     def port(self) -> NodePort:
@@ -95,10 +98,10 @@ class RemoteNode:
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        return (*self._conditions, *self._unready)
+        return (*self._added_reasons, *self._unready)
 
     def add_reason(self, reason: str) -> None:
-        self._conditions[reason] = None
+        self._added_reasons[reason] = None
 
     # `NodePort`
 
@@ -113,15 +116,15 @@ class RemoteNode:
     @property
     def _unready(self) -> tuple[str, ...]:
         if not self.client.connected:
-            return (f"worker: {self.client.trouble}",)
+            return (f"worker: {self.client.last_error}",)
         if self.client.last(RemotePort.vitals).ready:
             return ()
         return self.client.last(RemotePort.overview).reasons or ("not serving",)
 
     @property
     def stale_for(self) -> float:
-        if not self.client.connected and self._view_is_newer(RemotePort.overview):
-            return monotonic() - self._view_at
+        if not self.client.connected and self._snapshot_is_newer(RemotePort.overview):
+            return monotonic() - self._snapshot_at
         return self.client.silent_for
 
     @property
@@ -137,12 +140,12 @@ class RemoteNode:
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         try:
-            return await self._get_and_keep(keys)
+            return await self._get_and_cache(keys)
         except Unsure:
             raise
         except Unavailable:
             entries = await self._stored.get_many(keys)
-            self._stand_in()
+            self._mark_stale()
             return entries
 
     def peek(self, key: str) -> tuple[bool, Entry | None]:
@@ -153,7 +156,7 @@ class RemoteNode:
         session, cache = self._cache
         return None if cache is None or session is not self.client.session else cache.peek(keys)
 
-    async def _get_and_keep(self, keys: list[str]) -> list[Entry | None]:
+    async def _get_and_cache(self, keys: list[str]) -> list[Entry | None]:
         if (cache := await self._read_cache()) is None:
             return await self._get(keys)
         counts, wall = [cache.counters.count(key) for key in keys], instant().wall
@@ -165,14 +168,14 @@ class RemoteNode:
     async def _get(self, keys: list[str]) -> list[Entry | None]:
         if len(keys) == 1:
             # A worker of an earlier release knows only this.
-            return [await self._asked(RemotePort.get, keys[0])]
-        return await self._asked(RemotePort.get_many, keys)
+            return [await self._call_if_connected(RemotePort.get, keys[0])]
+        return await self._call_if_connected(RemotePort.get_many, keys)
 
     async def _read_cache(self) -> ReadCache | None:
         """Return the cache of this session. Its first read asks the engine for the counters."""
-        self._must_answer()
+        self._require_connection()
         if (session := self.client.session) is not self._cache[0]:
-            self._cache, asked_at = (session, None), monotonic_ns()
+            self._cache, requested_at = (session, None), monotonic_ns()
             # A worker of an earlier release refuses. The caller may give up, but others follow.
             with suppress(Unavailable):
                 try:
@@ -180,7 +183,7 @@ class RemoteNode:
                 except asyncio.CancelledError:
                     self._cache = None, None
                     raise
-                reader = location and CounterReader.open(location, asked_at)
+                reader = location and CounterReader.open(location, requested_at)
                 if reader and session is self._cache[0]:
                     self._cache = session, ReadCache(reader)
         return self._cache[1]
@@ -188,7 +191,7 @@ class RemoteNode:
     async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`. If the node is lost on the way, the database has the rest."""
         try:
-            self._must_answer()
+            self._require_connection()
             within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
             listing = self.client.stream(within, RemotePort.entries, prefix, after)
             async with aclosing(listing):
@@ -199,15 +202,15 @@ class RemoteNode:
             raise
         except Unavailable:
             async for stored in self._stored.entries(prefix, after):
-                self._stand_in()
+                self._mark_stale()
                 yield stored
-            self._stand_in()
+            self._mark_stale()
 
     async def members(self) -> list[MemberView]:
         return await self._latest(RemotePort.members)
 
     async def absent(self) -> list[MemberView]:
-        return await self._asked(RemotePort.absent)
+        return await self._call_if_connected(RemotePort.absent)
 
     async def overview(self) -> Overview:
         found = await self._latest(RemotePort.overview)
@@ -251,27 +254,29 @@ class RemoteNode:
 
     async def _latest(self, method: Method[[], T]) -> T:
         try:
-            return await self._asked(method)
+            return await self._call_if_connected(method)
         except Unavailable:
-            self._stand_in()
-            if not self._view_is_newer(method):
+            self._mark_stale()
+            if not self._snapshot_is_newer(method):
                 return self.client.last(method)
-        cached: T = getattr(self._view, method.__name__)
+        cached: T = getattr(self._snapshot, method.__name__)
         return cached
 
-    def _stand_in(self) -> None:
-        """Mark an answer that is not the worker's, even if the worker is back by now."""
+    def _mark_stale(self) -> None:
+        """Mark a result as not coming from the worker, even if the worker is back by now."""
         self.client.stale = WORKER
 
-    def _view_is_newer(self, method: Method[[], T]) -> bool:
-        return self._view_at > self.client.kept_at(method)
+    def _snapshot_is_newer(self, method: Method[[], T]) -> bool:
+        return self._snapshot_at > self.client.kept_at(method)
 
-    async def _asked(self, method: Method[P, T], *arguments: P.args, **_: P.kwargs) -> T:
-        self._must_answer()
+    async def _call_if_connected(
+        self, method: Method[P, T], *arguments: P.args, **_: P.kwargs
+    ) -> T:
+        self._require_connection()
         return await self.client.call(method, *arguments, **_)
 
-    def _must_answer(self) -> None:
-        """Do not wait for a takeover if there is another source."""
+    def _require_connection(self) -> None:
+        """Raise `Unavailable` instead of waiting for a takeover: the caller has a fallback."""
         if not self.client.connected:
             raise Unavailable(NO_WORKER)
 

@@ -1,4 +1,4 @@
-"""The server through which the other processes of a node reach the one that runs it."""
+"""The RPC server, on TCP or a Unix socket, in the process that runs the node."""
 
 import asyncio
 import errno
@@ -35,13 +35,30 @@ from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.log import get_logger
 
 STOP_WITHIN: Final = 0.5
-"""Seconds that a stop waits until the answers are sent."""
+"""Seconds that a stop waits until the responses are sent."""
+SOCKET: Final = "node.sock"
+"""The name of the Unix socket in the data directory. Only its owner may connect."""
 
 _log = get_logger()
+# At `INFO`, websockets would log each connection to a host site's log.
+_library_log = logging.getLogger("gossip.rpc.websockets")
+_library_log.setLevel(logging.WARNING)
+
+_OPTIONS: Final[dict[str, Any]] = {
+    "logger": _library_log,
+    "compression": None,
+    # All watchers of the other processes may return at once.
+    "backlog": 1_024,
+    "max_size": MESSAGE_LIMIT,
+    "ping_interval": PING_INTERVAL,
+    "ping_timeout": PING_TIMEOUT,
+    "close_timeout": STOP_WITHIN,
+    "server_header": None,
+}
 
 
 class Address(msgspec.Struct, frozen=True, array_like=True):
-    """The address of a `RpcServer`."""
+    """The address of an `RpcServer`."""
 
     epoch: int = 0
     """The epoch of its process; a later one replaces it."""
@@ -61,8 +78,8 @@ class Shared(Protocol):
     def tags(self) -> SharedTags: ...
 
 
-async def _nobody_else_may() -> None:
-    """The lock of the data directory keeps other processes out."""
+async def _no_check() -> None:
+    """Check nothing: the lock of the data directory keeps other processes out."""
 
 
 class RpcServer:
@@ -79,7 +96,7 @@ class RpcServer:
         port: NodePort,
         secret: str = "",
         *,
-        check: Callable[[], Awaitable[None]] = _nobody_else_may,
+        check: Callable[[], Awaitable[None]] = _no_check,
         lease_left: Callable[[], float] = lambda: inf,
         shared: Shared | None = None,
     ) -> None:
@@ -90,19 +107,19 @@ class RpcServer:
         self._secret = secret
         self._check = check
         self._server: Server | None = None
-        self._answers = Tasks()
+        self._call_tasks = Tasks()
         self._callers: WeakSet[ServerConnection] = WeakSet()
         """All connections but those of peers."""
         self._handlers: dict[str, Callable[[ServerConnection], Awaitable[None]]] = {
-            protocol.CALLS: self._answer_calls,
-            protocol.STREAM: self._answer_stream,
-            protocol.PEER: partial(self._bring_peer, local=False),
-            protocol.LOCAL_PEER: partial(self._bring_peer, local=True),
-            protocol.PEER + protocol.BY_TLS: partial(self._bring_peer, local=False, tls=True),
-            protocol.LOCAL_PEER + protocol.BY_TLS: partial(self._bring_peer, local=True, tls=True),
+            protocol.CALLS: self._serve_calls,
+            protocol.STREAM: self._serve_stream,
+            protocol.PEER: partial(self._serve_peer, local=False),
+            protocol.LOCAL_PEER: partial(self._serve_peer, local=True),
+            protocol.PEER + protocol.BY_TLS: partial(self._serve_peer, local=False, tls=True),
+            protocol.LOCAL_PEER + protocol.BY_TLS: partial(self._serve_peer, local=True, tls=True),
         }
         if shared is not None:
-            self._handlers[protocol.TAGS] = partial(self._supply_tags, shared.tags)
+            self._handlers[protocol.TAGS] = partial(self._serve_tags, shared.tags)
         self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
             "entries": self._entries,
             "changes": self._changes,
@@ -136,12 +153,12 @@ class RpcServer:
         self._server = await unix_serve(self._serve, path, process_request=self._admit, **_OPTIONS)
 
     async def close(self) -> None:
-        """Wait a moment until the last answers are sent, and admit nobody any more.
+        """Wait a moment until the last responses are sent, and admit nobody any more.
 
         The node itself closes the connections of its peers, after its last frames.
         """
-        await self._answers.ended(STOP_WITHIN)
-        await self._answers.stop()
+        await self._call_tasks.ended(STOP_WITHIN)
+        await self._call_tasks.stop()
         if self._server is not None:
             self._server.close(close_connections=False)
             with suppress(TimeoutError):
@@ -149,8 +166,8 @@ class RpcServer:
                     await asyncio.gather(*(caller.close() for caller in self._callers))
 
     def _admit(self, connection: ServerConnection, request: Request) -> Response | None:
-        shown = request.headers.get("Authorization", "").encode()
-        if self._secret and not compare_digest(shown, authorization(self._secret).encode()):
+        presented = request.headers.get("Authorization", "").encode()
+        if self._secret and not compare_digest(presented, authorization(self._secret).encode()):
             return connection.respond(HTTPStatus.FORBIDDEN, "this is for processes of the node\n")
         if request.path not in self._handlers:
             return connection.respond(HTTPStatus.NOT_FOUND, "there is nothing here\n")
@@ -168,76 +185,78 @@ class RpcServer:
 
     # Calls
 
-    async def _answer_calls(self, connection: ServerConnection) -> None:
+    async def _serve_calls(self, connection: ServerConnection) -> None:
         self._connected += 1
-        answers = SendBuffer(connection, self._answers)
+        responses = SendBuffer(connection, self._call_tasks)
         try:
             while True:
                 group = protocol.decode_requests(await connection.recv(decode=False))
                 try:
                     await self._check()
                 except Unavailable as error:
-                    for asked in group:
-                        answers.put(protocol.error_response(asked.number, error, protocol.WORKER))
+                    for request in group:
+                        responses.put(
+                            protocol.error_response(request.number, error, protocol.WORKER)
+                        )
                     continue
                 # Every process calls once a second, so this needs no timer.
-                self._extend()
-                for asked in group:
-                    answering = self._answer(answers, asked)
-                    if asked.method in {"get", "get_many"} and self._port.ready:
+                self._extend_counters()
+                for request in group:
+                    handling = self._handle_request(responses, request)
+                    if request.method in {"get", "get_many"} and self._port.ready:
                         # It waits for nothing, so it needs no task.
-                        await answering
+                        await handling
                     else:
-                        self._answers.start(answering)
+                        self._call_tasks.start(handling)
                 # `recv` returns at once for messages that came together: let other tasks run.
                 await asyncio.sleep(0)
         finally:
             self._connected -= 1
 
-    async def _answer(self, answers: SendBuffer, asked: protocol.RpcRequest) -> None:
+    async def _handle_request(self, responses: SendBuffer, request: protocol.RpcRequest) -> None:
         try:
-            ours = asked.method == "counters"
-            method = self._counters if ours else getattr(self._port, asked.method)
-            result = await method(*protocol.arguments_of(asked))
-            answer = protocol.result_response(asked.number, result, self._port.stale)
+            ours = request.method == "counters"
+            method = self._counters if ours else getattr(self._port, request.method)
+            result = await method(*protocol.arguments_of(request))
+            response = protocol.result_response(request.number, result, self._port.stale)
         except GossipError as error:
-            answer = protocol.error_response(asked.number, error, self._port.stale)
+            response = protocol.error_response(request.number, error, self._port.stale)
         except Exception as error:  # noqa: BLE001  # a bug: the caller must not wait for ever
             _log.error("request_failed", exc_info=error)
-            failure = WriteUnanswered if asked.method in protocol.WRITING else Unavailable
-            answer = protocol.error_response(
-                asked.number, failure("the node failed to answer"), protocol.WORKER
+            failure = WriteUnanswered if request.method in protocol.WRITING else Unavailable
+            response = protocol.error_response(
+                request.number, failure("the node failed to answer"), protocol.WORKER
             )
-        answers.put(answer)
+        responses.put(response)
 
     async def _counters(self) -> Location | None:
         return None if self._shared is None else self._shared.counters.location()
 
-    def _extend(self) -> None:
+    def _extend_counters(self) -> None:
         if self._shared is not None:
             self._shared.counters.extend(self._lease_left)
 
     # Tags
 
-    async def _supply_tags(self, tags: SharedTags, connection: ServerConnection) -> None:
-        offer = msgspec.msgpack.decode(
+    async def _serve_tags(self, tags: SharedTags, connection: ServerConnection) -> None:
+        hello = msgspec.msgpack.decode(
             await connection.recv(decode=False), type=tag_carrier.FollowerHello
         )
-        self._standbys += offer.standby
+        self._standbys += hello.standby
         try:
             with suppress(Unavailable):
                 await self._check()
-                await tag_carrier.serve_follower(connection, tags, offer)
+                await tag_carrier.serve_follower(connection, tags, hello)
         finally:
-            self._standbys -= offer.standby
+            self._standbys -= hello.standby
 
     # Streams
 
-    async def _answer_stream(self, connection: ServerConnection) -> None:
-        asked = protocol.decode_request(await connection.recv(decode=False))
-        items = self._streams[asked.method](*protocol.arguments_of(asked))
+    async def _serve_stream(self, connection: ServerConnection) -> None:
+        request = protocol.decode_request(await connection.recv(decode=False))
+        items = self._streams[request.method](*protocol.arguments_of(request))
         sending = asyncio.create_task(
-            self._send(connection, items, listing=asked.method == "entries")
+            self._send(connection, items, listing=request.method == "entries")
         )
         # Notice when the reader leaves: the next change may be hours away.
         closed = asyncio.create_task(connection.wait_closed())
@@ -256,11 +275,11 @@ class RpcServer:
                 await self._check()
                 async with aclosing(items):
                     item = await anext(items, None)
-                    # Once, because it looks at every withheld key.
+                    # Once, because it scans every withheld key.
                     omits = listing and port.partial
                     while item is not None:
-                        answer = protocol.result_response(0, item, port.stale, omits)
-                        await connection.send(protocol.encode(answer))
+                        response = protocol.result_response(0, item, port.stale, omits)
+                        await connection.send(protocol.encode(response))
                         item = await anext(items, None)
                 end = protocol.result_response(0, None, port.stale, omits)
             except GossipError as error:
@@ -294,7 +313,7 @@ class RpcServer:
 
     # Peers
 
-    async def _bring_peer(
+    async def _serve_peer(
         self, connection: ServerConnection, *, local: bool, tls: bool = False
     ) -> None:
         link = self._hub.opened(SocketWire(connection), remote_is_loopback=local, tls=tls)
@@ -304,27 +323,6 @@ class RpcServer:
 def authorization(secret: str) -> str:
     """Return the header with which a process opens each connection."""
     return f"Bearer {secret}"
-
-
-# At `INFO`, websockets would tell a host site's log of each client that comes and goes.
-_library_log = logging.getLogger("gossip.rpc.websockets")
-_library_log.setLevel(logging.WARNING)
-
-_OPTIONS: Final[dict[str, Any]] = {
-    "logger": _library_log,
-    "compression": None,
-    # All watchers of the other processes may return at once.
-    "backlog": 1_024,
-    "max_size": MESSAGE_LIMIT,
-    "ping_interval": PING_INTERVAL,
-    "ping_timeout": PING_TIMEOUT,
-    "close_timeout": STOP_WITHIN,
-    "server_header": None,
-}
-
-
-SOCKET: Final = "node.sock"
-"""In the data directory, for its owner alone."""
 
 
 def local_address(data_dir: Path) -> Address | None:

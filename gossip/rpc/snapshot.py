@@ -1,7 +1,7 @@
-"""The worker's view of the cluster, as it stands in the cache.
+"""The snapshot of the cluster that the worker leaves in the cache, and its validation.
 
 What a process reads there may be of another release, or of no node at all. It reaches pages and
-metrics, so `parse` admits only what they can show.
+metrics, so `parse` accepts only what they can show.
 """
 
 from collections import Counter
@@ -19,9 +19,9 @@ from gossip.runtime.instruments import Distribution, Vitals
 from gossip.runtime.ports import NodePort
 from gossip.runtime.timers import instant
 
-GREATEST: Final = 2**63
+MAX_NUMBER: Final = 2**63
 """No counter gets there, and arithmetic with smaller numbers does not overflow a float."""
-LATEST: Final = 2**47
+MAX_TIME: Final = 2**47
 """Milliseconds: the year 6429. Python's dates end with 9999."""
 
 _LIMITS: Final = Limits()
@@ -40,33 +40,35 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def take(port: NodePort) -> dict[str, Any]:
-    """Return the present view as plain data, which shares nothing with the node."""
-    view = ClusterSnapshot(
+    """Return the present snapshot as plain data, which shares nothing with the node."""
+    snapshot = ClusterSnapshot(
         release=__version__,
         at=instant().wall,
         overview=await port.overview(),
         vitals=await port.vitals(),
         members=await port.members(),
     )
-    plain: dict[str, Any] = msgspec.to_builtins(view)
+    plain: dict[str, Any] = msgspec.to_builtins(snapshot)
     return plain
 
 
 def parse(plain: object) -> ClusterSnapshot:
-    """Return the view that `take` gave. Raises `ValueError`, and `RecursionError`."""
+    """Return the snapshot that `take` gave. Raises `ValueError`, and `RecursionError`."""
     if not isinstance(plain, dict) or plain.get("release") != __version__:
         raise ValueError("the view in the cache is not of this release")
-    view = msgspec.convert(plain, ClusterSnapshot, dec_hook=_counter)
+    snapshot = msgspec.convert(plain, ClusterSnapshot, dec_hook=_counter)
     if not (
-        len(view.members) <= _LIMITS.members
-        and _has_sound_numbers(plain)
-        and _has_sound_times(view)
-        and all(member.status in _STATUSES for member in view.members)
-        and all(map(_has_sound_urls, (view.overview.me, *(it.record for it in view.members))))
-        and all(map(_has_all_buckets, (view.vitals.loop_lag, view.vitals.commits)))
+        len(snapshot.members) <= _LIMITS.members
+        and _has_valid_numbers(plain)
+        and _has_valid_times(snapshot)
+        and all(member.status in _STATUSES for member in snapshot.members)
+        and all(
+            map(_has_valid_urls, (snapshot.overview.me, *(it.record for it in snapshot.members)))
+        )
+        and all(map(_has_all_buckets, (snapshot.vitals.loop_lag, snapshot.vitals.commits)))
     ):
         raise ValueError("the view in the cache has impossible values")
-    return view
+    return snapshot
 
 
 def _counter(kind: type, value: object) -> Counter[str]:
@@ -75,24 +77,30 @@ def _counter(kind: type, value: object) -> Counter[str]:
     return Counter(msgspec.convert(value, dict[str, int]))
 
 
-def _has_sound_numbers(plain: object) -> bool:
+def _has_valid_numbers(plain: object) -> bool:
     if isinstance(plain, dict):
-        return all(map(_has_sound_numbers, plain.values()))
+        return all(map(_has_valid_numbers, plain.values()))
     if isinstance(plain, list | tuple):
-        return all(map(_has_sound_numbers, plain))
-    return not isinstance(plain, int | float) or abs(plain) < GREATEST
+        return all(map(_has_valid_numbers, plain))
+    return not isinstance(plain, int | float) or abs(plain) < MAX_NUMBER
 
 
-def _has_sound_times(view: ClusterSnapshot) -> bool:
-    now = view.overview
-    times = [view.at, now.started, now.last_updated, now.me.last_seen, now.stats.last_gossip_time]
-    times.append(view.vitals.standby_since)
-    for member in view.members:
+def _has_valid_times(snapshot: ClusterSnapshot) -> bool:
+    now = snapshot.overview
+    times = [
+        snapshot.at,
+        now.started,
+        now.last_updated,
+        now.me.last_seen,
+        now.stats.last_gossip_time,
+    ]
+    times.append(snapshot.vitals.standby_since)
+    for member in snapshot.members:
         times += member.silent_since, member.record.last_seen
-    return all(0 <= (time or 0) < LATEST for time in times)
+    return all(0 <= (time or 0) < MAX_TIME for time in times)
 
 
-def _has_sound_urls(record: PeerRecord) -> bool:
+def _has_valid_urls(record: PeerRecord) -> bool:
     """Pages link to them."""
     gossip, api = record.gossip_endpoint, record.api_endpoint
     return (not gossip or gossip_url(gossip, _LIMITS) is not None) and (

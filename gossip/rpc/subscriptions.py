@@ -33,12 +33,12 @@ B = TypeVar("B")
 
 
 class _Subscriptions(Generic[T]):
-    """Carries items from the worker into this process. `identity` is equal for copies of one."""
+    """Relays items from the worker to this process. `identity` is equal for copies of an item."""
 
     def __init__(self, kind: ReaderKind, identity: Callable[[T], Hashable]) -> None:
         self._identity = identity
         self._watchers: Watchers[T] = Watchers(self._leave, kind=kind)
-        self._following: dict[Subscription[T], asyncio.Task[None]] = {}
+        self._relays: dict[Subscription[T], asyncio.Task[None]] = {}
         self._beginning = 0
         self._waiting: WeakValueDictionary[Hashable, T] = WeakValueDictionary()
         """The items that some reader still holds."""
@@ -48,13 +48,13 @@ class _Subscriptions(Generic[T]):
         return self._watchers.counts
 
     def close(self) -> None:
-        """End all, or their readers would wait for ever, and some servers for those."""
+        """End all subscriptions. Otherwise their readers would wait for ever, and block a stop."""
         for watch in self._watchers:
             watch.end(WatchEnded("stopping", "this process is stopping"))
             self._leave(watch)
 
     def end_silent(self) -> None:
-        """End those of clients, which can go to another node. Ours wait for the worker."""
+        """End clients' subscriptions, which can fail over. Internal ones wait for the worker."""
         for watch in self._watchers:
             if not watch.interest.internal:
                 watch.end(WatchEnded("lost", "the worker does not answer"))
@@ -82,9 +82,9 @@ class _Subscriptions(Generic[T]):
         items: Callable[[B], list[T]],
     ) -> None:
         self._watchers.add(watch)
-        self._following[watch] = asyncio.create_task(self._follow(watch, batches, items))
+        self._relays[watch] = asyncio.create_task(self._relay(watch, batches, items))
 
-    async def _follow(
+    async def _relay(
         self,
         watch: Subscription[T],
         batches: AsyncGenerator[B, None],
@@ -93,7 +93,7 @@ class _Subscriptions(Generic[T]):
         try:
             async with aclosing(batches):
                 async for batch in batches:
-                    if not all(watch.put(self._shared(item)) for item in items(batch)):
+                    if not all(watch.put(self._deduplicate(item)) for item in items(batch)):
                         self._watchers.drop(watch)
                         return
                     # The next batch may be hours away, and this one has copies of its own.
@@ -105,7 +105,7 @@ class _Subscriptions(Generic[T]):
         finally:
             self._leave(watch)
 
-    def _shared(self, item: T) -> T:
+    def _deduplicate(self, item: T) -> T:
         """Return the one copy of this item for all readers: each connection brings its own."""
         identity = self._identity(item)
         shared = self._waiting.get(identity)
@@ -116,7 +116,7 @@ class _Subscriptions(Generic[T]):
 
     def _leave(self, watch: Subscription[T]) -> None:
         if self._watchers.remove(watch):
-            self._following.pop(watch).cancel()
+            self._relays.pop(watch).cancel()
 
 
 class RemoteWatches(_Subscriptions[Change]):
@@ -131,9 +131,9 @@ class RemoteWatches(_Subscriptions[Change]):
     ) -> Watch:
         """See `NodePort.watch`. The node keeps the latest changes, so any process can resume."""
         batches = self._client.stream(None, RemotePort.changes, interest, after)
-        begun = await self._begin(interest, batches)
-        missed: list[Change] | None = [] if begun.resumed else None
-        watch = Watch(interest, begun.start, self._leave, reader=reader, missed=missed)
+        first = await self._begin(interest, batches)
+        missed: list[Change] | None = [] if first.resumed else None
+        watch = Watch(interest, first.start, self._leave, reader=reader, missed=missed)
         self._add(watch, batches, lambda batch: batch.changes)
         return watch
 
@@ -155,8 +155,8 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
         self._add(listener, batches, lambda batch: batch)
         return listener
 
-    def _shared(self, item: Message | Gap) -> Message | Gap:
+    def _deduplicate(self, item: Message | Gap) -> Message | Gap:
         if isinstance(item, Message) and item.deadline is not None:
             # The worker may run on a machine with another clock.
             item = msgspec.structs.replace(item, deadline=item.deadline - self._client.skew)
-        return super()._shared(item)
+        return super()._deduplicate(item)

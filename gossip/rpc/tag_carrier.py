@@ -1,10 +1,11 @@
-"""Carries the tags of a node over a takeover: both ends of the connection (`gossip.runtime.shared_tags`).
+"""Replicates a node's run-time tags to its other processes: both ends of the connection.
 
-    carrier   its table, as an offer                    confirms each
+    follower  its table, as an offer                    confirms each
     engine                             its table, and again after each change
 
-The engine goes on without a carrier that is silent for `CONFIRM_WITHIN`. A carrier that stood still
-for nearly as long cannot know whether that has happened, so it drops its table and asks again.
+The engine continues without a follower that is silent for `CONFIRM_WITHIN`. A follower that was
+paused for nearly as long cannot know whether that has happened, so it drops its table and
+reconnects. See `gossip.runtime.shared_tags` for the takeover.
 """
 
 import asyncio
@@ -16,7 +17,6 @@ from typing import Final, Protocol
 import msgspec
 from websockets.asyncio.connection import Connection
 from websockets.exceptions import ConnectionClosed
-from websockets.protocol import State
 
 from gossip.rpc import protocol
 from gossip.rpc.protocol import lag_tolerant_timeout
@@ -28,7 +28,7 @@ from gossip.utils.log import get_logger
 CONFIRM_WITHIN: Final = 5.0
 """Seconds that a change waits for a frozen process: half of what its caller waits."""
 STALL: Final = 4.0
-"""Seconds without a turn of its event loop after which a carrier drops its table."""
+"""Seconds without an iteration of its event loop after which a follower drops its table."""
 _TICK: Final = 1.0
 _RETRY: Final = 0.25
 """Seconds between two tries while the engine refuses: it stops, or is of an earlier release."""
@@ -37,7 +37,7 @@ _log = get_logger()
 
 
 class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
-    """The first message of a carrier."""
+    """The first message of a follower."""
 
     table: TagTable
     standby: bool
@@ -45,7 +45,7 @@ class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Upstream(Protocol):
-    """What a carrier needs of `RpcClient`."""
+    """What a follower needs of `RpcClient`."""
 
     @property
     def session(self) -> object | None: ...
@@ -62,7 +62,7 @@ class TagFollower:
         self._standby = standby
         self._released = False
         self._table = TagTable()
-        self._awake = monotonic()
+        self._last_tick = monotonic()
         self._connection: Connection | None = None
         self._session: object | None = None
 
@@ -73,7 +73,7 @@ class TagFollower:
         return self._table
 
     def release(self) -> bool:
-        """Stop carrying, unless this may be the last copy. Returns whether it has stopped."""
+        """Stop following, unless this may be the last copy. Returns whether it has stopped."""
         relied_on = self._connection is None or self._table.orphaned
         if not (relied_on and self._table.lasting().tags):
             self._released = True
@@ -98,15 +98,15 @@ class TagFollower:
             self._session = upstream.session
             try:
                 with suppress(Unavailable, ConnectionClosed, msgspec.DecodeError):
-                    await self._copy(await upstream.connect(protocol.TAGS))
+                    await self._replicate(await upstream.connect(protocol.TAGS))
             finally:
                 self._disconnect()
             await asyncio.sleep(_RETRY)
 
-    async def _copy(self, connection: Connection) -> None:
-        offer = FollowerHello(self.table.shifted(-monotonic()), self._standby)
+    async def _replicate(self, connection: Connection) -> None:
+        hello = FollowerHello(self.table.shifted(-monotonic()), self._standby)
         self._connection = connection
-        await connection.send(protocol.encode(offer))
+        await connection.send(protocol.encode(hello))
         while True:
             table = msgspec.msgpack.decode(await connection.recv(decode=False), type=TagTable)
             self._check_stall()
@@ -128,20 +128,20 @@ class TagFollower:
                 self._disconnect()
 
     def _check_stall(self) -> None:
-        before, self._awake = self._awake, monotonic()
-        if self._awake - before > STALL:
+        before, self._last_tick = self._last_tick, monotonic()
+        if self._last_tick - before > STALL:
             self._table = TagTable()
             self._disconnect()
 
     def _disconnect(self) -> None:
         connection, self._connection = self._connection, None
-        if connection is not None and connection.state is not State.CLOSED:
-            connection.transport.abort()
+        if connection is not None:
+            protocol.abort(connection)
 
 
-async def serve_follower(connection: Connection, tags: SharedTags, offer: FollowerHello) -> None:
-    """Take the offer of a carrier, and keep its copy current until it is gone or silent."""
-    tags.offer(offer.table.shifted(monotonic()))
+async def serve_follower(connection: Connection, tags: SharedTags, hello: FollowerHello) -> None:
+    """Take the offer of a follower, and keep its copy current until it is gone or silent."""
+    tags.offer(hello.table.shifted(monotonic()))
     with tags.copy() as copy, suppress(TimeoutError):
         closed = asyncio.create_task(connection.wait_closed())
         closed.add_done_callback(lambda _: copy.outdated.set())

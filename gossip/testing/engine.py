@@ -18,6 +18,13 @@ from gossip.runtime.timers import instant
 from gossip.testing.messages import MessageRecorder
 from gossip.testing.resettable import ResettableNode, SavedState
 
+_KINDS: Mapping[str, NoticeKind] = {
+    Status.ACTIVE: NoticeKind.PEER_JOINED,
+    Status.SUSPECTED: NoticeKind.PEER_SUSPECTED,
+    Status.INACTIVE: NoticeKind.PEER_LEFT,
+    Status.LOST: NoticeKind.PEER_REMOVED,
+}
+
 
 class NullJournal(Journal):
     """Stores nothing. The methods that it inherits do nothing and return at once."""
@@ -33,19 +40,13 @@ class NullJournal(Journal):
     def commit(self, request: RequestId, *entries: Entry) -> None:  # noqa: ARG002
         asyncio.get_running_loop().call_soon(self._committed, (request,))
 
-    def store_sync_status(self, standing: SyncStatus, stored: Callable[[SyncStatus], None]) -> None:
-        asyncio.get_running_loop().call_soon(stored, standing)
+    def store_sync_status(
+        self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
+    ) -> None:
+        asyncio.get_running_loop().call_soon(stored, sync_status)
 
 
-_KINDS: Mapping[str, NoticeKind] = {
-    Status.ACTIVE: NoticeKind.PEER_JOINED,
-    Status.SUSPECTED: NoticeKind.PEER_SUSPECTED,
-    Status.INACTIVE: NoticeKind.PEER_LEFT,
-    Status.LOST: NoticeKind.PEER_REMOVED,
-}
-
-
-def of_entries(before: Mapping[str, Entry], after: Mapping[str, Entry]) -> Iterator[Entry]:
+def diff_entries(before: Mapping[str, Entry], after: Mapping[str, Entry]) -> Iterator[Entry]:
     """Yield the new entry of each key that changed; a tombstone for a key that is gone."""
     for key, entry in before.items():
         if key not in after and not entry.deleted:
@@ -55,7 +56,7 @@ def of_entries(before: Mapping[str, Entry], after: Mapping[str, Entry]) -> Itera
             yield entry
 
 
-def of_members(
+def diff_members(
     before: Mapping[str, MemberView], after: Mapping[str, MemberView]
 ) -> Iterator[Notice]:
     """Yield a notice for each member whose status or tags changed."""
@@ -90,9 +91,11 @@ class MemoryEngine:
 
     def __init__(self, journal: JournalFactory = NullJournal) -> None:
         self.node = ResettableNode()
-        self._driver = Driver(self.node, dialer=_nobody, fetcher=_nothing, journal=journal)
+        self._driver = Driver(
+            self.node, dialer=_refuse_dial, fetcher=_refuse_fetch, journal=journal
+        )
         self.port = _Port(self.node, self._driver, self)
-        self.conversation = MessageRecorder()
+        self.recorder = MessageRecorder()
         self.hub: Hub = self._driver
         self.reasons: tuple[str, ...] = ()
         self.ready = True
@@ -106,7 +109,7 @@ class MemoryEngine:
     async def list_members(self, members: Mapping[str, MemberView]) -> None:
         """List these members, by node id, instead of those of the last call."""
         before, self.node.listed = self.node.listed, members
-        self._tell_of_members(before)
+        self._notify_members(before)
 
     async def deliver(self, *items: DeliveredMessage | DeliveryGap) -> None:
         """Give listeners these items, as if other members had sent them."""
@@ -117,8 +120,8 @@ class MemoryEngine:
         return self.node.state
 
     async def restore(self, state: SavedState) -> None:
-        """Go back to this state, and tell watchers what that changes."""
-        # Only the core that took a write can answer it; that takes a cycle or two of the loop.
+        """Go back to this state, and notify watchers of the changes."""
+        # Only the core that took a write can reply to it; that takes a cycle or two of the loop.
         while self._driver.writes_waiting:  # noqa: ASYNC110
             await asyncio.sleep(0)
         before = self.node.state
@@ -127,9 +130,9 @@ class MemoryEngine:
         for request in state.lasting_tags(instant()):
             await self._driver.tag(request)
         if self._driver.feed.watched:
-            for entry in of_entries(before.entries, state.entries):
+            for entry in diff_entries(before.entries, state.entries):
                 self._driver.feed.entry(entry)
-        self._tell_of_members(before.members)
+        self._notify_members(before.members)
 
     async def finish(self) -> None:
         """Stop like a real node."""
@@ -141,9 +144,9 @@ class MemoryEngine:
         await self._running
         await self._driver.close()
 
-    def _tell_of_members(self, before: Mapping[str, MemberView]) -> None:
+    def _notify_members(self, before: Mapping[str, MemberView]) -> None:
         if self._driver.feed.watched:
-            for notice in of_members(before, self.node.listed):
+            for notice in diff_members(before, self.node.listed):
                 self._driver.feed.member(notice)
 
 
@@ -162,12 +165,12 @@ class _Port(InProcessPort):
     async def send(self, messages: list[Outgoing]) -> None:
         await super().send(messages)
         engine = self._engine
-        await engine.deliver(*engine.conversation.replies(messages, engine.node.listed))
+        await engine.deliver(*engine.recorder.replies(messages, engine.node.listed))
 
 
-async def _nobody(dial: Dial, hub: Hub) -> None:  # noqa: ARG001
+async def _refuse_dial(dial: Dial, hub: Hub) -> None:  # noqa: ARG001
     raise DialRefused("a node in memory dials nobody")
 
 
-async def _nothing(fetch: Fetch) -> bytes:  # noqa: ARG001
+async def _refuse_fetch(fetch: Fetch) -> bytes:  # noqa: ARG001
     raise FetchRefused("a node in memory fetches nothing")

@@ -1,4 +1,4 @@
-"""The messages that the node of a test sends, and the replies of the members that a test plays."""
+"""Records the messages that a test's node sends, and fakes the replies of other members."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeAlias
@@ -10,7 +10,7 @@ from gossip.runtime.listeners import Message
 from gossip.services.validation import value_text
 from gossip.testing.resettable import NODE_ID
 
-Answer: TypeAlias = Callable[[Message], object]
+Responder: TypeAlias = Callable[[Message], object]
 
 
 class MessageRecorder:
@@ -18,7 +18,7 @@ class MessageRecorder:
 
     def __init__(self) -> None:
         self.sent: list[Message] = []
-        self.answers: Mapping[tuple[str, str], Answer] = {}
+        self.responders: Mapping[tuple[str, str], Responder] = {}
         """By member and topic. Replaced but never modified, because another thread reads it."""
 
     def replies(
@@ -29,9 +29,9 @@ class MessageRecorder:
         for each in messages:
             message = Message(NODE_ID, each.topic, each.value, each.to or None, each.reply or None)
             self.sent.append(message)
-            for (node_id, topic), answer in self.answers.items():
+            for (node_id, topic), responder in self.responders.items():
                 asked = each.reply and each.topic == topic and each.to in {"", node_id}
                 if asked and node_id in active:
                     yield posts.DeliveredMessage(
-                        node_id, each.reply, value_text(answer(message)), NODE_ID
+                        node_id, each.reply, value_text(responder(message)), NODE_ID
                     )

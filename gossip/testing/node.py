@@ -1,4 +1,4 @@
-"""The node of a test."""
+"""The in-memory node of a test: `memory_node`, its controls, and the thread that runs it."""
 
 import asyncio
 import os
@@ -19,7 +19,7 @@ from gossip.runtime.listeners import REPLIES, Message
 from gossip.runtime.timers import instant
 from gossip.services.validation import checked_topic, value_text
 from gossip.testing.engine import MemoryEngine
-from gossip.testing.messages import Answer
+from gossip.testing.messages import Responder
 from gossip.testing.resettable import NODE_ID
 
 T = TypeVar("T")
@@ -32,7 +32,7 @@ class BackgroundLoop:
         # With a factory, the runner does not replace the event loop of the current thread.
         self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
         self._loop = self._runner.get_loop()
-        self._thread = threading.Thread(target=self._live, name="gossip-testing", daemon=True)
+        self._thread = threading.Thread(target=self._run_loop, name="gossip-testing", daemon=True)
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run this coroutine in the loop and return its result. Call it from another thread."""
@@ -46,7 +46,7 @@ class BackgroundLoop:
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
 
-    def _live(self) -> None:
+    def _run_loop(self) -> None:
         # The runner's exit cancels all tasks and closes the loop, which only this thread may do.
         with self._runner:
             self._loop.run_forever()
@@ -79,7 +79,7 @@ class MemoryNode:
     @property
     def sent(self) -> list[Message]:
         """The messages, queries and replies that this node has sent, oldest first."""
-        return list(self._engine.conversation.sent)
+        return list(self._engine.recorder.sent)
 
     def deliver(self, sender: str, topic: str, value: object, *, query: bool = False) -> None:
         """Give listeners a message that another member sent to all; list it as active if it is new.
@@ -88,24 +88,24 @@ class MemoryNode:
         """
         reply = REPLIES + secrets.token_hex(8) if query else ""
         message = posts.DeliveredMessage(sender, checked_topic(topic), value_text(value), "", reply)
-        self._meet(sender)
+        self._ensure_member(sender)
         self._background.run(self._engine.deliver(message))
 
     def deliver_gap(self, sender: str) -> None:
-        """Tell listeners that messages of this member were lost."""
+        """Notify listeners that messages of this member were lost."""
         self._background.run(self._engine.deliver(posts.DeliveryGap(sender)))
 
-    def answer(self, node_id: str, topic: str, answer: Answer) -> None:
+    def answer(self, node_id: str, topic: str, answer: Responder) -> None:
         """Let a member reply to queries with this topic while it is active; list it if it is new.
 
         `answer` gets the query and returns the value of the reply. It runs in the node's event
         loop, and the asker gets what it raises.
         """
-        self._meet(node_id)
-        conversation = self._engine.conversation
-        conversation.answers = {**conversation.answers, (node_id, topic): answer}
+        self._ensure_member(node_id)
+        recorder = self._engine.recorder
+        recorder.responders = {**recorder.responders, (node_id, topic): answer}
 
-    def _meet(self, node_id: str) -> None:
+    def _ensure_member(self, node_id: str) -> None:
         if node_id != NODE_ID and node_id not in self._engine.node.listed:
             self.set_member(node_id)
 
@@ -113,25 +113,19 @@ class MemoryNode:
     def undone(self) -> Iterator[None]:
         """Restore entries, members, tags, answers and `sent` at the end as they were before."""
         state = self._background.run(self._engine.state())
-        conversation = self._engine.conversation
-        sent, answers = self.sent, conversation.answers
+        recorder = self._engine.recorder
+        sent, responders = self.sent, recorder.responders
         try:
             yield
         finally:
-            conversation.sent, conversation.answers = sent, answers
+            recorder.sent, recorder.responders = sent, responders
             self._background.run(self._engine.restore(state))
 
 
-_current: MemoryNode | None = None
-
-
-def _start_anew() -> None:
-    """Forget the node in a forked process, which does not have its thread."""
-    global _current  # noqa: PLW0603
-    _current = None
-
-
-os.register_at_fork(after_in_child=_start_anew)
+_current: list[MemoryNode] = []
+"""The running node, if any: one for the process, as in `registry`."""
+# A forked process does not have the node's thread.
+os.register_at_fork(after_in_child=_current.clear)
 
 
 @contextmanager
@@ -142,25 +136,24 @@ def memory_node() -> Iterator[MemoryNode]:
     this process runs a real node, because no test may write to one.
     """
     with ExitStack() as held:
-        node = _current or held.enter_context(_started())
+        node = _current[0] if _current else held.enter_context(_started())
         held.enter_context(node.undone())
         yield node
 
 
 @contextmanager
 def _started() -> Iterator[MemoryNode]:
-    global _current  # noqa: PLW0603  # one for the process, as in `serving`
     with BackgroundLoop() as background:
-        engine = background.run(_made())
+        engine = background.run(_create_engine())
         try:
             registry.register(engine)
-            _current = MemoryNode(engine, background)
-            yield _current
+            _current.append(node := MemoryNode(engine, background))
+            yield node
         finally:
-            _current = None
+            _current.clear()
             registry.unregister(engine)
             background.run(engine.finish())
 
 
-async def _made() -> MemoryEngine:
+async def _create_engine() -> MemoryEngine:
     return MemoryEngine()

@@ -45,7 +45,7 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         self._entered.pop().close()
 
     async def __aenter__(self) -> MemoryNode:
-        # Blocks for a millisecond at most: the node answers in a thread of its own.
+        # Blocks for a millisecond at most: the node runs in a thread of its own.
         return self.__enter__()
 
     async def __aexit__(self, *_: object) -> None:

@@ -104,7 +104,7 @@ class ResettableNode:
     def congested(self) -> bool:
         return False
 
-    def must_wait(self, to: str) -> bool:  # noqa: ARG002  # as `Routes` names it
+    def must_wait(self, to: str) -> bool:  # noqa: ARG002  # as `RouteStatus` names it
         return False
 
     @property

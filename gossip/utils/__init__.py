@@ -1,1 +1,1 @@
-"""Small helpers without a node of their own. They import nothing else of this package."""
+"""Small helpers that need no node. They import nothing of `gossip` outside this package."""

@@ -3,6 +3,8 @@
 The configuration of structlog is global, so it belongs to the program that runs the node. If that
 program has configured structlog, the events go there. Otherwise they go to the logger `gossip` of
 `logging`, each as one line, with its fields in the attribute `gossip` of the record.
+
+`ThrottledWarnings` and `Outage` keep repeated failures from flooding the log.
 """
 
 import logging
@@ -17,6 +19,8 @@ from structlog.typing import EventDict
 from gossip.utils.escaping import in_line
 
 NAME: Final = "gossip"
+WARN_EVERY: Final = 60.0
+"""Seconds between two warnings of one kind."""
 
 _render: Final = structlog.processors.LogfmtRenderer(key_order=["event"], drop_missing=True)
 
@@ -53,9 +57,6 @@ def _as_record(logger: Any, name: str, event: EventDict) -> tuple[tuple[str], di
     return (in_line(str(_render(logger, name, event))),), {"exc_info": error, "extra": extra}
 
 
-WARN_EVERY: Final = 60.0
-"""Seconds between two warnings of one kind."""
-
 _log = get_logger()
 
 
@@ -81,13 +82,13 @@ class Outage:
         self.lasts = False
 
     def begin(self, error: object) -> None:
-        """A try failed."""
+        """Note that an attempt failed."""
         if not self.lasts:
             self.lasts = True
             _log.warning(f"{self._name}_failing", detail=str(error))
 
     def end(self) -> None:
-        """A try succeeded."""
+        """Note that an attempt succeeded."""
         if self.lasts:
             self.lasts = False
             _log.info(f"{self._name}_recovered")

@@ -1,4 +1,4 @@
-"""Tells whether a client is on this machine and speaks for itself, not for others as a proxy does.
+"""Checks whether a client is on this machine, and is not a proxy that forwards for others.
 
 The same rule decides who may write without a token, and whose endpoints may name this machine.
 """

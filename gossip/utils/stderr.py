@@ -1,9 +1,9 @@
-"""Standard error for the log of a node, which goes on while nobody reads it.
+"""A non-blocking standard error, so that a node keeps running while nobody reads its log.
 
 A thread does the writing, because a write to a full pipe or a stopped terminal blocks, and the
 descriptor cannot be made non-blocking: other processes share that flag. The caller waits a moment
 for its line, so a log that flows has each line at once, even if the process is killed next. Lines
-that wait are bounded. The oldest give way, since the last ones say why a node has stopped.
+that wait are bounded. The oldest are dropped, since the last ones say why a node has stopped.
 """
 
 import atexit

@@ -1,4 +1,4 @@
-"""The watches that requests of a host site have open, such as those of `/gossip/events`.
+"""Tracks the streaming responses of a host site, such as `/gossip/events`, to end them at a stop.
 
 These requests have no end, and a server that stops waits for its requests. A node that outlives
 the last request of its site must therefore end them first.

@@ -1,7 +1,7 @@
 """Converts input to plain UTF-8, which is all that the parsers read.
 
 Windows editors and shells begin a file with a byte-order mark, or write UTF-16. A text whose
-encoding neither a mark nor a declared charset tells is refused: a wrong guess would change values.
+encoding neither a mark nor a declared charset gives is refused: a wrong guess would change values.
 """
 
 import codecs

@@ -75,7 +75,7 @@ class World:
 @pytest.fixture(autouse=True)
 def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     """Wait but a moment for a node that stops."""
-    monkeypatch.setattr(forwarding, "LEAVES_WITHIN", 0.05)
+    monkeypatch.setattr(forwarding, "LINGER", 0.05)
 
 
 @pytest.fixture
@@ -90,8 +90,8 @@ async def world() -> AsyncIterator[World]:
 @pytest.fixture
 async def lonely(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[World]:
     """No process runs the node yet, and peers wait for a moment only."""
-    monkeypatch.setattr(forwarding, "WAITS", 0.1)
-    monkeypatch.setattr(upstream, "LOOK", 0.01)
+    monkeypatch.setattr(forwarding, "WORKER_TIMEOUT", 0.1)
+    monkeypatch.setattr(upstream, "RECONNECT_INTERVAL", 0.01)
     made = World()
     await made.client.begin()
     yield made
@@ -168,7 +168,7 @@ async def send_much(link: Link) -> None:
 async def test_a_peer_waits_for_the_node_for_a_limited_time(
     lonely: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(forwarding, "WAITS", 30.0)
+    monkeypatch.setattr(forwarding, "WORKER_TIMEOUT", 30.0)
     wire = Wire()
     link = lonely.hub.opened(wire)
     sending = asyncio.create_task(send(link, "early"))
@@ -180,7 +180,7 @@ async def test_a_peer_waits_for_the_node_for_a_limited_time(
     lonely.place = None
     await lonely.door.close()
     await until(lambda: not lonely.client.connected)
-    monkeypatch.setattr(forwarding, "WAITS", 0.1)
+    monkeypatch.setattr(forwarding, "WORKER_TIMEOUT", 0.1)
     refused = Wire()
     link = lonely.hub.opened(refused)
     # The task that reads the socket must not wait for ever.
@@ -191,7 +191,7 @@ async def test_a_peer_waits_for_the_node_for_a_limited_time(
 async def test_peers_get_the_last_frames_of_a_node_that_stops_with_all_its_processes(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(forwarding, "LEAVES_WITHIN", 60.0)
+    monkeypatch.setattr(forwarding, "LINGER", 60.0)
     wire = Wire()
     _, far = await world.connected(wire)
     closing = asyncio.create_task(world.hub.close())
@@ -320,7 +320,7 @@ async def test_a_process_follows_the_node_to_a_later_epoch_only(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The connections to the former worker stay open, as if that worker were paused."""
-    monkeypatch.setattr(upstream, "BEAT", 0.01)
+    monkeypatch.setattr(upstream, "CHECK_INTERVAL", 0.01)
     wire, other = Wire(), World()
     await world.connected(wire)
     former, world.place = world.place, await other.open(epoch=2)

@@ -113,7 +113,7 @@ async def test_the_database_answers_while_the_node_is_paused(
 ) -> None:
     monkeypatch.setattr(remote, "RESPONSE_TIMEOUT", 0.05)
     monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 0.05)
-    monkeypatch.setattr(upstream, "BEAT", 0.05)
+    monkeypatch.setattr(upstream, "CHECK_INTERVAL", 0.05)
     resumed = asyncio.Event()
 
     async def hang(*_: object) -> None:
@@ -151,7 +151,7 @@ async def test_a_listing_goes_on_from_the_database_when_the_node_is_gone(
 async def test_the_last_state_of_a_lost_node_stays_known(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(upstream.KEPT, RemotePort.members, 0.0)
+    monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
     stats = Stats(duplicates=3, refused=Counter({"size": 2}))
     world.node.tell(stats=stats, reasons=("journal: disk full",))
     world.node.know("0xpeer")
@@ -208,7 +208,7 @@ async def test_a_watch_ends_when_its_process_stops(world: World) -> None:
 async def test_a_process_seldom_asks_for_the_members_that_nobody_wants(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(upstream, "BEAT", 0.01)
+    monkeypatch.setattr(upstream, "CHECK_INTERVAL", 0.01)
     asked: Counter[str] = Counter()
 
     def counted(method: str) -> Callable[[], Awaitable[object]]:

@@ -6,7 +6,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
-from gossip.testing.engine import of_entries, of_members
+from gossip.testing.engine import diff_entries, diff_members
 
 
 def views(status: str | None) -> dict[str, MemberView]:
@@ -34,7 +34,9 @@ def views(status: str | None) -> dict[str, MemberView]:
 def test_a_changed_member_status_causes_the_notice_of_a_real_node(
     was: str | None, is_now: str | None, told: NoticeKind | None
 ) -> None:
-    assert [notice.kind for notice in of_members(views(was), views(is_now))] == [told] * bool(told)
+    assert [notice.kind for notice in diff_members(views(was), views(is_now))] == [told] * bool(
+        told
+    )
 
 
 def test_only_entries_that_differ_cause_changes() -> None:
@@ -42,4 +44,4 @@ def test_only_entries_that_differ_cause_changes() -> None:
     new = Entry("k", 2, b"2")
     before = {entry.key: entry for entry in (same, old, gone, Entry("tombstone", 1, None))}
     after = {entry.key: entry for entry in (same, new)}
-    assert list(of_entries(before, after)) == [Entry("gone", 1, None), new]
+    assert list(diff_entries(before, after)) == [Entry("gone", 1, None), new]

@@ -16,8 +16,14 @@ from gossip.core.wire.exported import decode_line
 from gossip.runtime.backpressure import Written
 from gossip.runtime.ports import STEP
 from gossip.services import data, dispatch
-from gossip.services.data import checked_condition
-from gossip.services.validation import LIMITS, checked_copies, checked_key, lifetime, value_text
+from gossip.services.validation import (
+    LIMITS,
+    checked_condition,
+    checked_copies,
+    checked_key,
+    lifetime,
+    value_text,
+)
 
 T = TypeVar("T")
 
@@ -26,7 +32,7 @@ T = TypeVar("T")
 class Write:
     """One write of a batch: `Write(key, value)` or `Write(key, delete=True)`.
 
-    `value`, `ttl` and `only_if` are those of `aset`.
+    `value`, `ttl`, `only_if` and `if_version` are those of `aset`.
     """
 
     key: str
@@ -35,6 +41,7 @@ class Write:
     delete: bool = False
     ttl: float | None = None
     only_if: Condition | None = None
+    if_version: int | None = None
 
 
 class _Keyed(msgspec.Struct):
@@ -179,8 +186,10 @@ def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
 
 
 def _checked_write(write: Write) -> KeyWrite:
-    key, only_if = checked_key(write.key), checked_condition(write.only_if)
-    if write.delete == (write.value is not msgspec.UNSET):
+    key, only_if = checked_key(write.key), checked_condition(write.only_if, write.if_version)
+    # The client spells a delete with the value None.
+    has_value = write.value is not msgspec.UNSET and not (write.delete and write.value is None)
+    if write.delete == has_value:
         raise EntryFault("batch", "a write has either a value or `delete`")
     if not write.delete:
         return KeyWrite(key, value_text(write.value), only_if, lifetime(write.ttl))

@@ -81,6 +81,23 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     peers: PeerCounts
     overview: Overview
 
+    @property
+    def reasons(self) -> tuple[str, ...]:
+        """`overview.reasons`. This and the next three are the client's spelling."""
+        return self.overview.reasons
+
+    @property
+    def total(self) -> int:
+        return self.peers.total
+
+    @property
+    def active(self) -> int:
+        return self.peers.active
+
+    @property
+    def suspected(self) -> int:
+        return self.peers.suspected
+
 
 class Readiness(msgspec.Struct, frozen=True):
     """Whether this node can serve, and why not."""

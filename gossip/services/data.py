@@ -1,15 +1,13 @@
 """Reads keys, and writes and deletes one."""
 
 import asyncio
-import reprlib
 from collections.abc import AsyncIterator, Iterable, Iterator
-from collections.abc import Set as AbstractSet
 from itertools import chain
-from typing import Any, NamedTuple, cast
+from typing import NamedTuple
 
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.events import Copies
-from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present
+from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import Written
 from gossip.runtime.ports import STEP, NodePort, Unsure
@@ -23,7 +21,13 @@ from gossip.services.dispatch import (
     wait,
     write,
 )
-from gossip.services.validation import checked_copies, checked_key, lifetime, value_text
+from gossip.services.validation import (
+    checked_condition,
+    checked_copies,
+    checked_key,
+    lifetime,
+    value_text,
+)
 
 
 class Listing(NamedTuple):
@@ -127,10 +131,6 @@ async def _next(steps: AsyncIterator[list[Entry]]) -> list[Entry]:
     return await anext(steps, [])
 
 
-_SEVERAL = (AbstractSet, list, tuple)
-"""Not a text, in which `in` would find a part of a tag; nor an iterator, which is read once."""
-
-
 async def aget(key: str) -> Entry | None:
     """Return the entry of this key, or None if it has no value.
 
@@ -176,19 +176,23 @@ async def aset(
     *,
     ttl: float | None = None,
     only_if: Condition | None = None,
+    if_absent: bool = False,
+    if_version: int | None = None,
     copies: Copies | None = None,
 ) -> Entry:
     """Write a value. Returns the entry once it is durable and on its way to the peers.
 
     `value` is a Python object that JSON can represent, or JSON text as `msgspec.Raw`. The key
     expires `ttl` seconds from now; each node compares that time with its own clock. If this node's
-    entry does not satisfy `only_if`, raises `WriteRefused("condition")`.
+    entry does not satisfy `only_if`, raises `WriteRefused("condition")`. `if_absent` and
+    `if_version` are the client's spelling of `Absent()` and `AtVersion`; version 0 means absent.
 
     `copies` is the number of nodes that must have stored the write, this one included, or `"all"`;
     the default is `GOSSIP_COPIES`. With too few peers, raises `WriteRefused("copies")` and writes
     nothing. If they do not confirm in time, raises `WriteUnconfirmed`: the write is made.
     Also raises `EntryFault`, `WriteUnanswered` and `NoEngine`.
     """
+    only_if = checked_condition(only_if, if_version, if_absent=if_absent)
     return (await aset_counted(key, value, ttl, only_if, copies)).result
 
 
@@ -198,9 +202,12 @@ def set(  # noqa: A001  (the word that users know)
     *,
     ttl: float | None = None,
     only_if: Condition | None = None,
+    if_absent: bool = False,
+    if_version: int | None = None,
     copies: Copies | None = None,
 ) -> Entry:
     """`aset` for threads."""
+    only_if = checked_condition(only_if, if_version, if_absent=if_absent)
     # Checked in this thread: a large value takes milliseconds, too long for the event loop.
     checked = _checked_write(key, value, ttl, only_if, copies)
     return wait("aset", lambda: aset_checked(*checked), WriteUnanswered).result
@@ -222,14 +229,25 @@ async def aset_checked(
 
 
 async def adelete(
-    key: str, *, only_if: Condition | None = None, copies: Copies | None = None
+    key: str,
+    *,
+    only_if: Condition | None = None,
+    if_version: int | None = None,
+    copies: Copies | None = None,
 ) -> Entry:
     """Delete a key. Returns the tombstone. Raises `UnknownKey`, and what `aset` raises."""
-    return (await adelete_counted(key, only_if, copies)).result
+    return (await adelete_counted(key, checked_condition(only_if, if_version), copies)).result
 
 
-def delete(key: str, *, only_if: Condition | None = None, copies: Copies | None = None) -> Entry:
+def delete(
+    key: str,
+    *,
+    only_if: Condition | None = None,
+    if_version: int | None = None,
+    copies: Copies | None = None,
+) -> Entry:
     """`adelete` for threads."""
+    only_if = checked_condition(only_if, if_version)
     return wait("adelete", lambda: adelete(key, only_if=only_if, copies=copies), WriteUnanswered)
 
 
@@ -260,32 +278,6 @@ async def adrop_aside(key: str) -> Entry:
 def drop_aside(key: str) -> Entry:
     """`adrop_aside` for threads."""
     return wait("adrop_aside", lambda: adrop_aside(key), WriteUnanswered)
-
-
-def checked_condition(only_if: object) -> Condition | None:
-    """Return a condition or None. Raises `EntryFault("condition")` for all else.
-
-    The node trusts its types: with others, it would fail or judge wrongly.
-    """
-    if only_if is None:
-        return None
-    parts: Any = only_if.parts if isinstance(only_if, All) else (only_if,)
-    if not isinstance(parts, _SEVERAL) or not all(map(_is_simple, parts)):
-        raise EntryFault(
-            "condition",
-            "`only_if` is Absent(), Present(), AtVersion(integer) or OneOf(set of tags), or"
-            f" All(tuple of these) for several; not {reprlib.repr(only_if)}",
-        )
-    return cast("Condition", only_if)
-
-
-def _is_simple(condition: object) -> bool:
-    if isinstance(condition, AtVersion):
-        return type(condition.version) is int
-    if isinstance(condition, OneOf):
-        tags: object = condition.tags
-        return isinstance(tags, _SEVERAL) and all(isinstance(tag, str) for tag in tags)
-    return isinstance(condition, Absent | Present)
 
 
 def _checked_write(

@@ -48,14 +48,19 @@ def send(topic: str, value: object, *, to: str | None = None) -> None:
     _send("asend", [checked_message(topic, value, to)])
 
 
-async def asend_many(messages: Iterable[Outgoing]) -> None:
-    """Like `asend`, for up to 1,000 messages and 1 MiB: sends all of them in order, or none."""
-    await asend_checked(_checked_batch(messages))
+async def asend_many(
+    messages: Iterable[Outgoing | tuple[str, object]], *, to: str | None = None
+) -> None:
+    """Like `asend`, for up to 1,000 messages and 1 MiB: sends all of them in order, or none.
+
+    A message is an `Outgoing`, or a pair of topic and value. `to` addresses all of them.
+    """
+    await asend_checked(_checked_batch(messages, to))
 
 
-def send_many(messages: Iterable[Outgoing]) -> None:
+def send_many(messages: Iterable[Outgoing | tuple[str, object]], *, to: str | None = None) -> None:
     """`asend_many` for threads."""
-    _send("asend_many", _checked_batch(messages))
+    _send("asend_many", _checked_batch(messages, to))
 
 
 async def areply(message: Message, value: object) -> None:
@@ -96,16 +101,29 @@ def _reply_to(message: Message, value: object) -> posts.Outgoing:
     return checked_message(message.reply, value, message.sender)
 
 
-def _checked_batch(messages: Iterable[Outgoing]) -> list[posts.Outgoing]:
+def _checked_batch(messages: Iterable[object], to: str | None) -> list[posts.Outgoing]:
     checked: list[posts.Outgoing] = []
     size = 0
-    for each in islice(messages, LIMITS.batch_keys + 1):
+    for given in islice(messages, LIMITS.batch_keys + 1):
+        each = _outgoing(given, to)
         checked.append(checked_message(each.topic, each.value, each.to))
         size += len(each.topic.encode()) + len(checked[-1].value)
         if len(checked) > LIMITS.batch_keys or size > LIMITS.batch_bytes:
             most = f"{LIMITS.batch_keys:,} messages and {LIMITS.batch_bytes:,} bytes"
             raise EntryFault("batch-size", f"a batch has at most {most} of topics and values")
     return checked
+
+
+def _outgoing(message: Any, to: str | None) -> Outgoing:
+    """Return an item of `send_many` with its addressee. Raises `EntryFault`."""
+    if hasattr(message, "topic"):
+        if to is not None and message.to not in (None, to):
+            raise EntryFault("to", "a message has another addressee than `to`")
+        return Outgoing(message.topic, message.value, message.to if to is None else to)
+    match message:
+        case (str(topic), value):
+            return Outgoing(topic, value, to)
+    raise EntryFault("batch", "a message is an `Outgoing`, or a pair of topic and value")
 
 
 T = TypeVar("T", bound=Message | Gap)

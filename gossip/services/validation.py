@@ -2,7 +2,10 @@
 
 import inspect
 import math
+import reprlib
 import warnings
+from collections.abc import Set as AbstractSet
+from typing import Any, cast
 
 import msgspec
 
@@ -10,10 +13,14 @@ from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import losses, normalise
+from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present
+from gossip.core.replica.entries import MAX_VERSION
 
 LIMITS = Limits()
 LONGEST_TTL = 3_155_760_000
 """Seconds: a hundred years. A key that stays longer needs no ttl."""
+_COLLECTIONS = (AbstractSet, list, tuple)
+"""Not `str`, in which `in` would find a part of a tag; nor an iterator, which is read once."""
 
 
 def checked_key(key: str) -> str:
@@ -73,6 +80,47 @@ def checked_copies(copies: object) -> Copies | None:
     if isinstance(copies, int) and not isinstance(copies, bool) and 1 <= copies <= LIMITS.members:
         return int(copies)
     raise EntryFault("copies", f'`copies` must be an integer from 1 to {LIMITS.members}, or "all"')
+
+
+def checked_condition(
+    only_if: object, if_version: object = None, *, if_absent: bool = False
+) -> Condition | None:
+    """Return the condition of a write, in either spelling. Raises `EntryFault("condition")`.
+
+    The node trusts the types in a condition: with others, it would fail or decide wrongly.
+    """
+    if if_absent or if_version is not None:
+        if only_if is not None:
+            raise EntryFault("condition", "`only_if` excludes `if_absent` and `if_version`")
+        return _version_condition(if_version, if_absent=if_absent)
+    if only_if is None:
+        return None
+    parts: Any = only_if.parts if isinstance(only_if, All) else (only_if,)
+    if not isinstance(parts, _COLLECTIONS) or not all(map(_is_simple, parts)):
+        raise EntryFault(
+            "condition",
+            "`only_if` is Absent(), Present(), AtVersion(integer) or OneOf(set of tags), or"
+            f" All(tuple of these) for several; not {reprlib.repr(only_if)}",
+        )
+    return cast("Condition", only_if)
+
+
+def _version_condition(if_version: object, *, if_absent: bool) -> Condition:
+    version = 0 if if_version is None else if_version
+    if type(version) is not int or not 0 <= version <= MAX_VERSION:
+        raise EntryFault("condition", f"`if_version` must be an integer from 0 to {MAX_VERSION}")
+    if if_absent and version:
+        raise EntryFault("condition", "`if_absent` and `if_version` cannot both hold")
+    return AtVersion(version) if version else Absent()
+
+
+def _is_simple(condition: object) -> bool:
+    if isinstance(condition, AtVersion):
+        return type(condition.version) is int
+    if isinstance(condition, OneOf):
+        tags: object = condition.tags
+        return isinstance(tags, _COLLECTIONS) and all(isinstance(tag, str) for tag in tags)
+    return isinstance(condition, Absent | Present)
 
 
 def _warn_caller(message: str) -> None:

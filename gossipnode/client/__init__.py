@@ -31,13 +31,25 @@ from gossipnode.client.errors import (
     Unsupported,
     WaitTimeout,
 )
-from gossipnode.client.models import Change, Copies, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.models import (
+    Absent,
+    AtVersion,
+    Change,
+    Copies,
+    Entry,
+    Gap,
+    Health,
+    Member,
+    Message,
+    Write,
+)
 from gossipnode.client.sse import AsyncStream, Stream
 from gossipnode.client.sync_client import Client
 
 __all__ = [
-    "AnswerLost", "AsyncClient", "AsyncStream", "BadRequest", "Change", "Client", "ClientError",
-    "ConditionFailed", "Congested", "Copies", "Entry", "Gap", "Health", "KeyMissing", "Member",
-    "MemberMissing", "Message", "Refused", "StateFull", "Stream", "Unavailable", "Unconfirmed",
-    "UnexpectedAnswer", "Unreachable", "Unsupported", "WaitTimeout", "Write", "in_batches",
+    "Absent", "AnswerLost", "AsyncClient", "AsyncStream", "AtVersion", "BadRequest", "Change",
+    "Client", "ClientError", "ConditionFailed", "Congested", "Copies", "Entry", "Gap", "Health",
+    "KeyMissing", "Member", "MemberMissing", "Message", "Refused", "StateFull", "Stream",
+    "Unavailable", "Unconfirmed", "UnexpectedAnswer", "Unreachable", "Unsupported", "WaitTimeout",
+    "Write", "in_batches",
 ]  # fmt: skip

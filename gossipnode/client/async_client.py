@@ -13,7 +13,17 @@ from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
 from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
-from gossipnode.client.models import Change, Copies, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.models import (
+    Change,
+    Condition,
+    Copies,
+    Entry,
+    Gap,
+    Health,
+    Member,
+    Message,
+    Write,
+)
 from gossipnode.client.retry import (
     FAILURES,
     MAX_CONCURRENT,
@@ -66,20 +76,26 @@ class AsyncClient:
         ttl: float | None = None,
         if_absent: bool = False,
         if_version: int | None = None,
+        only_if: Condition | None = None,
         copies: Copies | None = None,
     ) -> Entry:
         """Write a key; return once it is on the node's disk. See `Client.set`."""
+        version = endpoints.required_version(only_if, if_version, if_absent=if_absent)
         return await self._call(
-            endpoints.set_value(
-                key, value, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=copies
-            )
+            endpoints.set_value(key, value, ttl=ttl, if_version=version, copies=copies)
         )
 
     async def delete(
-        self, key: str, *, if_version: int | None = None, copies: Copies | None = None
+        self,
+        key: str,
+        *,
+        if_version: int | None = None,
+        only_if: Condition | None = None,
+        copies: Copies | None = None,
     ) -> int:
         """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
-        return await self._call(endpoints.delete(key, if_version=if_version, copies=copies))
+        version = endpoints.required_version(only_if, if_version)
+        return await self._call(endpoints.delete(key, if_version=version, copies=copies))
 
     async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
@@ -152,7 +168,7 @@ class AsyncClient:
         await self._call(endpoints.forget(node_id))
 
     async def members(
-        self, status: str = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] = ()
+        self, status: str | None = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] | None = ()
     ) -> list[Member]:
         """Return the node that answers, then the other members; or only those of one status.
 

@@ -5,7 +5,14 @@ from typing import Any, Final, TypeVar
 
 import httpx
 
-from gossipnode.client.endpoints import FIRST, Call, checked_key, copies_option, json_text
+from gossipnode.client.endpoints import (
+    FIRST,
+    Call,
+    checked_key,
+    copies_option,
+    json_text,
+    required_version,
+)
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.models import Change, Copies, Write
 from gossipnode.client.responses import fields, require_route
@@ -51,7 +58,7 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
         ]
 
     body = _body(b"writes", [_write_text(write) for write in writes], copies)
-    only = FIRST if any(write.if_version is not None for write in writes) else None
+    only = FIRST if any(write.if_version is not None or write.only_if for write in writes) else None
     return Call(read, "POST", "gossip/batch", body=body, only=only, copies=copies)
 
 
@@ -131,8 +138,8 @@ def _write_text(write: Write) -> bytes:
         told["delete"] = True
     else:
         raise BadRequest(f"{write.key!r}: a delete has no value", key=write.key)
-    terms = {"ttl": write.ttl, "ifVersion": write.if_version}
     try:
+        terms = {"ttl": write.ttl, "ifVersion": required_version(write.only_if, write.if_version)}
         return json_text(told | {name: each for name, each in terms.items() if each is not None})
     except BadRequest as error:
         raise BadRequest(f"{write.key!r}: {error}", key=write.key) from error

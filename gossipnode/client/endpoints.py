@@ -17,7 +17,7 @@ from gossipnode.client.errors import (
     UnexpectedAnswer,
     Unsupported,
 )
-from gossipnode.client.models import Change, Copies, Entry, Health, Member
+from gossipnode.client.models import Absent, AtVersion, Change, Copies, Entry, Health, Member
 from gossipnode.client.responses import STALE, fields, log_warnings, require_copies, require_route
 
 PAGE: Final = 500
@@ -114,14 +114,9 @@ def set_value(
     *,
     ttl: float | None,
     if_version: int | None,
-    if_absent: bool = False,
     copies: Copies | None = None,
 ) -> Call[Entry]:
-    """Write one key; `if_version` 0 means the same as `if_absent`."""
-    if if_absent:
-        if if_version not in (None, 0):
-            raise BadRequest("if_absent and if_version cannot both hold: give one of them")
-        if_version = 0
+    """Write one key; `if_version` 0 means that it must have no value."""
 
     def read(response: httpx.Response) -> Entry:
         told = fields(response)
@@ -163,9 +158,12 @@ class _DefaultStatus(str):
 DEFAULT_STATUS: Final = _DefaultStatus("all")
 
 
-def members(status: str, tag: str | Iterable[str] = ()) -> Call[list[Member]]:
+def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[list[Member]]:
     """List the members of this status, or `all`, that have each `NAME` or `NAME=VALUE`."""
-    wanted = [tag] if isinstance(tag, str) else list(tag)
+    if isinstance(tag, Mapping):
+        # Iterating over it would drop the values.
+        raise BadRequest('tag is "name=value" or a list of such texts, not a mapping')
+    wanted = [tag] if isinstance(tag, str) else list(tag or ())
 
     def read(response: httpx.Response) -> list[Member]:
         peers = fields(response)["peers"]
@@ -174,7 +172,7 @@ def members(status: str, tag: str | Iterable[str] = ()) -> Call[list[Member]]:
             raise Unsupported(f"{response.url} ignores tags: the node is too old")
         return [_member(told) for told in peers]
 
-    if status is DEFAULT_STATUS:
+    if status is None or status is DEFAULT_STATUS:
         status = "active" if wanted else "all"
     return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
 
@@ -293,6 +291,24 @@ def checked_key(key: str) -> str:
     except UnicodeEncodeError:
         raise BadRequest("the key is not valid Unicode") from None
     return key
+
+
+def required_version(
+    only_if: object, if_version: int | None, *, if_absent: bool = False
+) -> int | None:
+    """Return the `ifVersion` for a condition in either spelling. Raises `BadRequest`."""
+    if if_absent and if_version not in (None, 0):
+        raise BadRequest("if_absent and if_version cannot both hold: give one of them")
+    if only_if is None:
+        return 0 if if_absent else if_version
+    if if_absent or if_version is not None:
+        raise BadRequest("only_if excludes if_absent and if_version")
+    if isinstance(only_if, Absent):
+        return 0
+    # The node would read version 0 as `Absent()`.
+    if isinstance(only_if, AtVersion) and type(only_if.version) is int and only_if.version > 0:
+        return only_if.version
+    raise BadRequest("only_if is Absent() or AtVersion(integer from 1) of gossipnode.client")
 
 
 def copies_option(copies: Copies | None) -> dict[str, Copies]:

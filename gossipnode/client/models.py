@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal, Self, TypeAlias
 
 from gossipnode.client.errors import BadRequest
 
@@ -26,6 +26,26 @@ class Entry:
     expires_at: int | None = None
     """Milliseconds since 1970; None if the key does not expire."""
 
+    @property
+    def data(self) -> Any:
+        """`value`, as `gossip.services` spells it."""
+        return self.value
+
+
+@dataclass(frozen=True, slots=True)
+class Absent:
+    """For `only_if`: the key has no value."""
+
+
+@dataclass(frozen=True, slots=True)
+class AtVersion:
+    """For `only_if`: the key has this version."""
+
+    version: int
+
+
+Condition: TypeAlias = Absent | AtVersion
+
 
 @dataclass(frozen=True, slots=True)
 class Write:
@@ -39,6 +59,8 @@ class Write:
     """Seconds until the key expires."""
     if_version: int | None = None
     """The version that the key must have; 0 means that it must have no value."""
+    only_if: Condition | None = None
+    """Instead of `if_version`, as `gossip.services` spells it."""
 
     def __post_init__(self) -> None:
         if self.value is _NO_VALUE:
@@ -58,6 +80,11 @@ class Change:
     """None for a deletion that the node itself has forgotten meanwhile."""
     expires_at: int | None = None
     deleted: bool = False
+
+    @property
+    def data(self) -> Any:
+        """`value`, as `gossip.services` spells it."""
+        return self.value
 
     @property
     def entry(self) -> Entry | None:
@@ -87,6 +114,11 @@ class Member:
     encryption: str | None = None
     """What encrypts the link to it: `keys`, only `tls`, or `none`. None without a link."""
 
+    @property
+    def record(self) -> Self:
+        """The member itself, so that `record.node_id` works as in `gossip.services`."""
+        return self
+
 
 @dataclass(frozen=True, slots=True)
 class Message:
@@ -104,6 +136,11 @@ class Message:
     """The URL of the node that delivered it, which also sends the reply."""
     deadline: float | None = field(default=None, compare=False)
     """When the asker of a query gives up, as this machine's `time.time()`; None if unknown."""
+
+    @property
+    def data(self) -> Any:
+        """`value`, as `gossip.services` spells it."""
+        return self.value
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,3 +163,8 @@ class Health:
     """Other members."""
     active: int
     suspected: int
+
+    @property
+    def peers(self) -> Self:
+        """The health itself, so that `peers.active` works as in `gossip.services`."""
+        return self

@@ -14,7 +14,17 @@ from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import clients, options
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
 from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
-from gossipnode.client.models import Change, Copies, Entry, Gap, Health, Member, Message, Write
+from gossipnode.client.models import (
+    Change,
+    Condition,
+    Copies,
+    Entry,
+    Gap,
+    Health,
+    Member,
+    Message,
+    Write,
+)
 from gossipnode.client.retry import FAILURES, RETRIES, TIMEOUT, Attempts, to_client_error
 from gossipnode.client.sse import Stream
 from gossipnode.client.watch import Watcher, check_stream
@@ -68,28 +78,34 @@ class Client:
         ttl: float | None = None,
         if_absent: bool = False,
         if_version: int | None = None,
+        only_if: Condition | None = None,
         copies: Copies | None = None,
     ) -> Entry:
         """Write a key; return once it is on the node's disk.
 
         The key expires after `ttl` seconds. With `if_absent` it must have no value, with
-        `if_version` this version, or `ConditionFailed` is raised. After `AnswerLost`, the write may
-        have happened.
+        `if_version` this version, or `ConditionFailed` is raised. `only_if` is `Absent()` or
+        `AtVersion(version)` instead. After `AnswerLost`, the write may have happened.
 
         With `copies`, a number or `"all"`, it returns once so many nodes have it on their disks.
         After `Unconfirmed`, the write is made with fewer. All other writes take `copies` too.
         """
+        version = endpoints.required_version(only_if, if_version, if_absent=if_absent)
         return self._call(
-            endpoints.set_value(
-                key, value, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=copies
-            )
+            endpoints.set_value(key, value, ttl=ttl, if_version=version, copies=copies)
         )
 
     def delete(
-        self, key: str, *, if_version: int | None = None, copies: Copies | None = None
+        self,
+        key: str,
+        *,
+        if_version: int | None = None,
+        only_if: Condition | None = None,
+        copies: Copies | None = None,
     ) -> int:
         """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
-        return self._call(endpoints.delete(key, if_version=if_version, copies=copies))
+        version = endpoints.required_version(only_if, if_version)
+        return self._call(endpoints.delete(key, if_version=version, copies=copies))
 
     def entries(self, prefix: str = "") -> Iterator[Entry]:
         """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
@@ -172,7 +188,7 @@ class Client:
         self._call(endpoints.forget(node_id))
 
     def members(
-        self, status: str = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] = ()
+        self, status: str | None = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] | None = ()
     ) -> list[Member]:
         """Return the node that answers, then the other members; or only those of one status.
 

@@ -23,7 +23,7 @@ from gossipnode.cli.output import (
 )
 
 if TYPE_CHECKING:
-    from gossipnode.client import Change, Copies, Entry
+    from gossipnode.client import Change, Client, Copies, Entry
 
 IfVersion: TypeAlias = Annotated[
     int | None, typer.Option(min=0, help="Only if the key has this version; 0: no value.")
@@ -104,44 +104,46 @@ def delete(
         # An unset variable in a script must not empty a prefix of another cluster.
         raise Failure("--url is empty", ExitCode.USAGE)
     nodes = parsed_copies(copies)
-    if prefix:
-        _delete_prefix(key, url, token, nodes, dry_run=dry_run)
-        return
     with node(url, token) as client:
-        client.delete(key, if_version=if_version, copies=nodes)
+        if dry_run:
+            _list_deletes(client, key)
+        elif prefix:
+            _delete_prefix(client, key, nodes)
+        else:
+            client.delete(key, if_version=if_version, copies=nodes)
 
 
-def _delete_prefix(
-    prefix: str, url: str | None, token: str | None, copies: "Copies | None", *, dry_run: bool
-) -> None:
-    from gossipnode.client import ClientError, Unconfirmed, Write, in_batches
+def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> None:
+    from gossipnode.client import ClientError, Unconfirmed
+    from gossipnode.client.batches import PrefixDeletion
+
+    deletion = PrefixDeletion(prefix, copies)
+    try:
+        with waiting("deleting") as show_progress:
+            while deletion.call is not None:
+                # Not `client.delete_prefix`, which reports no progress.
+                deletion.take(client._call(deletion.call))  # noqa: SLF001
+                if deletion.count:
+                    show_progress(f"deleted {_keys(deletion.count)}")
+    except Unconfirmed:
+        unconfirmed = f"{len(deletion.in_flight):,} with too few copies"
+        print_stderr(f"stopped after deleting {_keys(deletion.count)}, and {unconfirmed}")
+        raise
+    except (ClientError, KeyboardInterrupt):
+        if deletion.count:
+            print_stderr(f"stopped after deleting {_keys(deletion.count)}")
+        raise
+    print_stderr(f"deleted {_keys(deletion.count)}")
+
+
+def _list_deletes(client: "Client", prefix: str) -> None:
     from gossipnode.client.batches import checked_prefix
 
     count = 0
-    with node(url, token) as client:
-        keys = (entry.key for entry in client.entries(checked_prefix(prefix)))
-        if dry_run:
-            for key in keys:
-                print_line(in_line(key))
-                count += 1
-            print_stderr(f"would delete {_keys(count)}")
-            return
-        try:
-            with waiting("deleting") as show_progress:
-                for writes in in_batches(Write(key, delete=True) for key in keys):
-                    changes = client.batch(writes, copies=copies)
-                    count += sum(bool(done.version) for done in changes)
-                    show_progress(f"deleted {_keys(count)}")
-        except Unconfirmed:
-            print_stderr(
-                f"stopped after deleting {_keys(count)}, and {len(writes):,} with too few copies"
-            )
-            raise
-        except (ClientError, KeyboardInterrupt):
-            if count:
-                print_stderr(f"stopped after deleting {_keys(count)}")
-            raise
-    print_stderr(f"deleted {_keys(count)}")
+    for entry in client.entries(checked_prefix(prefix)):
+        print_line(in_line(entry.key))
+        count += 1
+    print_stderr(f"would delete {_keys(count)}")
 
 
 def _keys(count: int) -> str:

@@ -1,11 +1,12 @@
 """`gossipnode send`, `listen` and `ask`."""
 
 import sys
+from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 
 import typer
 
-from gossip.utils.escaping import in_line
 from gossipnode.cli.connection import node
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import Json, Token, Url
@@ -17,8 +18,9 @@ from gossipnode.cli.output import (
     print_line,
     print_stderr,
     read_input,
+    tab_line,
 )
-from gossipnode.cli.programs import Program
+from gossipnode.cli.programs import Program, Report, deliver, follow
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Gap, Message
@@ -77,7 +79,7 @@ def ask(
             # A member that replies twice must not fill a quorum.
             if count is None or reply.sender not in replied:
                 told = {"from": reply.sender, "value": reply.value}
-                print_line(as_json(told) if json else _line(reply.sender, as_text(reply.value)))
+                print_line(as_json(told) if json else tab_line(reply.sender, as_text(reply.value)))
             replied.add(reply.sender)
             if len(replied) == count:
                 return
@@ -107,40 +109,26 @@ def listen(
     json: Json = False,
 ) -> None:
     """Print each message whose topic begins with PREFIX, or let a program answer it."""
-    from gossipnode.client import Gap
-
     if parse and command is None:
         raise Failure("--parse needs --exec", ExitCode.USAGE)
     program = None if command is None else Program(command, "GOSSIP_MESSAGE_")
-    with node(url, token) as client, client.listen(prefix) as heard:
+    with node(url, token) as client, client.listen(prefix) as stream:
         # A script that must not miss the first message waits for this line.
         print_stderr("listening")
-        for message in heard:
-            if isinstance(message, Gap):
-                _report(message, whole=json and program is None)
-                continue
-            status = 0
-            if program is not None:
-                status = _handle(client, program, message, whole=json, parse=parse)
-            elif json:
-                print_line(_described(message))
-            else:
-                print_line(_line(message.sender, message.topic, as_text(message.value)))
-            if once:
-                raise typer.Exit(status)
+        messages = _report_gaps(stream, whole=json and program is None)
+        follow(messages, partial(_handle, client, program, whole=json, parse=parse), once=once)
 
 
 def _handle(
-    client: "Client", program: Program, message: "Message", *, whole: bool, parse: bool
+    client: "Client", program: Program | None, message: "Message", *, whole: bool, parse: bool
 ) -> int:
-    """Run the program, and reply to a query if it succeeds. Return the exit code."""
+    """Deliver a message, and reply to a query if the program succeeds. Return the exit code."""
     from gossipnode.client import ClientError
 
-    about = {"TOPIC": message.topic, "FROM": message.sender, "QUERY": "1" if message.reply else ""}
-    given = f"{_described(message)}\n" if whole else as_text(message.value)
-    if not message.reply:
-        return program(about, given, message.topic)
-    status, output = program.capture(about, given, message.topic)
+    report = _of_message(message, whole=whole)
+    if program is None or not message.reply:
+        return deliver(report, program)
+    status, output = program.run(report, capture=True)
     if status != 0:
         return status
     try:
@@ -153,11 +141,29 @@ def _handle(
     return ExitCode.DONE
 
 
-def _report(gap: "Gap", *, whole: bool) -> None:
+def _report_gaps(stream: Iterable["Message | Gap"], *, whole: bool) -> Iterator["Message"]:
+    """Yield the messages, and print a line for each gap between them."""
+    from gossipnode.client import Gap
+
+    for item in stream:
+        if not isinstance(item, Gap):
+            yield item
+        elif whole:
+            print_line(as_json({"event": "gap", "from": item.sender or None}))
+        else:
+            print_stderr(f"messages from {item.sender or 'any member'} may be missing")
+
+
+def _of_message(message: "Message", *, whole: bool) -> Report:
     if whole:
-        print_line(as_json({"event": "gap", "from": gap.sender or None}))
+        line = _described(message)
+        given = f"{line}\n"
     else:
-        print_stderr(f"messages from {gap.sender or 'any member'} may be missing")
+        given = as_text(message.value)
+        line = tab_line(message.sender, message.topic, given)
+    query = "1" if message.reply else ""
+    variables = {"TOPIC": message.topic, "FROM": message.sender, "QUERY": query}
+    return Report(message.topic, line, given, variables)
 
 
 def _described(message: "Message") -> str:
@@ -171,7 +177,3 @@ def _value(argument: str | None, *, parse: bool) -> Any:
         # Many messages need no value, so a terminal is not asked for one.
         argument = "" if sys.stdin.isatty() else read_input()
     return parsed(argument) if parse else argument
-
-
-def _line(*cells: str) -> str:
-    return "\t".join(map(in_line, cells))

@@ -64,6 +64,11 @@ def as_text(value: Any) -> str:
     return value if isinstance(value, str) else as_json(value)
 
 
+def tab_line(*cells: str) -> str:
+    """Return the cells as one line with tabs between them."""
+    return "\t".join(map(in_line, cells))
+
+
 def tag_list(tags: Mapping[str, str]) -> str:
     """Return tags for people, in the form of `GOSSIP_TAGS`."""
     return ",".join(f"{name}={value}" for name, value in sorted(tags.items()))
@@ -161,7 +166,7 @@ def show(headings: Row, rows: Iterable[Row]) -> None:
 
 def _say_all(rows: Iterable[Row]) -> None:
     for row in rows:
-        print_line("\t".join(map(in_line, row)))
+        print_line(tab_line(*row))
 
 
 def _cut(text: str) -> str:

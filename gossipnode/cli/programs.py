@@ -1,4 +1,7 @@
-"""The program of `--exec`. It runs without a shell, so keys, topics and values are only data."""
+"""Delivers the items of `watch` and `listen`: prints each, or runs the program of `--exec`.
+
+The program runs without a shell, so keys, topics and values are only data.
+"""
 
 import os
 import select
@@ -9,13 +12,15 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import IO, Final, TypeAlias
+from typing import IO, Final, NamedTuple, TypeAlias, TypeVar
+
+import typer
 
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.output import LONGEST_INPUT, print_stderr
+from gossipnode.cli.output import LONGEST_INPUT, print_line, print_stderr
 
 STOP_TIMEOUT: Final = 5.0
 """Seconds between SIGTERM and SIGKILL: half of what Docker gives the command itself."""
@@ -23,6 +28,35 @@ POLL_INTERVAL: Final = 0.02
 """Seconds between two checks whether a program has ended."""
 
 Process: TypeAlias = "subprocess.Popen[bytes]"
+T = TypeVar("T")
+
+
+class Report(NamedTuple):
+    """One change, burst or message, as a command prints it or gives it to its program."""
+
+    subject: str
+    """The key, node id or topic."""
+    output: str
+    """What is printed without `--exec`."""
+    input: str
+    variables: dict[str, str]
+    """The program's environment variables, without the prefix of their names."""
+
+
+def follow(items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> None:
+    """Handle each item of a stream. With `once`, exit with the code of the first."""
+    for item in items:
+        status = handle(item)
+        if once:
+            raise typer.Exit(status)
+
+
+def deliver(report: Report, program: "Program | None") -> int:
+    """Run the program with the report, or print that if there is none. Return the exit code."""
+    if program is not None:
+        return program.run(report)[0]
+    print_line(report.output)
+    return ExitCode.DONE
 
 
 class Program:
@@ -42,25 +76,17 @@ class Program:
             if signal.getsignal(number) != signal.SIG_IGN:
                 signal.signal(number, lambda received, _: sys.exit(128 + received))
 
-    def __call__(self, about: Mapping[str, str], given: str, subject: str) -> int:
-        """Run it with `given` as its input, and return its exit code, as a shell would.
+    def run(self, report: Report, *, capture: bool = False) -> tuple[int, bytes]:
+        """Run the program. Return its exit code, as a shell would, and with `capture` its output.
 
-        `about` has its variables, without the prefix of their names.
+        One byte of output past `LONGEST_INPUT` ends it.
         """
-        return self._run(about, given, subject, output=None)[0]
-
-    def capture(self, about: Mapping[str, str], given: str, subject: str) -> tuple[int, bytes]:
-        """Run it likewise, and return its output too. One byte past `LONGEST_INPUT` ends it."""
-        return self._run(about, given, subject, output=subprocess.PIPE)
-
-    def _run(
-        self, about: Mapping[str, str], given: str, subject: str, output: int | None
-    ) -> tuple[int, bytes]:
-        if any("\0" in text for text in about.values()):
+        subject, output = report.subject, subprocess.PIPE if capture else None
+        if any("\0" in text for text in report.variables.values()):
             print_stderr(f"--exec cannot be told of {subject!r}: a variable holds no NUL")
             return ExitCode.FAILED, b""
-        variables = {f"{self._prefix}{name}": text for name, text in about.items()}
-        with self._started(os.environ | variables, given.encode(), output) as process:
+        variables = {f"{self._prefix}{name}": text for name, text in report.variables.items()}
+        with self._started(os.environ | variables, report.input.encode(), output) as process:
             read = _read_output(process, process.stdout) if process.stdout else b""
             if len(read) > LONGEST_INPUT:
                 print_stderr(f"--exec prints too much for {subject!r}")

@@ -7,17 +7,19 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from hashlib import sha256
 from operator import attrgetter
-from typing import TYPE_CHECKING, Annotated, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Annotated, Final, Generic, TypeVar
 
 import typer
 
-from gossip.utils.escaping import in_line
 from gossipnode.cli.connection import CLIENT_LOG, node
 from gossipnode.cli.data import described, print_entry
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import Json, Key, Token, Url
-from gossipnode.cli.output import as_json, as_text, print_line, print_stderr, tag_list, waiting
-from gossipnode.cli.programs import Program
+from gossipnode.cli.output import as_json, as_text, print_stderr, tab_line, tag_list, waiting
+from gossipnode.cli.programs import Program, Report, deliver, follow
+
+if TYPE_CHECKING:
+    from gossipnode.client import Change, Client, Member
 
 LONGEST_QUIET: Final = 3_600.0
 """Seconds of the longest `--debounce`: a greater number was probably meant as milliseconds."""
@@ -25,6 +27,9 @@ LONGEST_BURST: Final = 10
 """A burst ends after so many times the quiet time, so that steady changes are reported too."""
 MOST: Final = 100_000
 """Items of a burst. Beyond it the watch pauses, and later reads what it has missed."""
+FIRST_DELAY: Final = 1.0
+"""Seconds before a rendering program runs again after a failure. Each failure doubles them."""
+LONGEST_DELAY: Final = 60.0
 
 T = TypeVar("T")
 
@@ -118,14 +123,6 @@ class Debouncer(Generic[T]):
             self._changed.notify()
 
 
-if TYPE_CHECKING:
-    from gossipnode.client import Change, Client, Member
-
-FIRST_PAUSE: Final = 1.0
-"""Seconds before a rendering program runs again after a failure. Each failure doubles them."""
-LONGEST_PAUSE: Final = 60.0
-
-
 def watch(
     prefix: Annotated[str, typer.Argument(metavar="PREFIX", help="All keys if not given.")] = "",
     url: Url = None,
@@ -167,13 +164,13 @@ def watch(
         raise Failure("--members takes no PREFIX and no --exact", ExitCode.USAGE)
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
         raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", ExitCode.USAGE)
-    run = None if command is None else Program(command, "GOSSIP_WATCH_")
+    program = None if command is None else Program(command, "GOSSIP_WATCH_")
     bursts = None
     if debounce is not None:
         # The present values are one burst, however long their pages take.
-        bursts = Debouncer[_Report](attrgetter("subject"), debounce, held=current)
+        bursts = Debouncer[Report](attrgetter("subject"), debounce, held=current)
     # With these options a program renders the state, so its result must exist and stay current.
-    renders = current and run is not None and bursts is not None
+    renders = current and program is not None and bursts is not None
     on_synced = partial(bursts.release, even_empty=renders) if bursts and current else None
     with node(url, token) as client:
         if members:
@@ -181,26 +178,30 @@ def watch(
             found = client.watch_members(current=current, on_synced=on_synced)
             reports = (_of_member(member, whole=json) for member in found)
         else:
-            follow = partial(_changed_values, client) if changed_only else client.watch
-            changes = follow(prefix, current=current, exact=exact, on_synced=on_synced)
+            watch_keys = partial(_changed_values, client) if changed_only else client.watch
+            changes = watch_keys(prefix, current=current, exact=exact, on_synced=on_synced)
             reports = (_of_change(change, whole=json) for change in changes)
         if bursts is None:
-            for report in reports:
-                _deliver(report, run, once=once)
+            follow(reports, partial(deliver, program=program), once=once)
             return
-        pause = FIRST_PAUSE
+        delay = FIRST_DELAY
+
+        def deliver_burst(burst: list[Report]) -> int:
+            nonlocal delay
+            # A burst of one exact key is its last change, so the program still gets the value.
+            report = _last_of(burst, prefix, whole=json) if exact else _of_burst(burst)
+            if (status := deliver(report, program)) == 0:
+                delay = FIRST_DELAY
+            elif renders and not once:
+                print_stderr(f"--exec runs again in {delay:g} s")
+                bursts.repeat(burst, delay)
+                delay = min(2 * delay, LONGEST_DELAY)
+            return status
+
         try:
-            for burst in bursts.of(reports):
-                # A burst of one exact key is its last change, so the program still gets the value.
-                report = _last_of(burst, prefix, whole=json) if exact else _of_burst(burst)
-                if _deliver(report, run, once=once) == 0:
-                    pause = FIRST_PAUSE
-                elif renders:
-                    print_stderr(f"--exec runs again in {pause:g} s")
-                    bursts.repeat(burst, pause)
-                    pause = min(2 * pause, LONGEST_PAUSE)
+            follow(bursts.of(reports), deliver_burst, once=once)
         finally:
-            # The thread of the bursts would report that the client closes its connection.
+            # The debouncer's thread would report that the client closes its connection.
             CLIENT_LOG.disabled = True
 
 
@@ -220,27 +221,6 @@ def wait(
     with node(url, token) as client, waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
     print_entry(entry, whole=json)
-
-
-class _Report(NamedTuple):
-    """What `watch` prints, or gives to its program."""
-
-    subject: str
-    output: str
-    input: str
-    variables: dict[str, str]
-
-
-def _deliver(report: _Report, run: Program | None, *, once: bool) -> int:
-    """Print the report or run the program with it, and return the exit code."""
-    status = 0
-    if run is not None:
-        status = run(report.variables, report.input, report.subject)
-    else:
-        print_line(report.output)
-    if once:
-        raise typer.Exit(status)
-    return status
 
 
 def _changed_values(
@@ -270,7 +250,7 @@ def _changed_values(
             yield change
 
 
-def _of_change(change: "Change", *, whole: bool) -> _Report:
+def _of_change(change: "Change", *, whole: bool) -> Report:
     event = "deleted" if change.deleted else "set"
     if whole:
         told = described(change)
@@ -281,10 +261,10 @@ def _of_change(change: "Change", *, whole: bool) -> _Report:
         given = "" if change.deleted else as_text(change.value)
         line = _line(event, change.key, given)
     version = "" if change.version is None else str(change.version)
-    return _Report(change.key, line, given, {"EVENT": event, "KEY": change.key, "VERSION": version})
+    return Report(change.key, line, given, {"EVENT": event, "KEY": change.key, "VERSION": version})
 
 
-def _of_member(member: "Member", *, whole: bool) -> _Report:
+def _of_member(member: "Member", *, whole: bool) -> Report:
     told = {
         "event": member.status,
         "nodeId": member.node_id,
@@ -296,19 +276,19 @@ def _of_member(member: "Member", *, whole: bool) -> _Report:
     else:
         line = _line(*(text or "-" for text in told.values()), tag_list(member.tags))
     variables = {"EVENT": member.status, "MEMBER": member.node_id}
-    return _Report(member.node_id, line, f"{line}\n", variables)
+    return Report(member.node_id, line, f"{line}\n", variables)
 
 
-def _of_burst(reports: list[_Report]) -> _Report:
+def _of_burst(reports: list[Report]) -> Report:
     lines = "".join(f"{report.output}\n" for report in reports)
-    return _Report("", lines[:-1], lines, {"EVENT": "burst", "COUNT": str(len(reports))})
+    return Report("", lines[:-1], lines, {"EVENT": "burst", "COUNT": str(len(reports))})
 
 
-def _last_of(reports: list[_Report], key: str, *, whole: bool) -> _Report:
+def _last_of(reports: list[Report], key: str, *, whole: bool) -> Report:
     from gossipnode.client import Change
 
     return reports[-1] if reports else _of_change(Change(key, deleted=True), whole=whole)
 
 
 def _line(*cells: str) -> str:
-    return "\t".join(map(in_line, cells)).rstrip("\t")
+    return tab_line(*cells).rstrip("\t")

@@ -115,21 +115,10 @@ class AsyncClient:
         self, prefix: str, dry_run: bool = False, *, copies: Copies | None = None
     ) -> int:
         """Delete all keys that begin with `prefix`, batch by batch; return their number."""
-        count = 0
-        call: endpoints.Call[endpoints.KeyPage] | None = endpoints.page(
-            batches.checked_prefix(prefix)
-        )
-        while call is not None:
-            page = await self._call(call)
-            writes = [Write(entry.key, delete=True) for entry in page.entries()]
-            if dry_run:
-                count += len(writes)
-            else:
-                for some in batches.in_batches(writes):
-                    changes = await self.batch(some, copies=copies)
-                    count += sum(bool(done.version) for done in changes)
-            call = page.next
-        return count
+        deletion = batches.PrefixDeletion(prefix, copies, dry_run=dry_run)
+        while deletion.call is not None:
+            deletion.take(await self._call(deletion.call))
+        return deletion.count
 
     async def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
         """Merge one batch of the entries of an export; return how many were newer."""

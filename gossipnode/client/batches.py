@@ -8,9 +8,11 @@ import httpx
 from gossipnode.client.endpoints import (
     FIRST,
     Call,
+    KeyPage,
     checked_key,
     copies_option,
     json_text,
+    page,
     required_version,
 )
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
@@ -82,6 +84,39 @@ def checked_prefix(prefix: str) -> str:
     if not prefix:
         raise BadRequest("the prefix is empty: that would delete every key")
     return prefix
+
+
+class PrefixDeletion:
+    """Deletes the keys with a prefix. Make each `call`, and pass its result to `take`."""
+
+    def __init__(self, prefix: str, copies: Copies | None, *, dry_run: bool = False) -> None:
+        self.count = 0
+        """Keys that are deleted so far, or would be in a dry run."""
+        self.in_flight: list[Write] = []
+        """The deletes of `call`; none if that lists keys."""
+        self._copies = copies
+        self._dry_run = dry_run
+        self._listed: list[Write] = []
+        self._next_page: Call[KeyPage] | None = page(checked_prefix(prefix))
+        self.call: Call[Any] | None = self._next_page
+        """The next request; None at the end."""
+
+    def take(self, result: KeyPage | list[Change]) -> None:
+        """Count the result of `call`, and set the next one."""
+        if not isinstance(result, KeyPage):
+            self.count += sum(bool(change.version) for change in result)
+            del self._listed[: len(result)]
+        elif self._dry_run:
+            self._next_page = result.next
+            self.count += len(result.entries())
+        else:
+            self._next_page = result.next
+            self._listed += [Write(entry.key, delete=True) for entry in result.entries()]
+        if self._listed and (self._next_page is None or len(self._listed) >= KEYS):
+            self.in_flight = next(in_batches(self._listed))
+            self.call = batch(self.in_flight, self._copies)
+        else:
+            self.in_flight, self.call = [], self._next_page
 
 
 class Export:

@@ -131,20 +131,10 @@ class Client:
 
         After an error, some of them may be deleted. With `dry_run` they are only counted.
         """
-        count = 0
-        call: endpoints.Call[endpoints.KeyPage] | None = endpoints.page(
-            batches.checked_prefix(prefix)
-        )
-        while call is not None:
-            page = self._call(call)
-            writes = [Write(entry.key, delete=True) for entry in page.entries()]
-            if dry_run:
-                count += len(writes)
-            else:
-                for some in batches.in_batches(writes):
-                    count += sum(bool(done.version) for done in self.batch(some, copies=copies))
-            call = page.next
-        return count
+        deletion = batches.PrefixDeletion(prefix, copies, dry_run=dry_run)
+        while deletion.call is not None:
+            deletion.take(self._call(deletion.call))
+        return deletion.count
 
     def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
         """Merge one batch of the entries of an export; return how many were newer than the node's.

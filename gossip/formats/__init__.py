@@ -1,5 +1,6 @@
 """Files of entries: the export, and the other formats that an import takes. Nothing needs Django.
 
-`scanning` walks through JSON of any length, `recognizing` tells the format from its beginning,
-`reading` checks each entry, and `spool` keeps the entries on disk until all are checked.
+`export` defines the export. `json_scanner` parses JSON of any length, `detection` recognizes the
+format, `reading` checks each entry, and `spool` keeps the entries on disk until all are checked.
+`keys` lists keys in messages.
 """

@@ -1,4 +1,4 @@
-"""Tells the format of a file from its beginning. Where two formats fit, it refuses to guess."""
+"""Detects the format of a file from its beginning. Where two formats fit, it refuses to guess."""
 
 import re
 from contextlib import suppress
@@ -11,7 +11,7 @@ from gossip.formats.export import FORMAT
 from gossip.formats.json_scanner import ArchiveFault, Scanner, refuse
 
 ENTRY_FIELDS: Final = frozenset(FIELDS)
-_MOST_NAMES: Final = 12
+_MAX_NAMES: Final = 12
 """Members of the first object that are read: only a plain object has more."""
 
 _is_base64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?").fullmatch
@@ -82,7 +82,7 @@ def _of_object(scanner: Scanner) -> Format:
         )
     if _is_of_etcd(first):
         raise ArchiveFault("it looks like the output of etcdctl, which is no known format")
-    return _of_answer(first) or Format.OBJECT
+    return _of_response(first) or Format.OBJECT
 
 
 def _is_of_etcd(first: dict[str, Any]) -> bool:
@@ -92,15 +92,15 @@ def _is_of_etcd(first: dict[str, Any]) -> bool:
     return has_header or first.keys() >= {"header", "kvs"}
 
 
-def _of_answer(first: dict[str, Any]) -> Format | None:
-    """Return the format if this is an answer of a node."""
+def _of_response(first: dict[str, Any]) -> Format | None:
+    """Return the format if this is a response of a node."""
     success = first.get("success")
     if success is False and "message" in first:
         raise ArchiveFault(f"it is a saved error of a node: {str(first['message'])[:200]!r}")
     for name, found in (("data", Format.DATA), ("state", Format.STATE)):
         # If a tool has sorted the names, `success` follows the entries, and may be out of sight.
-        answers = success is True or isinstance(first.get(name), _Unread)
-        if answers and first.keys() - {"success"} == {name}:
+        is_response = success is True or isinstance(first.get(name), _Unread)
+        if is_response and first.keys() - {"success"} == {name}:
             return found
     if first.keys() >= {"nodeId", "dataCount", "data"}:
         return Format.STATE
@@ -111,8 +111,8 @@ def _first_object(preview: Scanner) -> tuple[dict[str, Any], bool]:
     """Return the first members of an object, and whether nothing is seen to follow it."""
     members: dict[str, Any] = {}
     with suppress(ArchiveFault):
-        for name in islice(preview.names(), _MOST_NAMES):
+        for name in islice(preview.names(), _MAX_NAMES):
             members[name] = _Unread()
             members[name] = preview.value().data
-        return members, len(members) == _MOST_NAMES or preview.peek() != "{"
+        return members, len(members) == _MAX_NAMES or preview.peek() != "{"
     return members, True

@@ -1,4 +1,4 @@
-"""Walks through a JSON text of any length with bounded memory, and knows its line.
+"""A streaming JSON parser with bounded memory, which tracks line numbers.
 
 The caller opens the outer arrays and objects, whose size has no limit, and the standard parser
 reads each value in them. The layout does not matter: one line, a line for each value, or indented.

@@ -1,8 +1,8 @@
-"""Keys in the messages of an import."""
+"""Counts and lists keys for the messages of an import."""
 
 from typing import Final
 
-_NAMED: Final = 100
+_MAX_NAMED: Final = 100
 """Keys that a message names."""
 
 
@@ -16,11 +16,11 @@ class NamedKeys:
     def add(self, key: str | None) -> None:
         """Count a key; None is one that cannot be read."""
         self.count += 1
-        if self.count <= _NAMED:
+        if self.count <= _MAX_NAMED:
             self._names.append("an unreadable key" if key is None else repr(key))
 
     def __str__(self) -> str:
-        more = f" and {self.count - _NAMED:,} more" if self.count > _NAMED else ""
+        more = f" and {self.count - _MAX_NAMED:,} more" if self.count > _MAX_NAMED else ""
         return f"{counted(self.count)} ({', '.join(self._names)}{more})"
 
 

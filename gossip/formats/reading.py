@@ -24,8 +24,8 @@ from gossip.formats.detection import Format, recognize
 from gossip.formats.json_scanner import ArchiveFault, Scanner, Value, refuse
 from gossip.formats.keys import NamedKeys
 
-Placed: TypeAlias = tuple[int, Entry]
-"""An entry, after the line at which it begins."""
+NumberedEntry: TypeAlias = tuple[int, Entry]
+"""The line at which an entry begins, and the entry."""
 
 _has_surrogate = re.compile(r"[\ud800-\udfff]").search
 
@@ -59,7 +59,7 @@ class Reader:
         self.changed = defaultdict[Reason, NamedKeys](NamedKeys)
         """The keys whose values lose something."""
 
-    def __iter__(self) -> Iterator[Placed]:
+    def __iter__(self) -> Iterator[NumberedEntry]:
         read = {
             Format.EXPORT: self._export,
             Format.LIST: self._list,
@@ -72,7 +72,7 @@ class Reader:
 
     # Formats
 
-    def _export(self) -> Iterator[Placed]:
+    def _export(self) -> Iterator[NumberedEntry]:
         values = self._scanner.values()
         _check_first(next(values, None))
         count = 0
@@ -87,7 +87,7 @@ class Reader:
             f"it breaks off after {count} entries: line {self._scanner.line} should be their count"
         )
 
-    def _list(self) -> Iterator[Placed]:
+    def _list(self) -> Iterator[NumberedEntry]:
         for item in self._scanner.values():
             if _is_last(item):
                 refuse(item.line, "it ends an export, but the first line of that is missing")
@@ -97,22 +97,22 @@ class Reader:
                     _refuse_key(item, key, NO_VALUE)
                 yield item.line, self._described(key, item)
 
-    def _object(self) -> Iterator[Placed]:
+    def _object(self) -> Iterator[NumberedEntry]:
         yield from self._members()
         if self._scanner.peek():
             refuse(self._scanner.line, "it comes after the end of the object")
 
-    def _data(self) -> Iterator[Placed]:
-        # Several answers may follow each other, a page each.
+    def _data(self) -> Iterator[NumberedEntry]:
+        # Several responses may follow each other, a page each.
         while self._scanner.peek():
             for _ in self._inside("data"):
                 yield from self._members()
 
-    def _state(self) -> Iterator[Placed]:
+    def _state(self) -> Iterator[NumberedEntry]:
         while self._scanner.peek():
             yield from self._state_object()
 
-    def _consul(self) -> Iterator[Placed]:
+    def _consul(self) -> Iterator[NumberedEntry]:
         for item in self._scanner.values():
             # Consul's HTTP interface has the same fields with capitals.
             pair = {name.lower(): value for name, value in _object(item).items()}
@@ -128,14 +128,14 @@ class Reader:
 
     # Parts of formats
 
-    def _members(self) -> Iterator[Placed]:
+    def _members(self) -> Iterator[NumberedEntry]:
         for key in self._scanner.names():
             item = self._scanner.value()
             if self._wants(key, item.line):
                 yield item.line, Entry(key, 1, self._value(key, item, item.text.encode()))
 
-    def _state_object(self) -> Iterator[Placed]:
-        """Read an answer of `/gossip/state`, or only its member `state`."""
+    def _state_object(self) -> Iterator[NumberedEntry]:
+        """Read a response of `/gossip/state`, or only its member `state`."""
         for name in self._inside("data", "state"):
             if name == "state":
                 for _ in self._inside("data"):
@@ -143,7 +143,7 @@ class Reader:
             else:
                 yield from self._state_members()
 
-    def _state_members(self) -> Iterator[Placed]:
+    def _state_members(self) -> Iterator[NumberedEntry]:
         for key in self._scanner.names():
             item = self._scanner.value()
             if self._wants(key, item.line):

@@ -1,7 +1,7 @@
 """Keeps checked entries in a temporary database, so that memory does not grow with a file.
 
 Standard input can be read only once, and nothing may be written before its end is known to be
-sound. The database also finds a key that comes twice. SQLite deletes it when it is closed.
+valid. The database also finds a key that comes twice. SQLite deletes it when it is closed.
 """
 
 import sqlite3

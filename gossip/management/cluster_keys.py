@@ -17,10 +17,10 @@ from gossip.core.errors import GossipError
 from gossip.utils.escaping import in_line
 
 ABSENT: Final = "absent"
-"""The status of a member that left in order, and that other lists show no more."""
-_WITHIN: Final = 10.0
-"""Seconds for an answer over HTTP."""
-_ANYWHERE: Final = {"0.0.0.0", "::", ""}  # noqa: S104  # addresses that are bound, not one to bind
+"""The status of a member that left gracefully, and that other lists show no more."""
+_HTTP_TIMEOUT: Final = 10.0
+"""Seconds for a response over HTTP."""
+_WILDCARD_HOSTS: Final = {"0.0.0.0", "::", ""}  # noqa: S104  # addresses that are bound, not one to bind
 
 
 class KeyHolder(NamedTuple):
@@ -35,11 +35,11 @@ class KeyHolder(NamedTuple):
 def holders() -> Iterator[str]:
     """Yield a line for each member: names of its keys, status, id, name. Raises `GossipError`."""
     try:
-        found = _of_this_node()
+        found = _from_services()
     except services.NoEngine as missing:
         # The command may know only the port of the node, and not its data directory.
-        found = _at_the_port(missing)
-    # A member that becomes absent between the two questions is in both answers.
+        found = _over_http(missing)
+    # A member that becomes absent between the two requests is in both responses.
     for holder in sorted({holder.node_id: holder for holder in found}.values(), key=_order):
         # A node that starts knows only the address of a member that it has not found yet.
         keys = ",".join(holder.keys) or ("unknown" if holder.status == "lost" else "none")
@@ -50,7 +50,7 @@ def _order(holder: KeyHolder) -> tuple[tuple[str, ...], str]:
     return tuple(holder.keys), holder.name
 
 
-def _of_this_node() -> list[KeyHolder]:
+def _from_services() -> list[KeyHolder]:
     everybody = [
         (services.overview().me, "active"),
         *((view.record, view.status) for view in services.members("all")),
@@ -59,14 +59,14 @@ def _of_this_node() -> list[KeyHolder]:
     return [KeyHolder(it.cluster_keys, status, it.node_id, it.name) for it, status in everybody]
 
 
-def _at_the_port(missing: GossipError) -> list[KeyHolder]:
+def _over_http(missing: GossipError) -> list[KeyHolder]:
     try:
-        listed, absent = _ask("all"), _ask(ABSENT)
+        listed, absent = _get_peers("all"), _get_peers(ABSENT)
     except (OSError, HTTPException, ValueError):
         raise missing from None
     if not listed.get("success"):
         raise GossipError(f"the node does not say: {listed.get('message')}")
-    # A node of an earlier release refuses the second question.
+    # A node of an earlier release refuses the second request.
     peers = [*listed["peers"], *(peer | {"status": ABSENT} for peer in absent.get("peers", ()))]
     return [
         KeyHolder(peer.get("clusterKeys", []), peer["status"], peer["nodeId"], peer.get("name", ""))
@@ -74,11 +74,11 @@ def _at_the_port(missing: GossipError) -> list[KeyHolder]:
     ]
 
 
-def _ask(status: str) -> Any:
+def _get_peers(status: str) -> Any:
     node = settings.GOSSIP
-    host = "127.0.0.1" if node.host in _ANYWHERE else node.host
+    host = "127.0.0.1" if node.host in _WILDCARD_HOSTS else node.host
     tokens = node.read_tokens or node.api_tokens
     headers = {"Authorization": f"Bearer {min(tokens)}"} if tokens else {}
-    with closing(HTTPConnection(host, node.port, timeout=_WITHIN)) as connection:
+    with closing(HTTPConnection(host, node.port, timeout=_HTTP_TIMEOUT)) as connection:
         connection.request("GET", f"/gossip/peers?status={status}", headers=headers)
         return json.loads(connection.getresponse().read())

@@ -17,7 +17,7 @@ from gossip.utils.escaping import for_stream
 
 SILENT: Final = {"makemigrations", "rungossip"}
 """`makemigrations` writes source files; `rungossip` checks its database itself, and logs it."""
-OF_USERS: Final = {"changepassword", "createsuperuser"}
+USER_COMMANDS: Final = {"changepassword", "createsuperuser"}
 """Without tables, these commands would first print advice on migrations."""
 
 
@@ -37,28 +37,28 @@ def run(arguments: list[str]) -> None:
     """Run the command of these arguments; the first argument is the program."""
     name = arguments[1] if len(arguments) > 1 else ""
 
-    def look(connection: BaseDatabaseWrapper, **_: Any) -> None:
+    def on_connection(connection: BaseDatabaseWrapper, **_: Any) -> None:
         if connection.alias == "default":
-            connection_created.disconnect(look)
-            _look(needs_tables=name in OF_USERS)
+            connection_created.disconnect(on_connection)
+            _report_database(needs_tables=name in USER_COMMANDS)
 
     if name not in SILENT:
-        connection_created.connect(look, weak=False)
+        connection_created.connect(on_connection, weak=False)
     try:
         _Commands(arguments).execute()
     except (DatabaseFailure, GossipError) as error:
         if "--traceback" in arguments:
             raise
         sys.exit(for_stream(f"gossipnode: {_explained(error)}", sys.stderr))
-    except SystemExit as ending:
+    except SystemExit as exit_error:
         # The settings end a command this way, and may quote a file.
-        if isinstance(ending.code, str):
-            ending.code = for_stream(ending.code, sys.stderr)
+        if isinstance(exit_error.code, str):
+            exit_error.code = for_stream(exit_error.code, sys.stderr)
         raise
 
 
-def _look(*, needs_tables: bool) -> None:
-    """Tell the operator which database is in use."""
+def _report_database(*, needs_tables: bool) -> None:
+    """Print which database is in use."""
     from django.conf import settings
 
     from gossip.stores.location import database_name, unused_state
@@ -66,9 +66,9 @@ def _look(*, needs_tables: bool) -> None:
 
     if needs_tables:
         stored_epoch("default")
-    _tell(f"the database is {database_name()}")
+    _print_stderr(f"the database is {database_name()}")
     if unused := unused_state(settings.GOSSIP.data_dir):
-        _tell(unused)
+        _print_stderr(unused)
 
 
 def _explained(error: Exception) -> str:
@@ -78,5 +78,5 @@ def _explained(error: Exception) -> str:
     return str(error if isinstance(error, GossipError) else database_error("default", error))
 
 
-def _tell(line: str) -> None:
+def _print_stderr(line: str) -> None:
     sys.stderr.write(for_stream(f"gossipnode: {line}\n", sys.stderr))

@@ -1,4 +1,4 @@
-"""The functions by which programs use the node in this process, or beside it on this machine.
+"""The Python API of the local node, which runs in this process or in another on this machine.
 
 The API, the commands and host applications use these functions only. Those that wait for the node
 have two forms: `aget`, `aset` and so on are coroutines for any event loop; `get`, `set` and so on
@@ -6,8 +6,8 @@ are for threads. The latter raise `RuntimeError` in the node's own event loop, w
 stop the node that they wait for.
 
     GossipError
-    ├── NoEngine         no node runs in this process, nor beside it
-    ├── Unavailable      the node cannot answer now
+    ├── NoEngine         no node runs in this process, nor in another with its data
+    ├── Unavailable      the node cannot respond now
     ├── UnknownKey       this key has no entry to delete; also a KeyError
     ├── EntryFault       the key, the value or the tag breaks the rules; nothing was written
     ├── UnknownMember    there is no such member to forget; also a KeyError
@@ -17,7 +17,7 @@ stop the node that they wait for.
     ├── WatchRefused     there are too many watchers or listeners already, or the node stops
     ├── WatchEnded       the watch is over: its reader was too slow, or the node stops or is lost
     ├── WriteUnconfirmed the write is made and spreads, but too few nodes confirmed their copy
-    └── WriteUnanswered  the node did not answer, or stops: the write may still happen
+    └── WriteUnanswered  the node did not respond, or stops: the write may still happen
 """
 
 import gossip.deprecated  # noqa: F401  (adds attributes to the classes below)

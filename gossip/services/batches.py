@@ -115,7 +115,7 @@ async def adelete_prefix(
     keys: list[str] = []
 
     async def delete() -> int:
-        return len(keys) if dry_run else _done(await abatch(_deletes(keys), copies=copies))
+        return len(keys) if dry_run else _count_deleted(await abatch(_deletes(keys), copies=copies))
 
     # Keys are gathered, because a step of a listing may have a single large value.
     async for entry in data.aentries(prefix=_checked_prefix(prefix)):
@@ -133,7 +133,8 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
     keys = (entry.key for entry in data.entries(prefix=_checked_prefix(prefix)))
     steps = iter(lambda: list(islice(keys, STEP)), [])
     return sum(
-        len(step) if dry_run else _done(batch(_deletes(step), copies=copies)) for step in steps
+        len(step) if dry_run else _count_deleted(batch(_deletes(step), copies=copies))
+        for step in steps
     )
 
 
@@ -161,7 +162,7 @@ def _deletes(keys: list[str]) -> list[Write]:
     return [Write(key, delete=True) for key in keys]
 
 
-def _done(results: list[Entry | None]) -> int:
+def _count_deleted(results: list[Entry | None]) -> int:
     return sum(result is not None for result in results)
 
 
@@ -174,14 +175,14 @@ def _checked_prefix(prefix: str) -> str:
 def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
     checked: dict[str, KeyWrite] = {}
     size = 0
-    for write in _counted(writes):
+    for write in _checked_count(writes):
         try:
             if write.key in checked:
                 raise EntryFault("batch", "a batch may name a key only once")  # noqa: TRY301
             checked[write.key] = one = _checked_write(write)
         except EntryFault as fault:
-            raise _naming(write.key, fault) from None
-        size = _grown(size, one)
+            raise _with_key(write.key, fault) from None
+        size = _add_size(size, one)
     return list(checked.values())
 
 
@@ -201,10 +202,10 @@ def _checked_write(write: Write) -> KeyWrite:
 def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Entry]:
     greatest: dict[str, Entry] = {}
     size = 0
-    for given in _counted(entries):
+    for given in _checked_count(entries):
         # A caller may have made the entry itself, so it gets the checks of a line.
         entry = _decoded(encode_entry(given) if isinstance(given, Entry) else bytes(given))
-        size = _grown(size, entry)
+        size = _add_size(size, entry)
         if entry.supersedes(greatest.get(entry.key)):
             greatest[entry.key] = entry
     return list(greatest.values())
@@ -214,7 +215,7 @@ def _decoded(line: bytes) -> Entry:
     try:
         return decode_line(line, LIMITS)
     except EntryFault as fault:
-        raise _naming(_key(line), EntryFault(fault.reason, f"invalid entry: {fault}")) from None
+        raise _with_key(_key(line), EntryFault(fault.reason, f"invalid entry: {fault}")) from None
 
 
 def _key(line: bytes) -> str | None:
@@ -224,20 +225,20 @@ def _key(line: bytes) -> str | None:
         return None
 
 
-def _naming(key: str | None, fault: EntryFault) -> EntryFault:
+def _with_key(key: str | None, fault: EntryFault) -> EntryFault:
     if key is None:
         return fault
     return EntryFault(fault.reason, f"{key[: LIMITS.key]!r}: {fault}", key)
 
 
-def _counted(items: Iterable[T]) -> Sequence[T]:
+def _checked_count(items: Iterable[T]) -> Sequence[T]:
     taken = list(islice(items, LIMITS.batch_keys + 1))
     if len(taken) > LIMITS.batch_keys:
         raise EntryFault("batch-size", f"a batch has at most {LIMITS.batch_keys:,} keys")
     return taken
 
 
-def _grown(size: int, write: KeyWrite | Entry) -> int:
+def _add_size(size: int, write: KeyWrite | Entry) -> int:
     size += batch_size((write,))
     if size > LIMITS.batch_bytes:
         most = f"{LIMITS.batch_bytes:,} bytes"

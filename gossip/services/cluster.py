@@ -1,4 +1,4 @@
-"""The members, and the health of this node."""
+"""The members and tags of the cluster, and the health, metrics and history of this node."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -17,50 +17,6 @@ from gossip.runtime.ports import NodePort
 from gossip.services.dispatch import ForgetRefused, UnknownMember, read, serving_port, wait, write
 from gossip.services.validation import lifetime
 
-
-async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
-    """Set a tag of this node, for `ttl` seconds or until the node as a whole stops.
-
-    The node publishes changes at most once a second. To set the same value again renews the `ttl`,
-    and sends nothing. The tag covers one of `GOSSIP_TAGS` with its name, which returns afterwards.
-    Raises `EntryFault`, `WriteRefused("tags")` if all tags would take more than 1,024 bytes as
-    JSON, `WriteUnanswered` and `NoEngine`.
-    """
-    checked = checked_name(name), checked_value(value), lifetime(ttl)
-    port = serving_port()
-    await write(port, port.tag(*checked))
-
-
-def tag(name: str, value: str, *, ttl: float | None = None) -> None:
-    """`atag` for threads."""
-    wait("atag", lambda: atag(name, value, ttl=ttl), WriteUnanswered)
-
-
-async def auntag(name: str) -> None:
-    """End a tag that was set at run time. It is no error if this node has no such tag.
-
-    Raises `WriteRefused("setting")` for a tag of `GOSSIP_TAGS`, and what `atag` raises.
-    """
-    port = serving_port()
-    await write(port, port.tag(checked_name(name), None, None))
-
-
-def untag(name: str) -> None:
-    """`auntag` for threads."""
-    wait("auntag", lambda: auntag(name), WriteUnanswered)
-
-
-async def atags() -> dict[str, str]:
-    """Return the tags of this node, ordered by name, with changes that it has yet to publish."""
-    port = serving_port()
-    return dict((await read(port, port.overview())).me.tags)
-
-
-def tags() -> dict[str, str]:
-    """`atags` for threads."""
-    return wait("atags", atags)
-
-
 _STATUSES: Final = (*Status, "all", "absent")
 
 
@@ -77,7 +33,7 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
 
     status: str
     """`healthy`; `isolated`: no active peer; `degraded`: more suspected than active peers, or
-    `overview.reasons` is not empty; always while no worker answers."""
+    `overview.reasons` is not empty; always while no worker responds."""
     peers: PeerCounts
     overview: Overview
 
@@ -106,17 +62,60 @@ class Readiness(msgspec.Struct, frozen=True):
     reasons: tuple[str, ...] = ()
 
 
+async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
+    """Set a tag of this node, for `ttl` seconds or until the node as a whole stops.
+
+    The node publishes changes at most once a second. To set the same value again renews the `ttl`,
+    and sends nothing. While it lasts, the tag overrides one of the same name in `GOSSIP_TAGS`.
+    Raises `EntryFault`, `WriteRefused("tags")` if all tags would take more than 1,024 bytes as
+    JSON, `WriteUnanswered` and `NoEngine`.
+    """
+    checked = checked_name(name), checked_value(value), lifetime(ttl)
+    port = serving_port()
+    await write(port, port.tag(*checked))
+
+
+def tag(name: str, value: str, *, ttl: float | None = None) -> None:
+    """`atag` for threads."""
+    wait("atag", lambda: atag(name, value, ttl=ttl), WriteUnanswered)
+
+
+async def auntag(name: str) -> None:
+    """Remove a tag that was set at run time. It is no error if this node has no such tag.
+
+    Raises `WriteRefused("setting")` for a tag of `GOSSIP_TAGS`, and what `atag` raises.
+    """
+    port = serving_port()
+    await write(port, port.tag(checked_name(name), None, None))
+
+
+def untag(name: str) -> None:
+    """`auntag` for threads."""
+    wait("auntag", lambda: auntag(name), WriteUnanswered)
+
+
+async def atags() -> dict[str, str]:
+    """Return the tags of this node, ordered by name, with changes that it has yet to publish."""
+    port = serving_port()
+    return dict((await read(port, port.overview())).me.tags)
+
+
+def tags() -> dict[str, str]:
+    """`atags` for threads."""
+    return wait("atags", atags)
+
+
 async def amembers(
     status: str | None = None, *, tag: str | Iterable[str] | None = None
 ) -> list[MemberView]:
     """Return the other members, ordered by node id, or only those with this status.
 
     Only the statuses `lost` and `all` include lost members, which failed and may come back for
-    three days. `absent` returns those that left in order and are off the lists, for as long.
+    three days. `absent` returns those that left gracefully in that time and are no longer listed.
 
-    `tag` finds who offers something: `"role=signer"`, `"role"` for any value, or several, which
+    `tag` filters by tags: `"role=signer"`, `"role"` for any value, or several, which
     must all hold. It returns only active members unless `status` says otherwise, and this node
-    too, so that every node gives the same answer. Raises `EntryFault` for an unknown status or an
+    too, so that every node returns the same list. Raises `EntryFault` for an unknown status or an
     impossible tag.
     """
     if status and status not in _STATUSES:
@@ -125,7 +124,7 @@ async def amembers(
     if isinstance(tag, Mapping):
         # Iterating over it would drop the values.
         raise EntryFault("tag", '`tag` is "name=value" or a list of such texts, not a mapping')
-    wanted = [_wanted(text) for text in ([tag] if isinstance(tag, str) else tag or ())]
+    wanted = [_parse_tag_filter(text) for text in ([tag] if isinstance(tag, str) else tag or ())]
     port = serving_port()
     if not wanted:
         return await read(port, _members(port, status or None))
@@ -240,9 +239,9 @@ def stale_for() -> float:
 
 
 def mark(*, listing: bool = False) -> str | None:
-    """Return the word that says why the answer just received may be partial; None without doubt.
+    """Return why the last result may be stale or partial, for `Gossip-Stale`; else None.
 
-    `listing`: whether that answer lists keys. Does not ask the node, and never raises.
+    `listing`: whether that result lists keys. Does not ask the node, and never raises.
     """
     if (found := registry.running()) is None:
         return None
@@ -252,12 +251,12 @@ def mark(*, listing: bool = False) -> str | None:
 async def _members(port: NodePort, status: str | None) -> list[MemberView]:
     if status == "absent":
         return await port.absent()
-    everybody = await port.members()
+    listed = await port.members()
     if status is None:
-        return [view for view in everybody if view.status != "lost"]
+        return [view for view in listed if view.status != "lost"]
     if status == "all":
-        return everybody
-    return [view for view in everybody if view.status == status]
+        return listed
+    return [view for view in listed if view.status == status]
 
 
 async def _members_and_me(port: NodePort, status: str) -> list[MemberView]:
@@ -269,7 +268,7 @@ async def _members_and_me(port: NodePort, status: str) -> list[MemberView]:
     return sorted([*others, me], key=lambda view: view.record.node_id)
 
 
-def _wanted(text: str) -> tuple[str, str | None]:
+def _parse_tag_filter(text: str) -> tuple[str, str | None]:
     """Split `name=value` or `name`, which asks for any value."""
     name, equals, value = checked_value(text).partition("=")
     return checked_name(name), value if equals else None

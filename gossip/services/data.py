@@ -1,4 +1,4 @@
-"""Reads keys, and writes and deletes one."""
+"""Reads and lists keys, and writes or deletes a single key."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator
@@ -31,104 +31,12 @@ from gossip.services.validation import (
 
 
 class Listing(NamedTuple):
-    """The entries that a caller wants."""
+    """The filter of a listing."""
 
     prefix: str
     after: str
     limit: int | None
     tombstones: bool = False
-
-
-def aslices(
-    *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
-) -> AsyncIterator[list[Entry]]:
-    """Like `aentries`, in steps of up to 500 entries or about 64 KiB, with `tombstones` or not.
-
-    Other tasks run between two steps. In the event loop of a node in this process, the first step
-    has the keys at the time of this call, so that they match what was read just before.
-    """
-    port, wanted = reading_port(), _checked(Listing(prefix, after, limit, tombstones))
-    if asyncio.get_running_loop() is port.loop:
-        return _steps(port, wanted)
-    return _brought(port, wanted)
-
-
-def slices(
-    *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
-) -> Iterator[list[Entry]]:
-    """`aslices` for threads."""
-    return _waited("aslices", Listing(prefix, after, limit, tombstones))
-
-
-def aentries(
-    *, prefix: str = "", after: str = "", limit: int | None = None
-) -> AsyncIterator[Entry]:
-    """Iterate over the entries with a value, ordered by key: those with this prefix, after `after`.
-
-    Each entry is as it was at some time after this call. Works in any event loop. Any step may
-    raise `Unavailable`.
-    """
-    return _each(aslices(prefix=prefix, after=after, limit=limit))
-
-
-def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> Iterator[Entry]:
-    """`aentries` for threads."""
-    return chain.from_iterable(_waited("aentries", Listing(prefix, after, limit)))
-
-
-def _checked(wanted: Listing) -> Listing:
-    if wanted.limit is not None and wanted.limit < 0:
-        raise EntryFault("limit", f"a limit is at least 0, not {wanted.limit}")
-    return wanted
-
-
-async def _each(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
-    async for step in steps:
-        for entry in step:
-            yield entry
-
-
-def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Read the steps in the node's own event loop."""
-    return _chosen(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
-
-
-async def _chosen(
-    steps: AsyncIterator[list[Entry]], wanted: Listing, now: int
-) -> AsyncIterator[list[Entry]]:
-    left = wanted.limit
-    async for step in steps:
-        found = step if wanted.tombstones else [entry for entry in step if entry.lasts(now)]
-        if left is not None:
-            found = found[:left]
-            left -= len(found)
-        if found:
-            yield found
-        if left == 0:
-            return
-
-
-async def _brought(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Bring the steps from the node's event loop into the running one."""
-    steps = await read(port, _begun(port, wanted))
-    while step := await read(port, _next(steps)):
-        yield step
-
-
-def _waited(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
-    """Bring the steps from the node's event loop into this thread."""
-    port, wanted = reading_port(), _checked(wanted)
-    steps = wait(instead, lambda: _begun(port, wanted), port=port)
-    return iter(lambda: wait(instead, lambda: _next(steps), port=reading_port()), [])
-
-
-async def _begun(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    return _steps(port, wanted)
-
-
-async def _next(steps: AsyncIterator[list[Entry]]) -> list[Entry]:
-    """Return the next step, or an empty one after the last."""
-    return await anext(steps, [])
 
 
 async def aget(key: str) -> Entry | None:
@@ -138,18 +46,18 @@ async def aget(key: str) -> Entry | None:
     the key is damaged. While the node of another process restarts, its database responds.
     """
     port = reading_port()
-    # That spares the way to the node's loop and back, which takes many times as long.
+    # This saves a round trip to the node's loop, which takes many times as long.
     certain, entry = port.peek(_text(key))
-    return entry if certain else _lasting(await read(port, port.get(key)))
+    return entry if certain else _if_live(await read(port, port.get(key)))
 
 
 def get(key: str) -> Entry | None:
     """`aget` for threads."""
     port = reading_port()
-    # Also where the answer is at hand: otherwise the mistake would show only now and then.
+    # Even if `peek` has the entry: otherwise the mistake would show only now and then.
     refuse_own_loop(port, "aget")
     certain, entry = port.peek(_text(key))
-    return entry if certain else _lasting(wait("aget", lambda: port.get(key), port=port))
+    return entry if certain else _if_live(wait("aget", lambda: port.get(key), port=port))
 
 
 async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
@@ -258,6 +166,43 @@ async def adelete_counted(key: str, only_if: Condition | None, copies: object) -
     return await write(port, _delete(port, *checked))
 
 
+def aslices(
+    *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
+) -> AsyncIterator[list[Entry]]:
+    """Like `aentries`, in steps of up to 500 entries or about 64 KiB, with `tombstones` or not.
+
+    Other tasks run between two steps. In the event loop of a node in this process, the first step
+    has the keys at the time of this call, so that they match what was read just before.
+    """
+    port, wanted = reading_port(), _checked_listing(Listing(prefix, after, limit, tombstones))
+    if asyncio.get_running_loop() is port.loop:
+        return _steps(port, wanted)
+    return _steps_for_loop(port, wanted)
+
+
+def slices(
+    *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
+) -> Iterator[list[Entry]]:
+    """`aslices` for threads."""
+    return _steps_for_thread("aslices", Listing(prefix, after, limit, tombstones))
+
+
+def aentries(
+    *, prefix: str = "", after: str = "", limit: int | None = None
+) -> AsyncIterator[Entry]:
+    """Iterate over the entries with a value, ordered by key: those with this prefix, after `after`.
+
+    Each entry is as it was at some time after this call. Works in any event loop. Any step may
+    raise `Unavailable`.
+    """
+    return _flatten(aslices(prefix=prefix, after=after, limit=limit))
+
+
+def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> Iterator[Entry]:
+    """`aentries` for threads."""
+    return chain.from_iterable(_steps_for_thread("aentries", Listing(prefix, after, limit)))
+
+
 async def aaside() -> list[Entry]:
     """Deprecated: no entry is deferred any more, so the list is empty. Raises `NoEngine`."""
     serving_port()
@@ -306,10 +251,10 @@ async def _get_all(port: NodePort, keys: list[str]) -> dict[str, Entry]:
         if entries:
             await asyncio.sleep(0)
         entries += await port.get_many(step)
-    return {entry.key: entry for entry in map(_lasting, entries) if entry is not None}
+    return {entry.key: entry for entry in map(_if_live, entries) if entry is not None}
 
 
-def _lasting(entry: Entry | None) -> Entry | None:
+def _if_live(entry: Entry | None) -> Entry | None:
     return entry if entry is not None and entry.lasts(instant().wall) else None
 
 
@@ -317,10 +262,65 @@ async def _delete(
     port: NodePort, key: str, only_if: Condition | None, copies: Copies | None
 ) -> Written[Entry]:
     try:
-        if _lasting(await port.get(key)) is None:
+        if _if_live(await port.get(key)) is None:
             raise UnknownKey(key)
     except Unsure as error:
         # A delete is how an operator gets rid of a damaged key that no peer has.
         if error.reason != "damaged":
             raise
     return await port.write(key, None, only_if, None, copies)
+
+
+def _checked_listing(wanted: Listing) -> Listing:
+    if wanted.limit is not None and wanted.limit < 0:
+        raise EntryFault("limit", f"a limit is at least 0, not {wanted.limit}")
+    return wanted
+
+
+async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
+    async for step in steps:
+        for entry in step:
+            yield entry
+
+
+def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    """Read the steps in the node's own event loop."""
+    return _filtered(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
+
+
+async def _filtered(
+    steps: AsyncIterator[list[Entry]], wanted: Listing, now: int
+) -> AsyncIterator[list[Entry]]:
+    left = wanted.limit
+    async for step in steps:
+        found = step if wanted.tombstones else [entry for entry in step if entry.lasts(now)]
+        if left is not None:
+            found = found[:left]
+            left -= len(found)
+        if found:
+            yield found
+        if left == 0:
+            return
+
+
+async def _steps_for_loop(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    """Read the steps in the node's event loop, and yield them in the running one."""
+    steps = await read(port, _start_steps(port, wanted))
+    while step := await read(port, _next(steps)):
+        yield step
+
+
+def _steps_for_thread(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
+    """Read the steps in the node's event loop, and yield them in this thread."""
+    port, wanted = reading_port(), _checked_listing(wanted)
+    steps = wait(instead, lambda: _start_steps(port, wanted), port=port)
+    return iter(lambda: wait(instead, lambda: _next(steps), port=reading_port()), [])
+
+
+async def _start_steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    return _steps(port, wanted)
+
+
+async def _next(steps: AsyncIterator[list[Entry]]) -> list[Entry]:
+    """Return the next step, or an empty one after the last."""
+    return await anext(steps, [])

@@ -1,4 +1,4 @@
-"""How a caller reaches the node, which answers in an event loop of its own.
+"""Runs a call in the node's event loop, with a timeout; and the errors of the services.
 
 in the node's loop       the caller awaits the coroutine itself, without a task or a future
 in another event loop    the coroutine runs in the node's loop, and the caller awaits the result
@@ -13,8 +13,13 @@ from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.runtime import registry
 from gossip.runtime.ports import NodePort, Unavailable
 
-_OURS: Final = "the node of this process is starting or stopping, or has failed"
-_NONE: Final = (
+TIMEOUT = 10.0
+"""Seconds. A commit takes milliseconds, and a write waits at most five seconds for its copies."""
+
+T = TypeVar("T")
+
+_OWN_NODE_DOWN: Final = "the node of this process is starting or stopping, or has failed"
+_NO_NODE: Final = (
     "no node runs in this process, nor in another with its GOSSIP_DATA_DIR (or PORT) or its"
     " GOSSIP_REDIS_URL: start one, use the HTTP API of one by its URL, or embed one by"
     " `gossip.embed`"
@@ -22,11 +27,11 @@ _NONE: Final = (
 
 
 class NoEngine(GossipError):
-    """No node runs in this process, nor beside it on its data directory."""
+    """No node runs in this process, nor in another with its data directory."""
 
     def __init__(self, *, ours: bool = False) -> None:
         """`ours`: whether the process should have a node of its own."""
-        super().__init__(_OURS if ours else _NONE)
+        super().__init__(_OWN_NODE_DOWN if ours else _NO_NODE)
 
 
 class UnknownKey(GossipError, KeyError):
@@ -51,14 +56,8 @@ class ForgetRefused(GossipError):
     """The member is connected: stop it, and it leaves by itself."""
 
 
-TIMEOUT = 10.0
-"""Seconds. A commit takes milliseconds, and a write waits at most five seconds for its copies."""
-
-T = TypeVar("T")
-
-
 def serving_port() -> NodePort:
-    """Return the port of the node in this process, or beside it. Raises `NoEngine`."""
+    """Return the port of the node in this process or in another. Raises `NoEngine`."""
     found = registry.running()
     if found is None:
         raise NoEngine(ours=registry.has_own_node())
@@ -66,7 +65,7 @@ def serving_port() -> NodePort:
 
 
 def reading_port() -> NodePort:
-    """Like `serving_port`, for entries: while the node beside us is away, they are stored."""
+    """Like `serving_port`, but while the node's process is down, the port reads its database."""
     if (found := registry.running()) is not None:
         return found.port
     if registry.has_own_node() or (port := registry.offline_port()) is None:
@@ -81,34 +80,34 @@ def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]
     """
     if asyncio.get_running_loop() is port.loop:
         return work
-    return _within(port, work, Unavailable)
+    return _with_timeout(port, work, Unavailable)
 
 
 def write(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
     """Like `read`, for a coroutine that changes something. Raises `WriteUnanswered` if too late."""
-    return _within(port, work, WriteUnanswered)
+    return _with_timeout(port, work, WriteUnanswered)
 
 
 def wait(
     instead: str,
     work: Callable[[], Coroutine[Any, Any, T]],
-    late: Callable[[str], GossipError] = Unavailable,
+    timeout_error: Callable[[str], GossipError] = Unavailable,
     port: NodePort | None = None,
 ) -> T:
     """Run this coroutine in the node's event loop, and block the thread until it returns.
 
-    Raises what the coroutine raises, `late` if it takes too long, and `NoEngine`. Raises
+    Raises what the coroutine raises, `timeout_error` after `TIMEOUT`, and `NoEngine`. Raises
     `RuntimeError` in the node's own loop, where blocking would stop the node; `instead` names the
     coroutine function to await there.
     """
     port = port or serving_port()
     refuse_own_loop(port, instead)
-    answer = asyncio.run_coroutine_threadsafe(work(), port.loop)
+    future = asyncio.run_coroutine_threadsafe(work(), port.loop)
     try:
-        return answer.result(TIMEOUT)
+        return future.result(TIMEOUT)
     except TimeoutError:
-        answer.cancel()
-        raise late(_too_late()) from None
+        future.cancel()
+        raise timeout_error(_timeout_message()) from None
 
 
 def refuse_own_loop(port: NodePort, instead: str) -> None:
@@ -117,8 +116,8 @@ def refuse_own_loop(port: NodePort, instead: str) -> None:
         raise RuntimeError(f"in the node's event loop, await {instead}() instead")
 
 
-async def _within(
-    port: NodePort, work: Coroutine[Any, Any, T], late: Callable[[str], GossipError]
+async def _with_timeout(
+    port: NodePort, work: Coroutine[Any, Any, T], timeout_error: Callable[[str], GossipError]
 ) -> T:
     try:
         async with asyncio.timeout(TIMEOUT):
@@ -126,10 +125,10 @@ async def _within(
                 return await work
             return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, port.loop))
     except TimeoutError:
-        raise late(_too_late()) from None
+        raise timeout_error(_timeout_message()) from None
 
 
-def _too_late() -> str:
+def _timeout_message() -> str:
     return f"the node did not answer within {TIMEOUT:g} s"
 
 

@@ -1,4 +1,4 @@
-"""Listens to messages, and to the replies to a query."""
+"""Sends and receives user messages, queries and their replies."""
 
 import asyncio
 import secrets
@@ -23,6 +23,13 @@ from gossip.services import dispatch
 from gossip.services.dispatch import read, serving_port, wait, write
 from gossip.services.validation import LIMITS, checked_topic, value_text
 from gossip.services.watching import opened
+
+T = TypeVar("T", bound=Message | Gap)
+
+LONGEST_WAIT: Final = 300
+"""Seconds that a query may wait for replies. For that time it takes the place of a listener."""
+_POLL_INTERVAL: Final = 1.0
+"""Seconds between two checks of a waiting thread that the node's event loop still runs."""
 
 
 class Outgoing(msgspec.Struct, frozen=True):
@@ -87,53 +94,6 @@ def checked_message(topic: str, value: object, to: str | None, replies: str = ""
     return posts.Outgoing(checked_topic(topic), value_text(value), to or "", replies)
 
 
-def _is_unicode(text: str) -> bool:
-    return text.encode(errors="replace").decode() == text
-
-
-def _send(instead: str, messages: list[posts.Outgoing]) -> None:
-    wait(instead, lambda: serving_port().send(messages), WriteUnanswered)
-
-
-def _reply_to(message: Message, value: object) -> posts.Outgoing:
-    if message.reply is None:
-        raise EntryFault("reply", "the message is no query: nobody waits for a reply")
-    return checked_message(message.reply, value, message.sender)
-
-
-def _checked_batch(messages: Iterable[object], to: str | None) -> list[posts.Outgoing]:
-    checked: list[posts.Outgoing] = []
-    size = 0
-    for given in islice(messages, LIMITS.batch_keys + 1):
-        each = _outgoing(given, to)
-        checked.append(checked_message(each.topic, each.value, each.to))
-        size += len(each.topic.encode()) + len(checked[-1].value)
-        if len(checked) > LIMITS.batch_keys or size > LIMITS.batch_bytes:
-            most = f"{LIMITS.batch_keys:,} messages and {LIMITS.batch_bytes:,} bytes"
-            raise EntryFault("batch-size", f"a batch has at most {most} of topics and values")
-    return checked
-
-
-def _outgoing(message: Any, to: str | None) -> Outgoing:
-    """Return an item of `send_many` with its addressee. Raises `EntryFault`."""
-    if hasattr(message, "topic"):
-        if to is not None and message.to not in (None, to):
-            raise EntryFault("to", "a message has another addressee than `to`")
-        return Outgoing(message.topic, message.value, message.to if to is None else to)
-    match message:
-        case (str(topic), value):
-            return Outgoing(topic, value, to)
-    raise EntryFault("batch", "a message is an `Outgoing`, or a pair of topic and value")
-
-
-T = TypeVar("T", bound=Message | Gap)
-
-LONGEST_WAIT: Final = 300
-"""Seconds that a query may wait for replies. For that time it takes the place of a listener."""
-_LOOK: Final = 1.0
-"""Seconds between two checks of a waiting thread that the node's event loop still runs."""
-
-
 @asynccontextmanager
 async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[Listener]:
     """Listen to the messages whose topics have this prefix, from entering the context on.
@@ -148,7 +108,7 @@ async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[
     messages is unread, or if this process loses the worker. Works in any event loop. Raises
     `EntryFault`, `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for the node itself.
     """
-    with opened(await _begin(_topics(prefix, internal=internal))) as listener:
+    with opened(await _subscribe(_topics(prefix, internal=internal))) as listener:
         yield listener
 
 
@@ -157,7 +117,7 @@ def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message 
     topics = _topics(prefix)
     if wait is not None:
         _check_wait(wait)
-    return dispatch.wait("alisten", lambda: _blocking(_begin(topics), wait))
+    return dispatch.wait("alisten", lambda: _blocking(_subscribe(topics), wait))
 
 
 def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0) -> "Query":
@@ -197,7 +157,7 @@ def listener_counts() -> WatchCounts:
 
 
 class Query:
-    """A query that is yet to be sent: see `aask`."""
+    """A query that has not been sent yet: see `aask`."""
 
     def __init__(self, query: posts.Outgoing, wait: float) -> None:
         self._context: AbstractAsyncContextManager[Subscription[Message]] = _replies(query, wait)
@@ -262,7 +222,7 @@ class Blocking(Generic[T]):
         if self._next is None:
             self._next = asyncio.run_coroutine_threadsafe(self._subscription.batch(), self._loop)
         try:
-            self._batch.extend(self._next.result(_LOOK))
+            self._batch.extend(self._next.result(_POLL_INTERVAL))
         except TimeoutError:
             return
         except futures.CancelledError:
@@ -274,11 +234,50 @@ class Blocking(Generic[T]):
         self._next = None
 
 
+def _is_unicode(text: str) -> bool:
+    return text.encode(errors="replace").decode() == text
+
+
+def _send(instead: str, messages: list[posts.Outgoing]) -> None:
+    wait(instead, lambda: serving_port().send(messages), WriteUnanswered)
+
+
+def _reply_to(message: Message, value: object) -> posts.Outgoing:
+    if message.reply is None:
+        raise EntryFault("reply", "the message is no query: nobody waits for a reply")
+    return checked_message(message.reply, value, message.sender)
+
+
+def _checked_batch(messages: Iterable[object], to: str | None) -> list[posts.Outgoing]:
+    checked: list[posts.Outgoing] = []
+    size = 0
+    for given in islice(messages, LIMITS.batch_keys + 1):
+        each = _outgoing(given, to)
+        checked.append(checked_message(each.topic, each.value, each.to))
+        size += len(each.topic.encode()) + len(checked[-1].value)
+        if len(checked) > LIMITS.batch_keys or size > LIMITS.batch_bytes:
+            most = f"{LIMITS.batch_keys:,} messages and {LIMITS.batch_bytes:,} bytes"
+            raise EntryFault("batch-size", f"a batch has at most {most} of topics and values")
+    return checked
+
+
+def _outgoing(message: Any, to: str | None) -> Outgoing:
+    """Return an item of `send_many` with its addressee. Raises `EntryFault`."""
+    if hasattr(message, "topic"):
+        if to is not None and message.to not in (None, to):
+            raise EntryFault("to", "a message has another addressee than `to`")
+        return Outgoing(message.topic, message.value, message.to if to is None else to)
+    match message:
+        case (str(topic), value):
+            return Outgoing(topic, value, to)
+    raise EntryFault("batch", "a message is an `Outgoing`, or a pair of topic and value")
+
+
 def _topics(prefix: str, *, internal: bool = False) -> Topics:
-    return Topics(_audible(prefix) if prefix else "", internal)
+    return Topics(_checked_listenable(prefix) if prefix else "", internal)
 
 
-def _audible(topic: str) -> str:
+def _checked_listenable(topic: str) -> str:
     """Return this topic or prefix if a listener can get it. Raises `EntryFault`."""
     if checked_topic(topic).startswith(REPLIES):
         raise EntryFault("topic", f"topics under {REPLIES} are for replies: no listener gets them")
@@ -292,24 +291,24 @@ def _check_wait(wait: float) -> None:
 
 def _query(topic: str, value: object, to: str | None, wait: float) -> posts.Outgoing:
     _check_wait(wait)
-    query = checked_message(_audible(topic), value, to, REPLIES + secrets.token_hex(8))
+    query = checked_message(_checked_listenable(topic), value, to, REPLIES + secrets.token_hex(8))
     return replace(query, timeout=ceil(wait * 1000))
 
 
-async def _begin(topics: Topics) -> Listener:
+async def _subscribe(topics: Topics) -> Listener:
     port = serving_port()
     return await read(port, port.listen(topics, asyncio.get_running_loop()))
 
 
 async def _send_query(query: posts.Outgoing) -> Subscription[Message]:
     """Listen first, because a reply may come before the sender runs again."""
-    replies = await _begin(Topics(key=query.reply, sender=query.to or None))
+    replies = await _subscribe(Topics(key=query.reply, sender=query.to or None))
     try:
         await asend_checked([query])
     except BaseException:
         replies.close()
         raise
-    # These topics cover no gap.
+    # A subscription to replies gets no `Gap`.
     return cast("Subscription[Message]", replies)
 
 

@@ -1,4 +1,4 @@
-"""Checks keys, topics, values, times to live and copies. Invalid ones raise `EntryFault`."""
+"""Validates keys, topics, values, TTLs, conditions and copies. Raises `EntryFault`."""
 
 import inspect
 import math
@@ -47,7 +47,7 @@ def value_text(value: object) -> bytes:
     """Return the normalised JSON text of a Python object, or of JSON text as `msgspec.Raw`.
 
     An integer of a Python object that is rounded causes a `RuntimeWarning`. Callers with JSON text
-    serve somebody else, and ask `losses` themselves.
+    act for a client, and call `losses` themselves.
     """
     if isinstance(value, msgspec.Raw):
         return normalise(bytes(value), LIMITS)

@@ -1,4 +1,4 @@
-"""Watches changes as they happen."""
+"""Subscribes to changes of keys and members."""
 
 import asyncio
 from collections.abc import AsyncIterator, Collection, Iterator
@@ -43,19 +43,19 @@ async def watch(
     port, reader = serving_port(), asyncio.get_running_loop()
     if key is not None:
         checked_key(key)
-    interest = ChangeFilter(frozenset(kinds), prefix, internal, key, end_if_withheld)
-    with opened(await read(port, port.watch(interest, after, reader))) as watching:
-        yield watching
+    change_filter = ChangeFilter(frozenset(kinds), prefix, internal, key, end_if_withheld)
+    with opened(await read(port, port.watch(change_filter, after, reader))) as subscription:
+        yield subscription
 
 
 @contextmanager
-def opened(watching: S) -> Iterator[S]:
+def opened(subscription: S) -> Iterator[S]:
     """Close a subscription after the block, and end it when the server of its request stops."""
     try:
-        with STREAMS.opened(lambda: watching.end(WatchEnded("stopping", "this process stops"))):
-            yield watching
+        with STREAMS.opened(lambda: subscription.end(WatchEnded("stopping", "this process stops"))):
+            yield subscription
     finally:
-        watching.close()
+        subscription.close()
 
 
 def watch_counts() -> WatchCounts:

@@ -54,7 +54,7 @@ def members(
     if json:
         for member in found:
             seen = None if member.last_seen is None else member.last_seen.isoformat()
-            told = {
+            payload = {
                 "nodeId": member.node_id,
                 "name": member.name,
                 "status": member.status,
@@ -66,7 +66,7 @@ def members(
                 "lastSeen": seen,
                 "tags": member.tags,
             }
-            print_line(as_json(told))
+            print_line(as_json(payload))
         return
     # In a pipe the id stays the last cell, unless the script asks for tags.
     has_tags = bool(tags) or (sys.stdout.isatty() and any(member.tags for member in found))
@@ -113,10 +113,10 @@ def tag(
         elif name is not None and value is not None:
             client.tag(name, value, ttl=ttl)
         else:
-            _say_tags(client.tags(), name, whole=json)
+            _print_tags(client.tags(), name, whole=json)
 
 
-def _say_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
+def _print_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
     if name is not None and name not in tags:
         raise Failure(f"Tag '{name}' not found", ExitCode.NOT_FOUND)
     if whole:

@@ -15,7 +15,7 @@ CLIENT_LOG: Final = logging.getLogger("gossipnode.client")
 STARTUP_TIMEOUT: Final = 30.0
 """Seconds that `watch`, `listen` and `wait` give a node to start, as after a reboot."""
 
-_MEANING: Final = {
+_EXIT_CODES: Final = {
     "BadRequest": ExitCode.USAGE,
     "KeyMissing": ExitCode.NOT_FOUND,
     "MemberMissing": ExitCode.NOT_FOUND,
@@ -43,7 +43,7 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
         with Client(url, token, startup_timeout=STARTUP_TIMEOUT) as client:
             yield client
     except ClientError as error:
-        raise Failure(str(error), _MEANING.get(type(error).__name__, ExitCode.FAILED)) from error
+        raise Failure(str(error), _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)) from error
     finally:
         CLIENT_LOG.removeHandler(handler)
 

@@ -176,5 +176,5 @@ def print_entry(entry: "Entry", *, whole: bool) -> None:
 
 def described(entry: "Entry | Change") -> dict[str, Any]:
     """Return an entry with the field names of the HTTP interface."""
-    told = {"key": entry.key, "value": entry.value, "version": entry.version}
-    return told if entry.expires_at is None else told | {"expiresAt": entry.expires_at}
+    payload = {"key": entry.key, "value": entry.value, "version": entry.version}
+    return payload if entry.expires_at is None else payload | {"expiresAt": entry.expires_at}

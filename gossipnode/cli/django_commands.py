@@ -24,7 +24,7 @@ class DjangoCommand(NamedTuple):
     help: str
 
 
-OPERATIONS: Final = {
+DJANGO_COMMANDS: Final = {
     "run": DjangoCommand(("rungossip",), "Run a node, or a process of one that is several."),
     "backup": DjangoCommand(("gossip", "backup"), "Copy the directory of a node, which may run."),
     "export": DjangoCommand(("gossip", "export"), "Write the state of the node to a file."),
@@ -39,7 +39,7 @@ OPERATIONS: Final = {
 }
 
 BY_URL: Final = ("export", "import")
-"""The operations that take `--url` and `--token`."""
+"""The commands that take `--url` and `--token`."""
 
 
 class Forwarded(TyperCommand):
@@ -50,7 +50,7 @@ class Forwarded(TyperCommand):
         return args
 
     def shell_complete(self, ctx: Any, incomplete: str) -> Any:
-        """Let the argument of `operate` complete options too."""
+        """Let the argument of `run_django_command` complete options too."""
         [words] = self.params
         return words.shell_complete(ctx, incomplete)
 
@@ -65,11 +65,11 @@ def _options(ctx: typer.Context, incomplete: str) -> list[tuple[str, str]]:
     ]
 
 
-def operate(
+def run_django_command(
     ctx: typer.Context,
     _words: Annotated[list[str] | None, typer.Argument(autocompletion=_options)] = None,
 ) -> None:
-    """Run the command of Django that has this name here."""
+    """Run the Django command that this subcommand stands for."""
     from django.core.management import CommandError
 
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
@@ -91,7 +91,7 @@ def operate(
         return
     from gossip.management.running import run
 
-    run(["gossipnode", *OPERATIONS[name].words, *ctx.args])
+    run(["gossipnode", *DJANGO_COMMANDS[name].words, *ctx.args])
 
 
 def _refuse_unused(name: str, given: "Namespace") -> None:
@@ -114,7 +114,7 @@ def _refuse_unused(name: str, given: "Namespace") -> None:
 
 def _verb(name: str) -> tuple[str, ...]:
     """Return the words that `_parser` expects before the user's."""
-    return () if name in BY_URL else OPERATIONS[name].words[1:]
+    return () if name in BY_URL else DJANGO_COMMANDS[name].words[1:]
 
 
 def _parser(name: str) -> "ArgumentParser":
@@ -123,7 +123,7 @@ def _parser(name: str) -> "ArgumentParser":
 
     if name in BY_URL:
         return _transfer_parser(name)
-    command, *verb = OPERATIONS[name].words
+    command, *verb = DJANGO_COMMANDS[name].words
     return load_command_class("gossip", command).create_parser("gossipnode", "" if verb else name)
 
 

@@ -1,4 +1,4 @@
-"""`gossipnode`: all commands, and how they end."""
+"""The entry point of `gossipnode`: registers the commands, and turns errors into exit codes."""
 
 import gc
 import os
@@ -76,15 +76,15 @@ def application() -> "typer.Typer":
     import typer
 
     from gossipnode.cli import cluster, data, messages, options, watch
-    from gossipnode.cli.django_commands import OPERATIONS, Forwarded, operate
+    from gossipnode.cli.django_commands import DJANGO_COMMANDS, Forwarded, run_django_command
 
-    made = typer.Typer(
+    app = typer.Typer(
         # Boxes and colours are only for a terminal.
         rich_markup_mode="rich" if sys.stdout.isatty() else None,
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
     )
-    made.callback(invoke_without_command=True)(options.global_options)
+    app.callback(invoke_without_command=True)(options.global_options)
     for name, function in (
         ("get", data.get),
         ("set", data.set_value),
@@ -100,7 +100,7 @@ def application() -> "typer.Typer":
         ("listen", messages.listen),
         ("ask", messages.ask),
     ):
-        made.command(name)(function)
-    for name, operation in OPERATIONS.items():
-        made.command(name, cls=Forwarded, help=operation.help)(operate)
-    return made
+        app.command(name)(function)
+    for name, command in DJANGO_COMMANDS.items():
+        app.command(name, cls=Forwarded, help=command.help)(run_django_command)
+    return app

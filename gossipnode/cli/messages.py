@@ -78,8 +78,10 @@ def ask(
         for reply in replies:
             # A member that replies twice must not fill a quorum.
             if count is None or reply.sender not in replied:
-                told = {"from": reply.sender, "value": reply.value}
-                print_line(as_json(told) if json else tab_line(reply.sender, as_text(reply.value)))
+                payload = {"from": reply.sender, "value": reply.value}
+                print_line(
+                    as_json(payload) if json else tab_line(reply.sender, as_text(reply.value))
+                )
             replied.add(reply.sender)
             if len(replied) == count:
                 return
@@ -167,9 +169,9 @@ def _of_message(message: "Message", *, whole: bool) -> Report:
 
 
 def _described(message: "Message") -> str:
-    told = {"from": message.sender, "topic": message.topic, "value": message.value}
+    payload = {"from": message.sender, "topic": message.topic, "value": message.value}
     more = {name: text for name, text in (("to", message.to), ("reply", message.reply)) if text}
-    return as_json({"event": "message"} | told | more)
+    return as_json({"event": "message"} | payload | more)
 
 
 def _value(argument: str | None, *, parse: bool) -> Any:

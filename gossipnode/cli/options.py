@@ -30,14 +30,14 @@ Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print JSON, an ob
 COPIES: Final = "Wait until so many nodes, or `all`, have it on their disks."
 CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
 
-OFFERED: Final = 50
+MAX_COMPLETIONS: Final = 50
 """Keys that completion offers at once."""
 COMPLETION_TIMEOUT: Final = 1.0
 """Seconds that completion waits for a node."""
 
 
-def keys(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Return keys that begin with `incomplete`, for shell completion; none if no node answers.
+def complete_key(ctx: typer.Context, incomplete: str) -> list[str]:
+    """Return keys that begin with `incomplete`, for shell completion; none without a node.
 
     The shell inserts them unquoted, so a key that it would not read as one plain word is left out.
     """
@@ -49,13 +49,13 @@ def keys(ctx: typer.Context, incomplete: str) -> list[str]:
     token = ctx.params.get("token") or before.get("token")
     try:
         with Client(url, token, timeout=COMPLETION_TIMEOUT, retries=0) as client:
-            found = islice(client.entries(incomplete), OFFERED)
+            found = islice(client.entries(incomplete), MAX_COMPLETIONS)
             return [entry.key for entry in found if shlex.quote(entry.key) == entry.key]
     except ClientError:
         return []
 
 
-Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", autocompletion=keys)]
+Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", autocompletion=complete_key)]
 
 
 def parsed_copies(given: str | None) -> "Copies | None":
@@ -72,7 +72,7 @@ def parsed_copies(given: str | None) -> "Copies | None":
 def global_options(
     ctx: typer.Context,
     version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False,
-    # Without `envvar`: some commands must tell the option from the variable.
+    # Without `envvar`: some commands must distinguish the option from the variable.
     url: Annotated[
         str | None, typer.Option(help="Of the node, or several with commas; see GOSSIP_URL.")
     ] = None,

@@ -1,4 +1,7 @@
-"""Text for terminals and pipes. Control sequences from a node never reach a terminal."""
+"""Input and output of the commands: values, lines, progress and tables.
+
+Control sequences from a node never reach a terminal.
+"""
 
 import json
 import sys
@@ -10,8 +13,24 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from gossip.utils.escaping import for_stream, in_line, visible
 from gossipnode.cli.exit_codes import ExitCode, Failure
 
+if TYPE_CHECKING:
+    from rich.table import Table
+
 LONGEST_INPUT: Final = 4 * 1_048_576
 """Bytes of a value from a pipe: room for the largest value as JSON with escapes and indentation."""
+PROGRESS_STEP: Final = 1_000
+"""Items between two updates of the progress. Fewer arrive too quickly to need one."""
+MAX_ROWS: Final = 1_000
+"""Most rows of a table, which measures all before it shows the first. More are shown as lines."""
+CELL: Final = 256
+"""Characters that a table shows of a value: `gossipnode get` prints all of it."""
+NARROW: Final = 40
+"""Columns of the narrowest terminal on which two cells wrap side by side."""
+GAP: Final = 2
+"""Spaces between two columns."""
+
+T = TypeVar("T")
+Row = tuple[str, ...]
 
 
 def read_input() -> str:
@@ -91,12 +110,6 @@ def print_stderr(line: str) -> None:
     sys.stderr.flush()
 
 
-STEP: Final = 1_000
-"""Items between two updates: fewer arrive before anybody wonders."""
-
-T = TypeVar("T")
-
-
 @contextmanager
 def waiting(text: str) -> Iterator[Callable[[str], None]]:
     """Show what the command waits for; the function that this yields changes the text."""
@@ -125,46 +138,31 @@ def counted(items: Iterable[T], text: str) -> Iterator[T]:
     if sys.stdout.isatty():
         yield from left
         return
-    yield from islice(left, STEP)
-    with waiting(text) as tell:
-        for number, item in enumerate(left, STEP + 1):
-            if number % STEP == 0:
-                tell(f"{text} {number:,}")
+    yield from islice(left, PROGRESS_STEP)
+    with waiting(text) as show_progress:
+        for number, item in enumerate(left, PROGRESS_STEP + 1):
+            if number % PROGRESS_STEP == 0:
+                show_progress(f"{text} {number:,}")
             yield item
-
-
-if TYPE_CHECKING:
-    from rich.table import Table
-
-Row = tuple[str, ...]
-
-MOST: Final = 1_000
-"""Most rows of a table, which measures all before it shows the first. More are shown as lines."""
-CELL: Final = 256
-"""Characters that a table shows of a value: `gossipnode get` prints all of it."""
-NARROW: Final = 40
-"""Columns of the narrowest terminal on which two cells wrap side by side."""
-GAP: Final = 2
-"""Spaces between two columns."""
 
 
 def show(headings: Row, rows: Iterable[Row]) -> None:
     """Show rows: on a terminal as a table, else as lines with whole values."""
     left = iter(rows)
     if sys.stdout.isatty():
-        first = list(islice(left, MOST + 1))
-        if len(first) <= MOST:
+        first = list(islice(left, MAX_ROWS + 1))
+        if len(first) <= MAX_ROWS:
             _draw(headings, [(*map(visible, row[:-1]), _cut(row[-1])) for row in first])
             if any(len(row[-1]) > CELL for row in first):
                 print_stderr(
                     f"values are cut at … after {CELL} characters; --json or a pipe shows all"
                 )
             return
-        _say_all(first)
-    _say_all(left)
+        _print_lines(first)
+    _print_lines(left)
 
 
-def _say_all(rows: Iterable[Row]) -> None:
+def _print_lines(rows: Iterable[Row]) -> None:
     for row in rows:
         print_line(tab_line(*row))
 
@@ -187,7 +185,7 @@ def _draw(headings: Row, rows: list[Row]) -> None:
         first = min(widths[0], max(room // 2, room - widths[1]))
         console.print(_table(headings, rows, [first, room - first]))
     else:
-        _say_records(headings, rows)
+        _print_records(headings, rows)
 
 
 def _table(headings: Row, rows: list[Row], widths: list[int]) -> "Table":
@@ -203,7 +201,7 @@ def _table(headings: Row, rows: list[Row], widths: list[int]) -> "Table":
     return table
 
 
-def _say_records(headings: Row, rows: list[Row]) -> None:
+def _print_records(headings: Row, rows: list[Row]) -> None:
     """Give each cell a line. The terminal wraps a long one, so an id can still be copied whole."""
     width = max(map(len, headings)) + GAP
     for number, row in enumerate(rows):

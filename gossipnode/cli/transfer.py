@@ -1,4 +1,4 @@
-"""`gossipnode import` and `export` with `--url`: the same files, and a node that runs."""
+"""`gossipnode import` and `export` with `--url`: the same files, but through a running node."""
 
 import json
 import time
@@ -99,7 +99,7 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
     try:
         changed = sender.send_all()
     except BaseException as error:
-        print_stderr(sender.account(error))
+        print_stderr(sender.describe_failure(error))
         raise
     return plan.finish(changed)
 
@@ -115,7 +115,7 @@ def _try_merge(client: Client, plan: ImportPlan) -> None:
     try:
         client.merge([encode_entry(Entry(key, MAX_VERSION, b"null"))], copies=1)
     except (BadRequest, Unavailable) as error:
-        # A node looks at the signature first. So this one asks for none.
+        # A node looks at the signature first. So this node requires none.
         if not _has_reason(error, "version"):
             raise
 
@@ -123,7 +123,7 @@ def _try_merge(client: Client, plan: ImportPlan) -> None:
 def _try_writes(client: Client, plan: ImportPlan) -> None:
     """Drop the entries that would not be written, and raise what the node would refuse."""
     _compare_values(client, plan)
-    for batch in in_batches(_never(entry.key) for entry in plan.spool):
+    for batch in in_batches(_impossible_write(entry.key) for entry in plan.spool):
         # A node checks the scope of all keys first.
         with suppress(ConditionFailed, Unavailable):
             client.batch(batch)
@@ -134,14 +134,14 @@ def _try_writes(client: Client, plan: ImportPlan) -> None:
         other = f"{key}-" if len(key.encode()) < Limits().key else owner
         try:
             with suppress(ConditionFailed):
-                client.batch([Write(key, None), _never(other)])
+                client.batch([Write(key, None), _impossible_write(other)])
         except Refused as error:
             if not _has_reason(error, "owner"):
                 raise
             plan.drop_owned(owner)
 
 
-def _never(key: str) -> Write:
+def _impossible_write(key: str) -> Write:
     return Write(key, None, if_version=MAX_VERSION)
 
 
@@ -161,7 +161,7 @@ def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
 
 
 def _compare_values(client: Client, plan: ImportPlan) -> None:
-    """Tell the plan which of its keys have a value at the node."""
+    """Record in the plan which of its keys have a value at the node."""
     if len(plan.spool) <= FEW:
         for entry in plan.spool:
             _compare_value(client, plan, entry.key)
@@ -200,7 +200,7 @@ def _wrote_nothing(error: BaseException) -> bool:
 
 
 class _Sender:
-    """Sends the entries of a plan in the order of their keys, and knows how far it has come."""
+    """Sends the entries of a plan in the order of their keys, and tracks the progress."""
 
     def __init__(self, client: Client, plan: ImportPlan, copies: Copies | None) -> None:
         self._client = client
@@ -210,33 +210,33 @@ class _Sender:
         self._done = 0
         self._last = ""
         """The greatest key that the node has acknowledged."""
-        self._open = 0
-        """Entries in the request that waits for its answer."""
+        self._in_flight = 0
+        """Entries in the request that waits for its response."""
 
     def send_all(self) -> int:
         """Send all entries; return how many keys have changed."""
         return self._merge() if self._plan.merges else self._write()
 
-    def account(self, error: BaseException) -> str:
-        """Say what the node has after this failure."""
-        told = "nothing was imported"
+    def describe_failure(self, error: BaseException) -> str:
+        """Return a message that says what the node has after this failure."""
+        message = "nothing was imported"
         if self._done:
             total = len(self._plan.spool)
-            told = f"imported {self._done:,} of {total:,} entries, up to the key {self._last!r}"
+            message = f"imported {self._done:,} of {total:,} entries, up to the key {self._last!r}"
         if isinstance(error, Unconfirmed):
-            told = f"{told}; the next" if self._done else "the first"
-            told += f" {self._open:,} are written, but with too few copies"
-        elif self._open and not _wrote_nothing(error):
-            told = told if self._done else "the node has acknowledged nothing"
-            told += f"; the next {self._open:,} may have been written"
+            message = f"{message}; the next" if self._done else "the first"
+            message += f" {self._in_flight:,} are written, but with too few copies"
+        elif self._in_flight and not _wrote_nothing(error):
+            message = message if self._done else "the node has acknowledged nothing"
+            message += f"; the next {self._in_flight:,} may have been written"
         elif not self._done:
-            return told
-        return f"{told}; run the same command again to complete the import"
+            return message
+        return f"{message}; run the same command again to complete the import"
 
     def _merge(self) -> int:
         newer = 0
         for lines in in_batches(map(encode_entry, self._plan.spool)):
-            self._open = len(lines)
+            self._in_flight = len(lines)
             newer += self._client.merge(lines, copies=self._copies)
             self._acknowledge(json.loads(lines[-1])["key"])
         return newer
@@ -251,12 +251,12 @@ class _Sender:
                 if owner is None or not _has_reason(error, "owner"):
                     raise
                 self._plan.drop_owned(owner)
-                self._open = 0
+                self._in_flight = 0
         return self._done
 
     def _write_batch(self, batch: list[Write]) -> None:
         while batch:
-            self._open = len(batch)
+            self._in_flight = len(batch)
             try:
                 self._client.batch(batch, copies=self._copies)
             except (ConditionFailed, Unavailable) as error:
@@ -271,7 +271,7 @@ class _Sender:
                     self._plan.is_damaged(cast("str", error.key))
                 else:
                     raise
-                batch, self._open = rest, 0
+                batch, self._in_flight = rest, 0
             else:
                 self._acknowledge(batch[-1].key)
                 return
@@ -288,5 +288,5 @@ class _Sender:
                 self._plan.drop_ended(entry.key)
 
     def _acknowledge(self, last: str) -> None:
-        self._done, self._open, self._last = self._done + self._open, 0, last
+        self._done, self._in_flight, self._last = self._done + self._in_flight, 0, last
         self._progress.at(self._done)

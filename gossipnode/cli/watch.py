@@ -25,7 +25,7 @@ LONGEST_QUIET: Final = 3_600.0
 """Seconds of the longest `--debounce`: a greater number was probably meant as milliseconds."""
 LONGEST_BURST: Final = 10
 """A burst ends after so many times the quiet time, so that steady changes are reported too."""
-MOST: Final = 100_000
+MAX_BURST_ITEMS: Final = 100_000
 """Items of a burst. Beyond it the watch pauses, and later reads what it has missed."""
 FIRST_DELAY: Final = 1.0
 """Seconds before a rendering program runs again after a failure. Each failure doubles them."""
@@ -35,7 +35,7 @@ T = TypeVar("T")
 
 
 class Debouncer(Generic[T]):
-    """Yields lists of items: the last item of each subject, in the order of their arrival.
+    """Groups items into bursts: the last item of each subject, in the order of their arrival.
 
     A thread reads the items, because a watch blocks until its next change. It also reads while the
     caller handles a burst, so all changes of that time form the next one.
@@ -81,18 +81,24 @@ class Debouncer(Generic[T]):
 
     def _next(self) -> list[T] | None:
         with self._changed:
-            while not self._has_ended and len(self._burst) < MOST and (left := self._left()) > 0:
+            while (
+                not self._has_ended
+                and len(self._burst) < MAX_BURST_ITEMS
+                and (left := self._left()) > 0
+            ):
                 self._changed.wait(min(left, threading.TIMEOUT_MAX))
             if self._has_ended and (self._is_held or not self._burst):
                 return None
             again = [item for item in self._failed if self._subject(item) not in self._burst]
             burst = [*again, *self._burst.values()]
-            if len(burst) > MOST:
+            if len(burst) > MAX_BURST_ITEMS:
                 # Only a program that keeps failing gets here.
-                print_stderr(f"the oldest {len(burst) - MOST:,} changes are not repeated")
+                print_stderr(
+                    f"the oldest {len(burst) - MAX_BURST_ITEMS:,} changes are not repeated"
+                )
             self._burst, self._failed, self._due = {}, [], math.inf
             self._changed.notify_all()
-        return burst[-MOST:]
+        return burst[-MAX_BURST_ITEMS:]
 
     def _left(self) -> float:
         if self._is_held:
@@ -114,7 +120,7 @@ class Debouncer(Generic[T]):
 
     def _add(self, item: T) -> None:
         with self._changed:
-            self._changed.wait_for(lambda: len(self._burst) < MOST)
+            self._changed.wait_for(lambda: len(self._burst) < MAX_BURST_ITEMS)
             self._last = time.monotonic()
             if not self._burst:
                 self._first = self._last
@@ -253,10 +259,10 @@ def _changed_values(
 def _of_change(change: "Change", *, whole: bool) -> Report:
     event = "deleted" if change.deleted else "set"
     if whole:
-        told = described(change)
+        payload = described(change)
         if change.deleted:
-            del told["value"]
-        line = given = as_json({"event": event, **told})
+            del payload["value"]
+        line = given = as_json({"event": event, **payload})
     else:
         given = "" if change.deleted else as_text(change.value)
         line = _line(event, change.key, given)
@@ -265,16 +271,16 @@ def _of_change(change: "Change", *, whole: bool) -> Report:
 
 
 def _of_member(member: "Member", *, whole: bool) -> Report:
-    told = {
+    payload = {
         "event": member.status,
         "nodeId": member.node_id,
         "name": member.name,
         "apiEndpoint": member.api_endpoint,
     }
     if whole:
-        line = as_json(told | {"tags": member.tags} if member.tags else told)
+        line = as_json(payload | {"tags": member.tags} if member.tags else payload)
     else:
-        line = _line(*(text or "-" for text in told.values()), tag_list(member.tags))
+        line = _line(*(text or "-" for text in payload.values()), tag_list(member.tags))
     variables = {"EVENT": member.status, "MEMBER": member.node_id}
     return Report(member.node_id, line, f"{line}\n", variables)
 

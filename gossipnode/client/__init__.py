@@ -7,9 +7,11 @@
         for change in node.watch("config/"):
             print(change.key, change.value)
 
-`AsyncClient` has the same methods as coroutines. Both use modules without I/O for requests and
-answers: `calls`, `batches`, `messages`, `answers`, `attempts`, `nodes`, `events`, `following` and
-`hearing`. `errors` lists the exceptions.
+`AsyncClient` has the same methods as coroutines. Only `sync_client` and `async_client` do I/O.
+`endpoints`, `batches` and `messages` build requests, and `responses` and `sse` parse what returns.
+`retry` and `failover` decide when and where to send. `watch`, `watch_targets` and `listen` keep
+streams going across connections. `models` and `errors` have the public types, and `address` the
+connection settings.
 """
 
 from gossipnode.client.async_client import AsyncClient

@@ -16,7 +16,7 @@ URL: Final = "GOSSIP_URL"
 TOKEN: Final = "GOSSIP_TOKEN"  # noqa: S105  # the name of a variable
 DEFAULT: Final = "http://localhost:3001"
 """Where `make run` starts a node."""
-MOST: Final = 64
+MAX_URLS: Final = 64
 """URLs of one client. A call may try each, so a longer list would only delay its error."""
 
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
@@ -39,7 +39,7 @@ def options(
     headers = {"User-Agent": f"gossipnode/{__version__}"}
     if secret := _token(token or os.environ.get(TOKEN) or ""):
         headers["Authorization"] = f"Bearer {secret}"
-    shared = {"headers": headers, "timeout": timeout, "verify": tls or _authorities(bases)}
+    shared = {"headers": headers, "timeout": timeout, "verify": tls or _default_tls(bases)}
     # Each open stream keeps a connection. With a cap, open queries would block their own replies.
     shared["limits"] = httpx.Limits(max_connections=None, max_keepalive_connections=20)
     # Requests to this machine use no proxy, whatever NO_PROXY says.
@@ -58,8 +58,8 @@ def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
             parts[-1] += f",{part}"
         else:
             parts.append(part)
-    if not 0 < len(parts) <= MOST:
-        raise BadRequest(f"a client takes 1 to {MOST} URLs, not {len(parts)}")
+    if not 0 < len(parts) <= MAX_URLS:
+        raise BadRequest(f"a client takes 1 to {MAX_URLS} URLs, not {len(parts)}")
     return list(dict.fromkeys(_url(part.strip()) for part in parts))
 
 
@@ -80,7 +80,7 @@ def _token(text: str) -> str:
     return token
 
 
-def _authorities(urls: Sequence[httpx.URL]) -> ssl.SSLContext:
+def _default_tls(urls: Sequence[httpx.URL]) -> ssl.SSLContext:
     """Return a context that trusts the system and SSL_CERT_FILE, not the authorities of httpx."""
     if any(url.scheme == "https" for url in urls):
         return ssl.create_default_context()

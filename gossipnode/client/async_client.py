@@ -62,7 +62,7 @@ class AsyncClient:
         self._timeout = timeout
         self._retries = retries
         self._startup_timeout = startup_timeout
-        self._turns = PerProcess(lambda: asyncio.Semaphore(MAX_CONCURRENT))
+        self._semaphore = PerProcess(lambda: asyncio.Semaphore(MAX_CONCURRENT))
 
     async def get(self, key: str) -> Entry | None:
         """Read a key; None if it has no value."""
@@ -159,7 +159,7 @@ class AsyncClient:
     async def members(
         self, status: str | None = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] | None = ()
     ) -> list[Member]:
-        """Return the node that answers, then the other members; or only those of one status.
+        """Return the responding node, then the other members; or only those of one status.
 
         `tag` selects by `NAME` or `NAME=VALUE`; of several, all must hold. It finds only active
         members, unless you give a `status`, such as `all`.
@@ -192,7 +192,7 @@ class AsyncClient:
     async def listen(self, prefix: str = "") -> AsyncStream[Message | Gap]:
         """Return the messages with this prefix, from now on. See `Client.listen`."""
         return await AsyncStream.open(
-            self._hear(
+            self._read_messages(
                 Subscriber(
                     prefix,
                     self._urls,
@@ -213,8 +213,10 @@ class AsyncClient:
         """Send a query; return the replies of the next `wait` seconds. See `Client.ask`."""
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
         await self._probe(attempts.probes())
-        async with self._turns.get():
-            return await AsyncStream.open(self._hear(QueryStream(topic, value, to, wait, attempts)))
+        async with self._semaphore.get():
+            return await AsyncStream.open(
+                self._read_messages(QueryStream(topic, value, to, wait, attempts))
+            )
 
     async def health(self) -> Health:
         """Return the health of the node."""
@@ -233,7 +235,7 @@ class AsyncClient:
         With `current` it begins with the current values. See `Client.watch`.
         """
         keys = KeysTarget(prefix, current=current, exact=exact)
-        return self._follow(self._following(keys, on_synced=on_synced))
+        return self._read_changes(self._watcher(keys, on_synced=on_synced))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
@@ -242,7 +244,9 @@ class AsyncClient:
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(self._following(MembersTarget(current=current), on_synced=on_synced))
+        return self._read_changes(
+            self._watcher(MembersTarget(current=current), on_synced=on_synced)
+        )
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
@@ -250,8 +254,8 @@ class AsyncClient:
         Raises `WaitTimeout` after `within` seconds.
         """
         keys = KeysTarget(key, current=True, exact=True)
-        following = self._following(keys, within=within)
-        async with aclosing(self._follow(following)) as changes:
+        watcher = self._watcher(keys, within=within)
+        async with aclosing(self._read_changes(watcher)) as changes:
             while True:
                 entry = (await anext(changes)).entry
                 if entry is not None and entry.version > newer_than:
@@ -278,8 +282,8 @@ class AsyncClient:
         await self._probe(attempts.probes())
         while True:
             try:
-                # The node is chosen within the turn: it may have failed while this call waited.
-                async with self._turns.get():
+                # Choose the node after the wait for the semaphore: it may have failed meanwhile.
+                async with self._semaphore.get():
                     node = attempts.begin()
                     http = self._http.get()[node]
                     response = await http.request(**call.request(), timeout=attempts.timeout)
@@ -307,9 +311,9 @@ class AsyncClient:
         request: dict[str, Any],
         check: Callable[[httpx.Response], None],
     ) -> AsyncGenerator[bytes, None]:
-        """Yield an empty part once the node has accepted the request, then those of its answer.
+        """Yield an empty part once the node has accepted the request, then the response's parts.
 
-        `check` raises the error for an answer that is not wanted.
+        `check` raises the error for a response that is not wanted.
         In a forked process it ends early: the rest belongs to the parent.
         """
         pid, http = os.getpid(), self._http.get()[node]
@@ -333,57 +337,55 @@ class AsyncClient:
             else:
                 INHERITED.append(parts)
 
-    async def _hear(self, hearing: MessageReader[T]) -> AsyncGenerator[T | None, None]:
+    async def _read_messages(self, reader: MessageReader[T]) -> AsyncGenerator[T | None, None]:
         while True:
-            broken: Exception | None = None
+            failure: Exception | None = None
             try:
-                node = hearing.begin()
-                stream = self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
+                node = reader.begin()
+                stream = self._stream(reader.nodes, node, reader.request(), messages.check_events)
                 async with aclosing(stream) as parts:
                     async for received in parts:
-                        for heard in hearing.receive(received):
-                            yield heard
-                        if hearing.is_over:
+                        for item in reader.receive(received):
+                            yield item
+                        if reader.is_over:
                             return
-                        await self._probe(hearing.probes())
-                        if hearing.should_reconnect():
+                        await self._probe(reader.probes())
+                        if reader.should_reconnect():
                             break
             except FAILURES as error:
-                broken = error
-            await _sleep(hearing.retry_delay(broken))
+                failure = error
+            await _sleep(reader.retry_delay(failure))
 
-    def _following(self, subject: WatchTarget[T], **options: Any) -> Watcher[T]:
+    def _watcher(self, target: WatchTarget[T], **options: Any) -> Watcher[T]:
         return Watcher(
-            subject,
+            target,
             self._nodes,
             retries=self._retries,
             startup_timeout=self._startup_timeout,
             **options,
         )
 
-    async def _follow(self, following: Watcher[T]) -> AsyncGenerator[T, None]:
+    async def _read_changes(self, watcher: Watcher[T]) -> AsyncGenerator[T, None]:
         while True:
-            broken: Exception | None = None
+            failure: Exception | None = None
             try:
-                stream = self._stream(
-                    self._nodes, following.node, following.request(), check_stream
-                )
+                stream = self._stream(self._nodes, watcher.node, watcher.request(), check_stream)
                 async with aclosing(stream) as parts:
                     async for received in parts:
-                        for news in following.receive(received):
-                            yield news
-                        while following.to_read is not None:
+                        for change in watcher.receive(received):
+                            yield change
+                        while watcher.to_read is not None:
                             read = await self._call(
-                                following.to_read, following.attempts(self._timeout)
+                                watcher.to_read, watcher.attempts(self._timeout)
                             )
-                            for news in following.take(read):
-                                yield news
-                        await self._probe(following.probes())
-                        if following.should_reconnect():
+                            for change in watcher.take(read):
+                                yield change
+                        await self._probe(watcher.probes())
+                        if watcher.should_reconnect():
                             break
             except FAILURES as error:
-                broken = error
-            await _sleep(following.retry_delay(broken))
+                failure = error
+            await _sleep(watcher.retry_delay(failure))
 
 
 async def _sleep(seconds: float) -> None:

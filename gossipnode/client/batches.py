@@ -1,4 +1,4 @@
-"""Requests with many keys: batches of writes, and the lines of an export. No I/O."""
+"""Requests with many keys: batches, deletes by prefix, and exports. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, TypeVar
@@ -24,7 +24,7 @@ KEYS: Final = 1_000
 """Keys that a node takes in one batch."""
 BYTES: Final = 1_048_576
 """Bytes of the largest body that a node takes for a batch."""
-_ROOM: Final = BYTES - len(b'{"entries":[],"copies":999999999}')
+_MAX_ITEM_BYTES: Final = BYTES - len(b'{"entries":[],"copies":999999999}')
 
 Item = TypeVar("Item", Write, bytes)
 
@@ -39,7 +39,7 @@ def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
     size = 0
     for item in items:
         key, length = _measure(item)
-        if found and (len(found) == KEYS or size + length > _ROOM or key in keys):
+        if found and (len(found) == KEYS or size + length > _MAX_ITEM_BYTES or key in keys):
             yield found
             found, keys, size = [], set(), 0
         found.append(item)
@@ -55,8 +55,10 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
 
     def read(response: httpx.Response) -> list[Change]:
         return [
-            Change(write.key, write.value, told["version"], told.get("expiresAt"), write.delete)
-            for write, told in zip(writes, _fields(response)["results"], strict=True)
+            Change(
+                write.key, write.value, payload["version"], payload.get("expiresAt"), write.delete
+            )
+            for write, payload in zip(writes, _fields(response)["results"], strict=True)
         ]
 
     body = _body(b"writes", [_write_text(write) for write in writes], copies)
@@ -120,7 +122,7 @@ class PrefixDeletion:
 
 
 class Export:
-    """Finds the lines in the answer to one request for an export."""
+    """Splits the response to an export request into lines."""
 
     def __init__(self, prefix: str) -> None:
         self.has_begun = False
@@ -134,7 +136,7 @@ class Export:
         return {"method": "GET", "url": "gossip/export", "params": {"prefix": self._prefix}}
 
     def check(self, response: httpx.Response) -> None:
-        """Raise `ClientError` for an answer that is no success, whose body has been read."""
+        """Raise `ClientError` for a response that is no success, whose body has been read."""
         if not response.is_success:
             require_route(response, "export by URL")
             fields(response)
@@ -153,7 +155,7 @@ class Export:
         return [line + b"\n" for line in lines]
 
     def finish(self) -> None:
-        """Raise `Unavailable` if the answer has ended before the last line of an export."""
+        """Raise `Unavailable` if the response has ended before the last line of an export."""
         if self._rest or not self._last.startswith(b'{"entries":'):
             raise Unavailable("the export ends before its last line")
 
@@ -166,16 +168,18 @@ def _measure(item: Write | bytes) -> tuple[str | None, int]:
 
 
 def _write_text(write: Write) -> bytes:
-    told: dict[str, object] = {"key": checked_key(write.key)}
+    payload: dict[str, object] = {"key": checked_key(write.key)}
     if not write.delete:
-        told["value"] = write.value
+        payload["value"] = write.value
     elif write.value is None:
-        told["delete"] = True
+        payload["delete"] = True
     else:
         raise BadRequest(f"{write.key!r}: a delete has no value", key=write.key)
     try:
-        terms = {"ttl": write.ttl, "ifVersion": required_version(write.only_if, write.if_version)}
-        return json_text(told | {name: each for name, each in terms.items() if each is not None})
+        options = {"ttl": write.ttl, "ifVersion": required_version(write.only_if, write.if_version)}
+        return json_text(
+            payload | {name: each for name, each in options.items() if each is not None}
+        )
     except BadRequest as error:
         raise BadRequest(f"{write.key!r}: {error}", key=write.key) from error
 

@@ -1,4 +1,4 @@
-"""All requests of a client, and how to read their answers. No I/O."""
+"""The requests for keys, members, tags and health, and parsers of their responses. No I/O."""
 
 import json
 import re
@@ -30,7 +30,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Call(Generic[T]):
-    """A request, and how to read its answer."""
+    """A request, and the parser of its response."""
 
     read: Callable[[httpx.Response], T]
     method: str
@@ -40,7 +40,7 @@ class Call(Generic[T]):
     only: int | None = None
     """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
     copies: Copies | None = None
-    """What its query or body asks for; None leaves them to the node."""
+    """The copies that the request asks for; None is the node's default."""
 
     @property
     def waits_for_copies(self) -> bool:
@@ -64,7 +64,7 @@ class Call(Generic[T]):
         }
 
     def parse_response(self, response: httpx.Response) -> T:
-        """Return the result that the answer has. Raises `ClientError`."""
+        """Return the result in the response. Raises `ClientError`."""
         # First, because a write that lacks copies raises an error, but is made.
         if not self.is_read:
             log_warnings(response)
@@ -84,7 +84,7 @@ class KeyPage(NamedTuple):
     next: "Call[KeyPage] | None"
     """The call for the next page; None on the last."""
     stale: str = ""
-    """The node's word if it may lack keys."""
+    """The `Gossip-Stale` header: why the node may lack keys."""
 
     def entries(self) -> list[Entry]:
         """Return the entries that have a value."""
@@ -119,8 +119,8 @@ def set_value(
     """Write one key; `if_version` 0 means that it must have no value."""
 
     def read(response: httpx.Response) -> Entry:
-        told = fields(response)
-        return Entry(key, value, told["version"], told.get("expiresAt"))
+        payload = fields(response)
+        return Entry(key, value, payload["version"], payload.get("expiresAt"))
 
     wanted = {"key": key, "value": value, "ttl": ttl, "ifVersion": if_version}
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
@@ -138,13 +138,13 @@ def delete(key: str, *, if_version: int | None, copies: Copies | None = None) ->
 
 
 def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[KeyPage]:
-    """List up to `limit` keys that begin with `prefix`, behind the key `after`."""
+    """List up to `limit` keys that begin with `prefix`, after the key `after`."""
 
     def read(response: httpx.Response) -> KeyPage:
         found = fields(response)["state"]["data"]
-        changes = tuple(change(key, told) for key, told in found.items())
-        following = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
-        return KeyPage(changes, following, response.headers.get(STALE, ""))
+        changes = tuple(change(key, payload) for key, payload in found.items())
+        next_page = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
+        return KeyPage(changes, next_page, response.headers.get(STALE, ""))
 
     return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
 
@@ -168,9 +168,9 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
     def read(response: httpx.Response) -> list[Member]:
         peers = fields(response)["peers"]
         # An older node ignores the filter, and lists everybody.
-        if wanted and not all("tags" in told for told in peers):
+        if wanted and not all("tags" in payload for payload in peers):
             raise Unsupported(f"{response.url} ignores tags: the node is too old")
-        return [_member(told) for told in peers]
+        return [_member(payload) for payload in peers]
 
     if status is None or status is DEFAULT_STATUS:
         status = "active" if wanted else "all"
@@ -182,7 +182,7 @@ class Roster(NamedTuple):
 
     members: list[Member]
     stale: str
-    """The node's word if it may lack some."""
+    """The `Gossip-Stale` header: why the node may lack members."""
 
 
 def roster() -> Call[Roster]:
@@ -235,11 +235,11 @@ def health() -> Call[Health]:
     return Call(_health, "GET", "gossip/health")
 
 
-def change(key: str, told: Mapping[str, Any]) -> Change:
+def change(key: str, payload: Mapping[str, Any]) -> Change:
     """Return the change that the state or an event describes: without `value`, a deletion."""
-    deleted = "value" not in told
-    expires_at = None if deleted else told.get("expiresAt")
-    return Change(key, told.get("value"), told["version"], expires_at, deleted)
+    deleted = "value" not in payload
+    expires_at = None if deleted else payload.get("expiresAt")
+    return Change(key, payload.get("value"), payload["version"], expires_at, deleted)
 
 
 def _version(response: httpx.Response) -> int:
@@ -259,26 +259,26 @@ def _tag_path(name: str) -> str:
 
 
 def _health(response: httpx.Response) -> Health:
-    told = fields(response)["health"]
-    peers = told["peers"]
-    reasons = tuple(told.get("reasons", ()))
-    return Health(told["status"], reasons, peers["total"], peers["active"], peers["suspected"])
+    payload = fields(response)["health"]
+    peers = payload["peers"]
+    reasons = tuple(payload.get("reasons", ()))
+    return Health(payload["status"], reasons, peers["total"], peers["active"], peers["suspected"])
 
 
-def _member(told: Mapping[str, Any]) -> Member:
-    seen = told["lastSeen"]
+def _member(payload: Mapping[str, Any]) -> Member:
+    seen = payload["lastSeen"]
     return Member(
-        node_id=told["nodeId"],
-        status=told["status"],
-        api_endpoint=told["apiEndpoint"],
-        gossip_endpoint=told["gossipEndpoint"],
-        region=told["region"],
-        version=told["version"],
+        node_id=payload["nodeId"],
+        status=payload["status"],
+        api_endpoint=payload["apiEndpoint"],
+        gossip_endpoint=payload["gossipEndpoint"],
+        region=payload["region"],
+        version=payload["version"],
         last_seen=None if seen is None else datetime.fromisoformat(seen),
-        name=told.get("name", ""),
-        software=told.get("software", ""),
-        tags=dict(told.get("tags", {})),
-        encryption=told.get("encryption"),
+        name=payload.get("name", ""),
+        software=payload.get("software", ""),
+        tags=dict(payload.get("tags", {})),
+        encryption=payload.get("encryption"),
     )
 
 

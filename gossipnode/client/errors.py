@@ -10,13 +10,13 @@
     ├── Unreachable       no connection could be made; nothing was done
     ├── Unavailable       the node cannot do it now; nothing was written, try again later
     │   └── Congested     the node has too many messages to send; nothing was sent
-    ├── AnswerLost        the answer was lost; the write or the message may have arrived
+    ├── AnswerLost        the response was lost; the write or the message may have arrived
     ├── Unconfirmed       the write is made, but fewer nodes than wanted have confirmed a copy
-    ├── UnexpectedAnswer  the answer is not from a node: perhaps the URL is wrong
+    ├── UnexpectedAnswer  the response is not from a node: perhaps the URL is wrong
     │   └── Unsupported   the node is too old for this request; nothing was done
     └── WaitTimeout       the key did not come in time
 
-`attempts` says which requests are repeated after `Unreachable` and `Unavailable`, and where.
+`retry` says which requests are repeated after `Unreachable` and `Unavailable`, and where.
 """
 
 
@@ -26,9 +26,9 @@ class ClientError(Exception):
     def __init__(self, *arguments: object, key: str | None = None) -> None:
         super().__init__(*arguments)
         self.key = key
-        """The key for which a batch was refused, if one is to blame."""
+        """The key that caused a batch to be refused, if one did."""
         self.reason: str | None = None
-        """The node's word for a refusal, such as `quota`, if it gives one."""
+        """The node's code for a refusal, such as `quota`, if it gives one."""
 
 
 class BadRequest(ClientError):
@@ -71,7 +71,7 @@ class Congested(Unavailable):
 
 
 class AnswerLost(ClientError):
-    """A write or a message was sent, and no answer says what became of it."""
+    """A write or a message was sent, and no response says what became of it."""
 
 
 class Unconfirmed(ClientError):
@@ -84,7 +84,7 @@ class Unconfirmed(ClientError):
 
 
 class UnexpectedAnswer(ClientError):
-    """The answer is not from a node: perhaps the URL is wrong."""
+    """The response is not from a node: perhaps the URL is wrong."""
 
 
 class Unsupported(UnexpectedAnswer):

@@ -1,10 +1,10 @@
-"""The nodes of a client: which one to ask, and the connections of each process to them.
+"""Failover: chooses the node for each request. Also keeps connections apart after a fork.
 
-Theory of operation. A node is sound while it responds without the mark `Gossip-Stale`. The client
-leaves a node in doubt for a sound one, and returns to the first URL, which has its tags and
-conditions, once that has been sound for a while. It learns this from ordinary responses and
-heartbeats, and from probes. It has no thread of its own, so it sends the probes that are due before
-a request, and between two parts of a stream.
+A node is healthy while it responds without a mark, which is the value of the header `Gossip-Stale`.
+With a mark it is stale. The client leaves a stale node for a healthy one. It fails back to the
+first URL, which has its tags and conditions, once that has been healthy for the hold-down time. It
+learns this from ordinary responses, heartbeats and probes. It has no thread of its own, so it sends
+the probes that are due before a request, and between two parts of a stream.
 """
 
 import math
@@ -20,7 +20,7 @@ from gossipnode.client.endpoints import FIRST
 from gossipnode.client.responses import STALE
 
 PROBE_INTERVAL: Final = 2.0
-"""Seconds for which a response shows the condition of a node."""
+"""Seconds for which a response shows the health of a node."""
 PROBE_TIMEOUT: Final = 1.0
 """Seconds. A probe delays the caller, so this is short."""
 SILENT_INTERVAL: Final = 10.0
@@ -28,41 +28,41 @@ SILENT_INTERVAL: Final = 10.0
 PROBES: Final = 3
 """Probes in a row, so that a long list of silent nodes does not stall the caller."""
 HOLD_DOWN: Final = 5.0
-"""Seconds for which the first node must be sound before a return; each relapse doubles them."""
+"""Seconds for which the first node must be healthy before failback; each relapse doubles them."""
 LONGEST_HOLD_DOWN: Final = 60.0
 """Seconds. A failure after twice as long without one is no relapse."""
 REPLICATION: Final = 1.0
-"""Seconds after a write in which the client does not return: the first node may still lack it."""
+"""Seconds after a write in which there is no failback: the first node may still lack it."""
 
 T = TypeVar("T")
 
 INHERITED: Final[list[object]] = []
-"""Answers that the parent process was reading at a fork. The garbage collector would close them,
+"""Responses that the parent process was reading at a fork. The garbage collector would close them,
 which takes the parent's locks and removes the socket from the parent's event loop."""
 
 
 @dataclass(slots=True)
-class _Condition:
+class _NodeHealth:
     """What a client knows of one node."""
 
     mark: str = ""
-    """The word of its last response."""
+    """The `Gossip-Stale` header of its last response."""
     seen_at: float = -math.inf
-    sound_since: float = math.inf
+    healthy_since: float = math.inf
     next_probe: float = -math.inf
     hold_down: float = 0.0
 
-    def is_in_doubt(self, *, listing: bool = False) -> bool:
+    def is_stale(self, *, listing: bool = False) -> bool:
         # `partial` is about one listing: no probe or heartbeat has it.
         return bool(self.mark) and (listing or self.mark != "partial")
 
-    def spoil(self, now: float) -> None:
-        sound_for = now - self.sound_since
-        if sound_for > 2 * LONGEST_HOLD_DOWN or not self.hold_down:
+    def mark_unhealthy(self, now: float) -> None:
+        healthy_for = now - self.healthy_since
+        if healthy_for > 2 * LONGEST_HOLD_DOWN or not self.hold_down:
             self.hold_down = HOLD_DOWN
-        elif self.seen_at - self.sound_since >= self.hold_down:
+        elif self.seen_at - self.healthy_since >= self.hold_down:
             self.hold_down = min(2 * self.hold_down, LONGEST_HOLD_DOWN)
-        self.sound_since = math.inf
+        self.healthy_since = math.inf
 
 
 class NodeSelector:
@@ -75,15 +75,15 @@ class NodeSelector:
         self.count = count
         self.clock = clock
         self._preferred = FIRST
-        self._conditions = [_Condition() for _ in range(count)]
+        self._health = [_NodeHealth() for _ in range(count)]
         self._written_at = -math.inf
         self._is_pinned = False
 
     def choose(self, tried: Collection[int] = ()) -> int:
         """Return the node to ask next. At least one must not be among the `tried`."""
         first = self._preferred
-        in_turn = ((first + step) % self.count for step in range(self.count))
-        return next(node for node in in_turn if node not in tried)
+        in_order = ((first + step) % self.count for step in range(self.count))
+        return next(node for node in in_order if node not in tried)
 
     def prefer(self, node: int) -> None:
         """Ask this node first from now on."""
@@ -94,7 +94,7 @@ class NodeSelector:
         self._preferred, self._written_at = node, self.clock()
 
     def pin(self, node: int) -> None:
-        """Send the next read to this node, even if it is in doubt."""
+        """Send the next read to this node, even if it is stale."""
         self._preferred, self._is_pinned = node, True
 
     def take_pin(self) -> bool:
@@ -103,85 +103,85 @@ class NodeSelector:
         return was_pinned
 
     def avoid(self, node: int) -> None:
-        """Stop asking a node first that has failed."""
+        """Note that a node has failed, and stop preferring it."""
         self.note_failure(node)
         if self._preferred == node:
             self._preferred = (node + 1) % self.count
 
     def note(self, node: int, mark: str) -> None:
         """Remember a response or a heartbeat; `mark` is empty if it has none."""
-        now, condition = self.clock(), self._conditions[node]
-        condition.mark = mark
-        if condition.is_in_doubt():
-            condition.spoil(now)
+        now, health = self.clock(), self._health[node]
+        health.mark = mark
+        if health.is_stale():
+            health.mark_unhealthy(now)
         else:
-            condition.sound_since = min(condition.sound_since, now)
-        condition.seen_at, condition.next_probe = now, now + PROBE_INTERVAL
+            health.healthy_since = min(health.healthy_since, now)
+        health.seen_at, health.next_probe = now, now + PROBE_INTERVAL
 
     def note_response(self, node: int, response: httpx.Response) -> None:
         """Remember the mark of a response that the client can use."""
         self.note(node, response.headers.get(STALE, ""))
 
     def note_failure(self, node: int, *, is_silent: bool = False) -> None:
-        """Remember that a node is not sound."""
-        now, condition = self.clock(), self._conditions[node]
-        condition.spoil(now)
-        condition.next_probe = now + (SILENT_INTERVAL if is_silent else PROBE_INTERVAL)
+        """Remember that a node is not healthy."""
+        now, health = self.clock(), self._health[node]
+        health.mark_unhealthy(now)
+        health.next_probe = now + (SILENT_INTERVAL if is_silent else PROBE_INTERVAL)
 
     def has_marked(self, node: int) -> bool:
         """Whether the last response of this node had a mark."""
-        return bool(self._conditions[node].mark)
+        return bool(self._health[node].mark)
 
     def probes(self, node: int, *, listing: bool = False) -> Iterator["Probe"]:
         """Yield the probes that `better` needs. Send each before you take the next."""
         for _ in range(PROBES):
             now = self.clock()
             others = self._alternatives(node, listing=listing)
-            other = min(others, key=lambda each: self._conditions[each].next_probe, default=None)
-            if other is None or self._conditions[other].next_probe > now:
+            other = min(others, key=lambda each: self._health[each].next_probe, default=None)
+            if other is None or self._health[other].next_probe > now:
                 return
             yield self._probe(other)
             if self.better(node, listing=listing) != node:
                 return
 
     def stream_probes(self, node: int) -> Iterator["Probe"]:
-        """The same, and first one for this node if its stream has been too busy for heartbeats."""
-        if self.count > 1 and self.clock() > self._conditions[node].next_probe + PROBE_INTERVAL:
+        """Like `probes`, but first probe this node if its stream is too busy for heartbeats."""
+        if self.count > 1 and self.clock() > self._health[node].next_probe + PROBE_INTERVAL:
             yield self._probe(node)
         yield from self.probes(node)
 
     def better(self, node: int, *, listing: bool = False) -> int:
-        """Return the node to move to, or else this one. With `listing`, `partial` is a doubt."""
-        is_urgent = self._conditions[node].is_in_doubt(listing=listing)
+        """Return the node to move to, or else this one. With `listing`, `partial` is stale too."""
+        is_urgent = self._health[node].is_stale(listing=listing)
         oldest = self.clock() - PROBE_INTERVAL
         for other in self._alternatives(node, listing=listing):
-            condition = self._conditions[other]
-            needed = 0.0 if is_urgent else max(condition.hold_down, HOLD_DOWN)
-            if condition.seen_at >= oldest and condition.seen_at - condition.sound_since >= needed:
+            health = self._health[other]
+            needed = 0.0 if is_urgent else max(health.hold_down, HOLD_DOWN)
+            if health.seen_at >= oldest and health.seen_at - health.healthy_since >= needed:
                 return other
         return node
 
     def reconsider(self, *, is_read: bool) -> None:
         """Prefer a better node, if there is one."""
-        current, now = self._conditions[self._preferred], self.clock()
-        # A client that writes without a pause returns all the same, but later, and with a write.
-        is_overdue = not is_read and now - self._conditions[FIRST].sound_since > LONGEST_HOLD_DOWN
-        if current.is_in_doubt() or is_overdue or now - self._written_at >= REPLICATION:
+        current, now = self._health[self._preferred], self.clock()
+        # A client that writes without a pause fails back too, but later, and with a write.
+        is_overdue = not is_read and now - self._health[FIRST].healthy_since > LONGEST_HOLD_DOWN
+        if current.is_stale() or is_overdue or now - self._written_at >= REPLICATION:
             self._preferred = self.better(self._preferred)
 
     def _probe(self, node: int) -> "Probe":
         # Other threads and tasks need not send the same probe.
-        self._conditions[node].next_probe = self.clock() + PROBE_INTERVAL
+        self._health[node].next_probe = self.clock() + PROBE_INTERVAL
         return Probe(self, node)
 
     def _alternatives(self, node: int, *, listing: bool) -> list[int]:
-        is_in_doubt = self._conditions[node].is_in_doubt(listing=listing)
-        return [other for other in (range(self.count) if is_in_doubt else [FIRST]) if other != node]
+        is_stale = self._health[node].is_stale(listing=listing)
+        return [other for other in (range(self.count) if is_stale else [FIRST]) if other != node]
 
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    """Asks whether a node is sound."""
+    """A health check of one node."""
 
     nodes: NodeSelector
     node: int
@@ -201,7 +201,7 @@ class Probe:
 
 
 class PerProcess(Generic[T]):
-    """Something that a forked process must not share with its parent: sockets and locks.
+    """An object that a forked process must not share with its parent: sockets and locks.
 
     The child keeps the parent's object and never touches it. No lock guards the objects, because
     a fork could copy it while another thread holds it.

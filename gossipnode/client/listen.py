@@ -6,9 +6,9 @@ until `is_over`. If the connection ends before that, it waits for `retry_delay` 
 Nodes keep no messages. So a listener cannot resume, and reports a gap instead. A query that may
 have been sent is never sent again.
 
-After each part the client sends the `probes`, and ends the connection if that `should_reconnect`. A listener
-moves of its own will only when it has no backlog, and delivers its last part once it is connected
-again. So it misses only what comes while it connects, however slow its caller is.
+After each part the client sends the `probes`, and disconnects if `should_reconnect`. A listener
+leaves a working connection only when it has no backlog, and delivers its last part once it is
+connected again. So it misses only what comes while it connects, however slow its caller is.
 """
 
 import logging
@@ -32,11 +32,11 @@ from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, l
 
 WAIT: Final = 5.0
 """Seconds for which a query takes replies, unless the caller says otherwise."""
-SHORT_SILENCE: Final = 3.0 * HEARTBEAT
+SHORT_IDLE_TIMEOUT: Final = 3.0 * HEARTBEAT
 """Seconds without a byte after which a listener of several nodes leaves one. It is longer than that
 of a watch, because a needless change loses messages."""
-RUNS: Final = 20_000
-"""Runs of senders whose last message a listener remembers: as many as a node lists members."""
+MAX_RUNS: Final = 20_000
+"""Sender runs (one for each start) whose last position is kept: a node's limit of members."""
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -44,7 +44,7 @@ _log = logging.getLogger("gossipnode.client")
 
 
 class MessageReader(ABC, Generic[T_co]):
-    """Finds the items of a stream in the bytes of its connections."""
+    """Parses the items of a stream, across its connections."""
 
     def __init__(self, attempts: Attempts) -> None:
         self.nodes = attempts.nodes
@@ -81,7 +81,7 @@ class MessageReader(ABC, Generic[T_co]):
 
 
 class Subscriber(MessageReader[Message | Gap]):
-    """Listens at the first URL, or at another while that fails or is in doubt."""
+    """Listens at the first URL, or at another while that fails or is stale."""
 
     def __init__(
         self,
@@ -105,29 +105,29 @@ class Subscriber(MessageReader[Message | Gap]):
         self._is_connected = False
         self._backlog = BacklogEstimator(clock)
         self._move_to: int | None = None
-        self._is_due = False
+        self._must_move = False
         self._held: list[Message | Gap | None] = []
         """The last items of the connection before a move."""
         self._offsets: tuple[float, float] | None = None
-        """Our wall clock and our monotonic clock at the greeting, each less the node's clock."""
+        """Our wall and monotonic clocks at the `hello` event, each less the node's clock."""
         self._last: dict[tuple[str, int], list[int]] = {}
         """By sender and run: the position of the last message."""
 
     def request(self) -> dict[str, Any]:
         has_others = self.nodes.count > 1
         heartbeat = {"heartbeat": str(HEARTBEAT)} if has_others else {}
-        silence = SHORT_SILENCE if has_others else IDLE_TIMEOUT
+        idle_timeout = SHORT_IDLE_TIMEOUT if has_others else IDLE_TIMEOUT
         return {
             "method": "GET",
             "url": messages.PATH,
             "params": {"prefix": self._prefix} | heartbeat,
-            "timeout": httpx.Timeout(self._attempts.timeout.connect, read=silence),
+            "timeout": httpx.Timeout(self._attempts.timeout.connect, read=idle_timeout),
         }
 
     def receive(self, received: bytes) -> Iterator[Message | Gap | None]:
         self._backlog.end_waiting()
         if self._move_to is not None and self._backlog.is_empty:
-            self._is_due = True
+            self._must_move = True
             self._held.extend(self._items(received))
             return
         for item in self._items(received):
@@ -143,34 +143,34 @@ class Subscriber(MessageReader[Message | Gap]):
                 _log.warning(line, item.topic, item.sender, late)
 
     def probes(self) -> Iterator[Probe]:
-        if not self._is_due:
+        if not self._must_move:
             yield from self.nodes.stream_probes(self._node)
             other = self.nodes.better(self._node)
             self._move_to = None if other == self._node else other
-            self._is_due = self._move_to is not None and not self._is_connected
+            self._must_move = self._move_to is not None and not self._is_connected
             self._backlog.begin_waiting()
 
     def should_reconnect(self) -> bool:
-        return self._is_due
+        return self._must_move
 
     def _items(self, received: bytes) -> Iterator[Message | Gap | None]:
         for event in self._events.read(received):
             if event.kind == COMMENT:
                 self.nodes.note(self._node, event.data["mark"])
             elif event.kind == "hello":
-                yield from self._greet(event.data)
+                yield from self._on_hello(event.data)
             elif not self._is_connected:
                 raise UnexpectedAnswer(f"{self._urls[self._node]} sends events without a greeting")
             elif event.kind == "message":
                 message = _message(event, self._urls[self._node], self._offset())
-                if self._follows(message.sender, event.data.get("position")):
+                if self._is_new(message.sender, event.data.get("position")):
                     yield message
             elif event.kind == "gap":
                 yield Gap(event.data.get("from") or "")
             elif event.kind == "end":
                 raise Unavailable(_reason(event))
 
-    def _greet(self, hello: dict[str, Any]) -> list[Message | Gap | None]:
+    def _on_hello(self, hello: dict[str, Any]) -> list[Message | Gap | None]:
         self._offsets = None
         if "now" in hello:
             now = hello["now"] / 1000
@@ -188,8 +188,8 @@ class Subscriber(MessageReader[Message | Gap]):
         wall, monotonic = self._offsets
         return max(wall, monotonic + self._wall_clock() - self.nodes.clock())
 
-    def _follows(self, sender: str, position: list[int] | None) -> bool:
-        """Whether a message follows those that we have heard: the next node may lag."""
+    def _is_new(self, sender: str, position: list[int] | None) -> bool:
+        """Whether a message comes after those already received: the next node may lag."""
         if not position:
             return True
         run = sender, position[0]
@@ -197,12 +197,12 @@ class Subscriber(MessageReader[Message | Gap]):
             return False
         self._last.pop(run, None)
         self._last[run] = position
-        if len(self._last) > RUNS:
+        if len(self._last) > MAX_RUNS:
             del self._last[next(iter(self._last))]
         return True
 
     def retry_delay(self, error: Exception | None) -> float:
-        move_to, self._move_to, self._is_due = self._move_to, None, False
+        move_to, self._move_to, self._must_move = self._move_to, None, False
         if move_to is not None:
             log_move(self._node, move_to, self.nodes)
             self._restart()
@@ -265,11 +265,17 @@ class QueryStream(MessageReader[Message]):
 
 def _message(event: ServerSentEvent, via: str = "", offset: float | None = None) -> Message:
     """`offset`: seconds by which our clock is ahead of the node's, if that is known."""
-    told = event.data
+    payload = event.data
     try:
-        to, reply, due = told.get("to") or "", told.get("reply") or "", told.get("deadline")
+        to, reply, due = (
+            payload.get("to") or "",
+            payload.get("reply") or "",
+            payload.get("deadline"),
+        )
         deadline = None if due is None or offset is None else due / 1000 + offset
-        return Message(told["from"], told["topic"], told["value"], to, reply, via, deadline)
+        return Message(
+            payload["from"], payload["topic"], payload["value"], to, reply, via, deadline
+        )
     except (AttributeError, KeyError, TypeError) as error:
         raise UnexpectedAnswer("the node sends a message in a form that is not known") from error
 

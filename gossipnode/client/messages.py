@@ -1,4 +1,4 @@
-"""The requests that send messages, and how to read their answers. No I/O."""
+"""The requests that send messages, and how to read their responses. No I/O."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -16,7 +16,7 @@ PATH: Final = "gossip/messages"
 
 
 def send(topic: str, value: object, to: str | None, wait: float | None = None) -> Call[None]:
-    """Send one message; with `wait` as a query, whose answer is a stream."""
+    """Send one message; with `wait` as a query, whose response is a stream."""
     body = _message(topic, value, to) | ({} if wait is None else {"wait": wait})
     return Call(_sent, "POST", PATH, body=json_text(body))
 
@@ -28,7 +28,7 @@ def send_many(pairs: Sequence[tuple[str, object]], to: str | None) -> Call[None]
 
 
 def reply(message: Message, value: object, urls: Sequence[str]) -> Call[None]:
-    """Reply through the node that delivered the query: the asker tells replies by their sender."""
+    """Reply through the node that delivered the query: the asker knows replies by their sender."""
     if not message.reply:
         raise BadRequest("the message is no query, so it takes no reply")
     only = urls.index(message.via) if message.via in urls else None
@@ -36,7 +36,7 @@ def reply(message: Message, value: object, urls: Sequence[str]) -> Call[None]:
 
 
 def check_events(response: httpx.Response) -> None:
-    """Raise `ClientError` for an answer that brings neither messages nor replies."""
+    """Raise `ClientError` for a response that is no stream of messages or replies."""
     if not response.is_success:
         _sent(response)
     check_stream(response)

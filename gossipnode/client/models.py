@@ -1,4 +1,4 @@
-"""The values of a client: entries, writes, changes, members, messages and health."""
+"""The client's data classes: entries, conditions, writes, changes, members, messages, health."""
 
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
@@ -96,7 +96,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node of the cluster, as the node that answers sees it."""
+    """A node of the cluster, as the responding node sees it."""
 
     node_id: str
     status: str
@@ -153,7 +153,7 @@ class Gap:
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """The health of the node that answers."""
+    """The health of the responding node."""
 
     status: str
     """`healthy`, `degraded` or `isolated`."""

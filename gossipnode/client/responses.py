@@ -1,4 +1,4 @@
-"""Reads answers of a node: returns the fields of a success, and raises an error for a failure."""
+"""Parses responses: returns the fields of a success, and raises the error for a failure."""
 
 import json
 import logging
@@ -25,13 +25,13 @@ MAY_STILL_HAPPEN: Final = "may still happen"
 """Ends the message of a 503 to a write whose outcome the node does not know."""
 
 STALE: Final = "Gossip-Stale"
-"""The header with which a node marks its responses while it is in doubt."""
+"""The header with which a node marks its responses while its data may be stale."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
-"""Its words under which a listing may lack most of the cluster's state."""
+"""The values of that header with which a listing may lack most of the cluster's state."""
 
 _log = logging.getLogger("gossipnode.client")
 
-_MEANING: Final[dict[int, type[ClientError]]] = {
+_ERROR_BY_STATUS: Final[dict[int, type[ClientError]]] = {
     **dict.fromkeys((400, 413, 414, 415, 431), BadRequest),
     **dict.fromkeys((401, 403), Refused),
     **dict.fromkeys((409, 412), ConditionFailed),
@@ -39,14 +39,14 @@ _MEANING: Final[dict[int, type[ClientError]]] = {
 
 
 def fields(response: httpx.Response) -> dict[str, Any]:
-    """Return the JSON object of a successful answer. Raises `ClientError` for any other."""
-    told = _object(response)
-    if response.is_success and told.get("success") is True:
-        return told
-    error = _error(response, told)
-    if isinstance(key := told.get("key"), str):
+    """Return the JSON object of a successful response. Raises `ClientError` for any other."""
+    payload = _object(response)
+    if response.is_success and payload.get("success") is True:
+        return payload
+    error = _error(response, payload)
+    if isinstance(key := payload.get("key"), str):
         error.key = key
-    if isinstance(reason := told.get("reason"), str):
+    if isinstance(reason := payload.get("reason"), str):
         error.reason = reason
     raise error
 
@@ -58,7 +58,7 @@ def log_warnings(response: httpx.Response) -> None:
 
 
 def log_query_warnings(response: httpx.Response) -> None:
-    """Likewise for a query, whose body is a stream."""
+    """Like `log_warnings` for a query, whose body is a stream."""
     with suppress(ValueError):
         _log_each(json.loads(response.headers.get("Gossip-Warnings", "[]")))
 
@@ -73,7 +73,7 @@ def _log_each(warnings: object) -> None:
 
 
 def require_route(response: httpx.Response, ability: str) -> None:
-    """Raise `Unsupported` if the answer says that the node does not have this path."""
+    """Raise `Unsupported` if the response says that the node does not have this path."""
     if response.status_code not in {404, 405}:
         return
     message = str(_object(response).get("message", ""))
@@ -91,25 +91,25 @@ def require_copies(response: httpx.Response) -> None:
 def _object(response: httpx.Response) -> dict[str, Any]:
     """Return the JSON object in the body; an empty one if there is none."""
     try:
-        told = json.loads(response.content)
+        payload = json.loads(response.content)
     except ValueError:
         return {}
-    return told if isinstance(told, dict) else {}
+    return payload if isinstance(payload, dict) else {}
 
 
-def _error(response: httpx.Response, told: dict[str, Any]) -> ClientError:
-    status, message = response.status_code, str(told.get("message", ""))
+def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
+    status, message = response.status_code, str(payload.get("message", ""))
     # A wrong path in the URL gets 404 as well, and says "Cannot GET …". With
-    # GOSSIP_COMPAT_MISSING_200, a node answers 200 for a missing key.
+    # GOSSIP_COMPAT_MISSING_200, a node returns 200 for a missing key.
     if status in {200, 404} and message.startswith("Key "):
         return KeyMissing(message)
-    if status in _MEANING:
+    if status in _ERROR_BY_STATUS:
         return _refusal(status, message or f"HTTP {status} {response.reason_phrase}")
     # Without a message it comes from a proxy, which may have sent the write on.
     if status == 507 and message:
         return StateFull(message)
     if response.is_server_error:
-        return _failure(response, told, message)
+        return _failure(response, payload, message)
     if response.has_redirect_location:
         return UnexpectedAnswer(f"{response.url} leads to {response.headers['Location']}: use that")
     return UnexpectedAnswer(f"{response.url} is no node: HTTP {status} {message}".rstrip())
@@ -119,18 +119,20 @@ def _refusal(status: int, message: str) -> ClientError:
     # A node of 0.2 refuses `copies` in a body. In a query it ignores them: see `require_copies`.
     if status == 400 and message.endswith("unknown field `copies`"):
         return Unsupported("the node is too old for copies; nothing was written")
-    return _MEANING[status](message)
+    return _ERROR_BY_STATUS[status](message)
 
 
-def _failure(response: httpx.Response, told: dict[str, Any], message: str) -> ClientError:
+def _failure(response: httpx.Response, payload: dict[str, Any], message: str) -> ClientError:
     """Return the error for a failure of the node, or of a proxy that may have sent the write on."""
     # A proxy's 504 has no number of copies.
-    if response.status_code == 504 and type(told.get("copies")) is int:
-        return Unconfirmed(message or "the write is made, but lacks copies", copies=told["copies"])
+    if response.status_code == 504 and type(payload.get("copies")) is int:
+        return Unconfirmed(
+            message or "the write is made, but lacks copies", copies=payload["copies"]
+        )
     text = message or f"HTTP {response.status_code} {response.reason_phrase}"
     is_read = response.request.method == "GET"
-    says_no = response.status_code == 503 and message and MAY_STILL_HAPPEN not in message
-    if is_read or says_no:
+    is_refusal = response.status_code == 503 and message and MAY_STILL_HAPPEN not in message
+    if is_read or is_refusal:
         return Unavailable(text)
     if MAY_STILL_HAPPEN not in text:
         text = f"{text}: {lost_response_hint(response.request)}"
@@ -138,7 +140,7 @@ def _failure(response: httpx.Response, told: dict[str, Any], message: str) -> Cl
 
 
 def lost_response_hint(request: httpx.Request) -> str:
-    """Return the words for what may have happened if the answer to this request is lost."""
+    """Return a text that says what may have happened if the response to this request is lost."""
     if request.url.raw_path.endswith(b"/gossip/messages"):
         return "the message may have been sent"
     return "the write may have happened"

@@ -1,10 +1,10 @@
 """Decides whether to repeat a request that failed, and which error to raise if not. No I/O.
 
 A read may be repeated any number of times. A write is repeated only if it was never sent: if only
-its answer was lost, a second write would overwrite what others wrote in between. A write also goes
-on to another node if a node says that it has written nothing. A message counts as a write.
+its response was lost, a second write would overwrite what others wrote in between. A write also
+goes on to another node if a node says that it has written nothing. A message counts as a write.
 A write that lacks copies is made, so it is not repeated either.
-A read that a node in doubt has served is repeated once, if another node is sound.
+A read that a stale node has served is repeated once, if another node is healthy.
 """
 
 import logging
@@ -31,19 +31,19 @@ from gossipnode.client.responses import lost_response_hint
 
 TIMEOUT: Final = 10.0
 """Seconds without progress after which a request fails: more than the node's own timeouts."""
-CONFIRMING: Final = 5.0
-"""Seconds that a node waits for copies of a write. They are added to the timeout of its answer."""
-HASTE: Final = 2.0
-"""The same while another node can be asked. It allows for one lost packet of a new connection."""
+COPIES_TIMEOUT: Final = 5.0
+"""Seconds that a node waits for copies of a write. They are added to the read timeout."""
+FAILOVER_TIMEOUT: Final = 2.0
+"""The timeout while another node is left. It allows for one lost packet of a new connection."""
 RETRIES: Final = 2
 """Rounds after the first: 0.3 s in all, so that a script soon learns that a node is down."""
 MAX_CONCURRENT: Final = 32
 """Requests of an `AsyncClient` at the same time. The pool of httpx is very slow with many more."""
-PAUSE: Final = 0.1
+FIRST_DELAY: Final = 0.1
 """Seconds before the second attempt; each further one waits twice as long."""
-LONGEST_PAUSE: Final = 5.0
+LONGEST_DELAY: Final = 5.0
 """Seconds: about as long as a node needs to restart."""
-STARTUP_PAUSE: Final = 0.5
+STARTUP_DELAY: Final = 0.5
 """Seconds between two rounds while a node may be starting."""
 
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
@@ -69,7 +69,7 @@ class Startup:
         if not self._has_warned:
             self._has_warned = True
             _log.warning("%s; waiting up to %g s for the node to start", error, self._seconds)
-        return STARTUP_PAUSE
+        return STARTUP_DELAY
 
 
 class Attempts:
@@ -90,7 +90,7 @@ class Attempts:
         self.nodes = nodes
         self._retries = retries
         self._timeout = timeout
-        self._for_answer = timeout + CONFIRMING if waits_for_copies else timeout
+        self._read_timeout = timeout + COPIES_TIMEOUT if waits_for_copies else timeout
         self._is_read = is_read
         self._only = only
         self._count = nodes.count if only is None else 1
@@ -128,10 +128,10 @@ class Attempts:
     def timeout(self) -> httpx.Timeout:
         """The timeouts of this attempt: short in the first round, while another node is left."""
         if self._rounds > 0 or len(self._errors) == self._count - 1:
-            return httpx.Timeout(self._timeout, read=self._for_answer)
-        short = min(self._timeout, HASTE)
-        # A write that was sent cannot go elsewhere, so impatience would only lose its answer.
-        read = short if self._is_read else self._for_answer
+            return httpx.Timeout(self._timeout, read=self._read_timeout)
+        short = min(self._timeout, FAILOVER_TIMEOUT)
+        # A write that was sent cannot go elsewhere, so a short timeout only loses its response.
+        read = short if self._is_read else self._read_timeout
         return httpx.Timeout(self._timeout, connect=short, read=read)
 
     def retry_delay(self, error: Exception) -> float:
@@ -139,19 +139,19 @@ class Attempts:
 
         Raises `ClientError` if there is none.
         """
-        meant = to_client_error(error, is_read=self._is_read)
-        if isinstance(meant, Congested):
-            return self._back_off(meant)
-        if is_transient(meant) or isinstance(meant, AnswerLost):
+        failure = to_client_error(error, is_read=self._is_read)
+        if isinstance(failure, Congested):
+            return self._back_off(failure)
+        if is_transient(failure) or isinstance(failure, AnswerLost):
             self.nodes.avoid(self._node)
-        elif isinstance(meant, ConditionFailed):
+        elif isinstance(failure, ConditionFailed):
             # The caller reads the key next, and needs the version that this node has.
             self.nodes.pin(self._node)
-        elif isinstance(meant, Unconfirmed):
+        elif isinstance(failure, Unconfirmed):
             self.nodes.note_write(self._node)
-        if not is_transient(meant):
-            raise meant
-        self._errors[self._node] = meant
+        if not is_transient(failure):
+            raise failure
+        self._errors[self._node] = failure
         if len(self._errors) < self._count:
             return 0.0
         errors, self._errors = list(self._errors.values()), {}
@@ -164,7 +164,7 @@ class Attempts:
         return backoff(self._rounds)
 
     def succeed(self) -> None:
-        """Note that the node has answered."""
+        """Note that the node has responded."""
         if not self._is_read:
             self.nodes.note_write(self._node)
 
@@ -179,7 +179,7 @@ class Attempts:
 
     @property
     def must_repeat(self) -> bool:
-        """Whether to drop the response of a node in doubt, and to make another attempt."""
+        """Whether to drop the response of a stale node, and to make another attempt."""
         return self._next is not None
 
     def _back_off(self, refusal: Congested) -> float:
@@ -188,11 +188,11 @@ class Attempts:
             raise refusal
         self._rounds += 1
         self._only, self._count, self._errors = self._node, 1, {}
-        return min(refusal.retry_after, LONGEST_PAUSE)
+        return min(refusal.retry_after, LONGEST_DELAY)
 
 
 def combine_errors(errors: Sequence[ClientError]) -> ClientError:
-    """Return one error for the passing errors of all nodes."""
+    """Return one error for the transient errors of all nodes."""
     if len(errors) == 1:
         return errors[0]
     kind = Unreachable if all(isinstance(each, Unreachable) for each in errors) else Unavailable
@@ -203,7 +203,7 @@ def combine_errors(errors: Sequence[ClientError]) -> ClientError:
 
 def backoff(failed: int) -> float:
     """Return the seconds to wait after `failed` failures: random, to spread the clients."""
-    longest = min(PAUSE * 2.0 ** min(failed - 1, 10), LONGEST_PAUSE)
+    longest = min(FIRST_DELAY * 2.0 ** min(failed - 1, 10), LONGEST_DELAY)
     return longest * random.uniform(0.5, 1.0)  # noqa: S311  # no secret
 
 
@@ -216,12 +216,12 @@ def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
     """Return the `ClientError` for one of the `FAILURES`, with that as its cause."""
     if isinstance(error, ClientError):
         return error
-    meant = _meaning(error, is_read=is_read)
-    meant.__cause__ = error
-    return meant
+    failure = _translate(error, is_read=is_read)
+    failure.__cause__ = error
+    return failure
 
 
-def _meaning(error: Exception, *, is_read: bool) -> ClientError:
+def _translate(error: Exception, *, is_read: bool) -> ClientError:
     if not isinstance(error, httpx.HTTPError):
         return BadRequest(f"this cannot be sent: {error}")
     match error:

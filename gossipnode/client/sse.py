@@ -1,4 +1,4 @@
-"""Reads server-sent events from the bytes of an answer. No I/O."""
+"""Parses server-sent events, and wraps a stream of messages for the caller. No I/O."""
 
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
@@ -9,7 +9,9 @@ from gossipnode.client.errors import UnexpectedAnswer
 LONGEST: Final = 1_048_576
 """Bytes of the longest line: a value has 128 kB, or six times that if each byte is escaped."""
 COMMENT: Final = ":"
-"""The kind of event that stands for a heartbeat. Its `mark` is the word of `Gossip-Stale`."""
+"""The kind of event that stands for a heartbeat. Its `mark` is the value of `Gossip-Stale`."""
+
+T = TypeVar("T")
 
 
 class ServerSentEvent(NamedTuple):
@@ -21,7 +23,7 @@ class ServerSentEvent(NamedTuple):
 
 
 class EventReader:
-    """Finds the events in the bytes of one connection."""
+    """Parses the events in the bytes of one connection."""
 
     def __init__(self) -> None:
         self._rest = b""
@@ -55,9 +57,6 @@ class EventReader:
             return ServerSentEvent(kind, data, None if event_id is None else event_id.decode())
         except ValueError as error:
             raise UnexpectedAnswer("the node sends an event that cannot be read") from error
-
-
-T = TypeVar("T")
 
 
 class Stream(Iterator[T]):

@@ -34,7 +34,7 @@ T = TypeVar("T")
 
 
 class Client:
-    """A client of one node, or of several that stand in for each other.
+    """A client of one node, or of several with failover.
 
     Threads and forked processes may share it. All methods raise `ClientError`.
     """
@@ -51,8 +51,8 @@ class Client:
     ) -> None:
         """`url` may have a path; by default it is `GOSSIP_URL`, or else a node on this machine.
 
-        Several URLs are a list, or separated by commas. If a node fails or is in doubt, the client
-        turns to another, and later returns to the first. Tags and conditions always go there.
+        Several URLs are a list, or separated by commas. If a node fails or is stale, the client
+        fails over to another, and later returns to the first. Tags and conditions always go there.
 
         `token` is one of the node's `GOSSIP_API_TOKENS`; by default it is `GOSSIP_TOKEN`.
         `timeout`: seconds without progress; `retries`: how often to repeat a request if it is safe.
@@ -180,7 +180,7 @@ class Client:
     def members(
         self, status: str | None = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] | None = ()
     ) -> list[Member]:
-        """Return the node that answers, then the other members; or only those of one status.
+        """Return the responding node, then the other members; or only those of one status.
 
         `tag` selects by `NAME` or `NAME=VALUE`; of several, all must hold. It finds only active
         members, unless you give a `status`, such as `all`.
@@ -219,7 +219,7 @@ class Client:
         again and yields a `Gap`. A query whose asker has given up is skipped.
         """
         return Stream.open(
-            self._hear(
+            self._read_messages(
                 Subscriber(
                     prefix,
                     self._urls,
@@ -244,7 +244,7 @@ class Client:
         """
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
         self._probe(attempts.probes())
-        return Stream.open(self._hear(QueryStream(topic, value, to, wait, attempts)))
+        return Stream.open(self._read_messages(QueryStream(topic, value, to, wait, attempts)))
 
     def health(self) -> Health:
         """Return the health of the node."""
@@ -268,7 +268,7 @@ class Client:
         With it, the watch begins only at a node that has the state of its cluster.
         """
         keys = KeysTarget(prefix, current=current, exact=exact)
-        return self._follow(self._following(keys, on_synced=on_synced))
+        return self._read_changes(self._watcher(keys, on_synced=on_synced))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
@@ -277,7 +277,9 @@ class Client:
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._follow(self._following(MembersTarget(current=current), on_synced=on_synced))
+        return self._read_changes(
+            self._watcher(MembersTarget(current=current), on_synced=on_synced)
+        )
 
     def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
@@ -285,8 +287,8 @@ class Client:
         Raises `WaitTimeout` after `within` seconds.
         """
         keys = KeysTarget(key, current=True, exact=True)
-        following = self._following(keys, within=within)
-        with closing(self._follow(following)) as changes:
+        watcher = self._watcher(keys, within=within)
+        with closing(self._read_changes(watcher)) as changes:
             while True:
                 entry = next(changes).entry
                 if entry is not None and entry.version > newer_than:
@@ -340,9 +342,9 @@ class Client:
         request: dict[str, Any],
         check: Callable[[httpx.Response], None],
     ) -> Generator[bytes, None, None]:
-        """Yield an empty part once the node has accepted the request, then those of its answer.
+        """Yield an empty part once the node has accepted the request, then the response's parts.
 
-        `check` raises the error for an answer that is not wanted.
+        `check` raises the error for a response that is not wanted.
         In a forked process it ends early: the rest belongs to the parent.
         """
         pid, http = os.getpid(), self._http.get()[node]
@@ -366,49 +368,47 @@ class Client:
             else:
                 INHERITED.append(parts)
 
-    def _hear(self, hearing: MessageReader[T]) -> Generator[T | None, None, None]:
+    def _read_messages(self, reader: MessageReader[T]) -> Generator[T | None, None, None]:
         while True:
-            broken: Exception | None = None
+            failure: Exception | None = None
             try:
-                node = hearing.begin()
-                stream = self._stream(hearing.nodes, node, hearing.request(), messages.check_events)
+                node = reader.begin()
+                stream = self._stream(reader.nodes, node, reader.request(), messages.check_events)
                 with closing(stream) as parts:
                     for received in parts:
-                        yield from hearing.receive(received)
-                        if hearing.is_over:
+                        yield from reader.receive(received)
+                        if reader.is_over:
                             return
-                        self._probe(hearing.probes())
-                        if hearing.should_reconnect():
+                        self._probe(reader.probes())
+                        if reader.should_reconnect():
                             break
             except FAILURES as error:
-                broken = error
-            time.sleep(hearing.retry_delay(broken))
+                failure = error
+            time.sleep(reader.retry_delay(failure))
 
-    def _following(self, subject: WatchTarget[T], **options: Any) -> Watcher[T]:
+    def _watcher(self, target: WatchTarget[T], **options: Any) -> Watcher[T]:
         return Watcher(
-            subject,
+            target,
             self._nodes,
             retries=self._retries,
             startup_timeout=self._startup_timeout,
             **options,
         )
 
-    def _follow(self, following: Watcher[T]) -> Generator[T, None, None]:
+    def _read_changes(self, watcher: Watcher[T]) -> Generator[T, None, None]:
         while True:
-            broken: Exception | None = None
+            failure: Exception | None = None
             try:
-                stream = self._stream(
-                    self._nodes, following.node, following.request(), check_stream
-                )
+                stream = self._stream(self._nodes, watcher.node, watcher.request(), check_stream)
                 with closing(stream) as parts:
                     for received in parts:
-                        yield from following.receive(received)
-                        while following.to_read is not None:
-                            read = self._call(following.to_read, following.attempts(self._timeout))
-                            yield from following.take(read)
-                        self._probe(following.probes())
-                        if following.should_reconnect():
+                        yield from watcher.receive(received)
+                        while watcher.to_read is not None:
+                            read = self._call(watcher.to_read, watcher.attempts(self._timeout))
+                            yield from watcher.take(read)
+                        self._probe(watcher.probes())
+                        if watcher.should_reconnect():
                             break
             except FAILURES as error:
-                broken = error
-            time.sleep(following.retry_delay(broken))
+                failure = error
+            time.sleep(watcher.retry_delay(failure))

@@ -1,17 +1,17 @@
-"""A watch that goes on over any number of connections. No I/O.
+"""A watch that survives reconnects and failover. No I/O.
 
 The client sends `request` to `node`, passes what it receives to `receive`, makes each call in
-`to_read`, and passes the answer to `take`. Then it sends the `probes`, and ends the connection if
-that `should_reconnect`. Between two connections it waits for `retry_delay`.
+`to_read`, and passes the result to `take`. Then it sends the `probes`, and disconnects if
+`should_reconnect`. Between two connections it waits for `retry_delay`.
 
-The state is read after the stream of events has begun, and at the same node, so that no change is
-missed in between. If it fits on one page, it is read again while the stream is silent: the process
-that answered first may have been behind the others, and has caught up by then. It is also read
-again while the node shows an older state than was reported, and at the witnesses: see `known`.
+A reading lists the watched state. It follows the start of the event stream, at the same node, so
+that no change is missed in between. If the state fits on one page, it is polled while the stream is
+idle: the process that responded first may have lagged, and has caught up by then. It is also polled
+while the node shows an older state than was reported, and at the witnesses: see `watch_targets`.
 
 A frozen node closes no connection. So a watch of several nodes asks for frequent heartbeats, and
-connects again when they fail to come. A node that then sends no greeting is left. An older node
-sends no such heartbeats, but passes this test each time and resumes the stream.
+reconnects when they stop. It leaves a node that then sends no `hello` event. An older node sends no
+such heartbeats, but passes this test each time and resumes the stream.
 """
 
 import logging
@@ -42,16 +42,16 @@ IDLE_TIMEOUT: Final = 40.0
 """Seconds without a byte after which a connection is closed: a node sends something every 15."""
 HEARTBEAT: Final = 2
 """Seconds between the heartbeats that a watch of several nodes asks for."""
-SHORT_SILENCE: Final = HEARTBEAT + 1.0
+SHORT_IDLE_TIMEOUT: Final = HEARTBEAT + 1.0
 """`IDLE_TIMEOUT` for a watch of several nodes."""
-READ_AGAIN: Final = 15.0
+POLL_INTERVAL: Final = 15.0
 """Seconds between two readings in silence, however frequent the heartbeats are. Twice as many
 for a state of several pages."""
-READ_DISPUTED: Final = 5.0
+DISPUTED_POLL_INTERVAL: Final = 5.0
 """The same for one page while the node shows an older state than was reported."""
-DRAINED: Final = 0.25
+DRAINED_AFTER: Final = 0.25
 """Seconds of waiting for a stream that show that no backlog is left."""
-LATE: Final = 0.5
+DEADLINE_SLACK: Final = 0.5
 """Seconds by which a wait may exceed its limit, for each node."""
 
 T = TypeVar("T")
@@ -60,11 +60,11 @@ _log = logging.getLogger("gossipnode.client")
 
 
 class BacklogEstimator:
-    """Tells from the time that a client waits for a stream whether parts are waiting for it."""
+    """Estimates whether a stream has a backlog, from the time that the client waits for it."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self.is_empty = False
-        """Whether none was known to wait when the last part came."""
+        """Whether the backlog was known to be empty when the last part came."""
         self._clock = clock
         self._empty_at = clock()
         self._waiting_since = math.inf
@@ -84,17 +84,17 @@ class BacklogEstimator:
         now = self._clock()
         # A sum, because the single pauses of a busy stream are short.
         self._waited += max(now - self._waiting_since, 0.0)
-        self._waiting_since, self.is_empty = math.inf, self._waited >= DRAINED
+        self._waiting_since, self.is_empty = math.inf, self._waited >= DRAINED_AFTER
         if self.is_empty:
             self._empty_at, self._waited = now, 0.0
 
 
 class Watcher(Generic[T]):
-    """Follows a subject at one node after the other."""
+    """Follows a target, at one node at a time."""
 
     def __init__(
         self,
-        subject: WatchTarget[T],
+        target: WatchTarget[T],
         nodes: NodeSelector,
         *,
         retries: int,
@@ -105,7 +105,7 @@ class Watcher(Generic[T]):
         """`within`: seconds until `WaitTimeout`; `on_synced`: called after the first reading."""
         self.node = nodes.choose()
         """The node of this connection, or of the next."""
-        self._subject = subject
+        self._target = target
         self.nodes = nodes
         self._has_others = nodes.count > 1
         self._retries = retries
@@ -115,45 +115,45 @@ class Watcher(Generic[T]):
         self._startup = Startup(startup_timeout, self._clock)
         self._events = EventReader()
         self._backlog = BacklogEstimator(self._clock)
-        self._silence = IDLE_TIMEOUT
+        self._idle_timeout = IDLE_TIMEOUT
         self._failed = 0
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
-        self._begun = self._greeted = self._complete = False
+        self._has_started = self._has_hello = self._complete = False
         self._wants_heartbeats = self._has_heartbeats = self._has_others
-        """Frequent ones: a watch of one node needs them only as the clock of a dispute."""
+        """Frequent heartbeats: a watch of one node needs them only to time a dispute."""
         self._next_reading = self._next_witnesses = -math.inf
         self._reading_node = self.node
         self._witnesses: list[int] = []
-        """Those that are still to be read."""
+        """The witnesses that are still to be read."""
         self._last_id: str | None = None
         self._move_to: int | None = None
 
     @property
     def to_read(self) -> Call[Any] | None:
         """The call to make before reading on from the stream."""
-        return self._subject.to_read
+        return self._target.to_read
 
     def request(self) -> dict[str, Any]:
         """Return the arguments of `build_request` of an `httpx` client for the next connection."""
         resumes = self._complete and self.to_read is None and self._last_id is not None
-        self._events, self._greeted, self._complete = EventReader(), False, resumes
-        self._subject.to_read, self._reading_node = None, self.node
-        longest = SHORT_SILENCE if self._has_others else IDLE_TIMEOUT
-        self._silence = max(min(longest, self._left()), LATE)
+        self._events, self._has_hello, self._complete = EventReader(), False, resumes
+        self._target.to_read, self._reading_node = None, self.node
+        longest = SHORT_IDLE_TIMEOUT if self._has_others else IDLE_TIMEOUT
+        self._idle_timeout = max(min(longest, self._left()), DEADLINE_SLACK)
         self._has_heartbeats = self._wants_heartbeats
         heartbeat = {"heartbeat": str(HEARTBEAT)} if self._has_heartbeats else {}
         return {
             "method": "GET",
             "url": "gossip/events",
-            "params": self._subject.query | heartbeat,
+            "params": self._target.query | heartbeat,
             "headers": {"Last-Event-ID": self._last_id} if resumes else {},
-            "timeout": httpx.Timeout(min(TIMEOUT, self._silence), read=self._silence),
+            "timeout": httpx.Timeout(min(TIMEOUT, self._idle_timeout), read=self._idle_timeout),
         }
 
     def attempts(self, timeout: float) -> Attempts:
-        """Return the attempts for `to_read`. If they fail, the watch turns to another node."""
+        """Return the attempts for `to_read`. If they fail, the watch fails over."""
         retries = 0 if self._has_others else self._retries
-        timeout = min(timeout, SHORT_SILENCE) if self._has_others else timeout
+        timeout = min(timeout, SHORT_IDLE_TIMEOUT) if self._has_others else timeout
         return Attempts(self.nodes, retries, timeout, is_read=True, only=self._reading_node)
 
     def receive(self, received: bytes) -> Iterator[T]:
@@ -165,40 +165,40 @@ class Watcher(Generic[T]):
             if event.kind == COMMENT:
                 self.nodes.note(self.node, event.data["mark"])
                 if event.data["mark"]:
-                    self._subject.distrust(self.node)
+                    self._target.distrust(self.node)
             elif event.kind == "hello":
-                self._greet(event.data)
-                # For an older node, the greeting stands in for the heartbeat.
+                self._on_hello(event.data)
+                # For an older node, `hello` stands in for the heartbeat.
                 is_silent = self._has_others
             elif event.kind == "end" and event.data["reason"] == "lost":
                 # Changes since then may be missing in the events that the node remembers.
                 is_silent = self._complete = False
             else:
                 is_silent = False
-                if (news := self._subject.on_event(event)) is not None:
-                    yield news
-        if self._greeted and self._complete:
+                if (change := self._target.on_event(event)) is not None:
+                    yield change
+        if self._has_hello and self._complete:
             self._plan_reading(is_silent=is_silent)
 
     def take(self, read: Any) -> Iterator[T]:
-        """Yield the changes in the answer to `to_read`. Raises `Unavailable`."""
+        """Yield the changes in the response to `to_read`. Raises `Unavailable`."""
         if self._on_synced is not None and read.stale in INCOMPLETE:
             # The caller would take this for the whole state, and render an empty file, say.
             raise Unavailable(f"the node may lack the state of its cluster ({read.stale})")
-        yield from self._subject.take(read)
+        yield from self._target.take(read)
         if self.to_read is not None:
             return
         if self._reading_node == self.node:
-            is_small, is_disputed = self._subject.is_small, self._subject.is_disputed
-            interval = READ_DISPUTED if is_disputed else READ_AGAIN
-            self._next_reading = self._clock() + (interval if is_small else 2 * READ_AGAIN)
+            is_small, is_disputed = self._target.is_small, self._target.is_disputed
+            interval = DISPUTED_POLL_INTERVAL if is_disputed else POLL_INTERVAL
+            self._next_reading = self._clock() + (interval if is_small else 2 * POLL_INTERVAL)
             self._wants_heartbeats = self._has_others or is_disputed
             # Not at once: the watch may just have come from a witness that is frozen.
             if not self._complete:
-                self._witnesses, self._next_witnesses = [], self._clock() + READ_AGAIN
+                self._witnesses, self._next_witnesses = [], self._clock() + POLL_INTERVAL
             elif self._clock() >= self._next_witnesses:
-                self._witnesses = self._subject.witnesses()
-                self._next_witnesses = self._clock() + READ_AGAIN
+                self._witnesses = self._target.witnesses()
+                self._next_witnesses = self._clock() + POLL_INTERVAL
         self._complete, self._failed, self._reading_node = True, 0, self.node
         on_synced, self._on_synced = self._on_synced, None
         if on_synced is not None:
@@ -208,7 +208,7 @@ class Watcher(Generic[T]):
         """Yield the probes to send now; then decide whether to move."""
         yield from self.nodes.stream_probes(self.node)
         other = self.nodes.better(self.node)
-        if other != self.node and (not self._greeted or self._backlog.is_empty):
+        if other != self.node and (not self._has_hello or self._backlog.is_empty):
             self._move_to = other
         self._backlog.begin_waiting()
 
@@ -216,37 +216,37 @@ class Watcher(Generic[T]):
         """Whether to connect again: to move, for heartbeats, or to keep the time limit."""
         if self._move_to is not None or (self._wants_heartbeats and not self._has_heartbeats):
             return True
-        return self._greeted and self._silence > self._left() + LATE
+        return self._has_hello and self._idle_timeout > self._left() + DEADLINE_SLACK
 
     def retry_delay(self, error: Exception | None) -> float:
         """Return the seconds to wait before the next connection. Raises `ClientError`."""
         left = self._left()
         is_over = left < 0.01
-        if is_over and self._begun:
-            raise WaitTimeout(f"{self._subject.name!r} did not come in time")
+        if is_over and self._has_started:
+            raise WaitTimeout(f"{self._target.name!r} did not come in time")
         if self._move_to is not None:
             log_move(self.node, self._move_to, self.nodes)
             self.node, self._move_to, self._complete = self._move_to, None, False
             return 0.0
         if self._reading_node != self.node and self.to_read is not None:
             # Only a witness has failed.
-            self._subject.distrust(self._reading_node)
-            self._subject.to_read = None
+            self._target.distrust(self._reading_node)
+            self._target.to_read = None
             return 0.0
-        if self._greeted and error is None:
+        if self._has_hello and error is None:
             return 0.0 if self.should_reconnect() else backoff(1)
-        if self._greeted and self._has_others and isinstance(error, httpx.ReadTimeout):
+        if self._has_hello and self._has_others and isinstance(error, httpx.ReadTimeout):
             return 0.0
-        meant = to_client_error(
+        failure = to_client_error(
             error or Unavailable("the node ends the stream at once"), is_read=True
         )
-        if not is_transient(meant):
-            raise meant
-        return min(self._fail(meant, is_over=is_over), max(left, 0.0))
+        if not is_transient(failure):
+            raise failure
+        return min(self._fail(failure, is_over=is_over), max(left, 0.0))
 
     def _fail(self, error: ClientError, *, is_over: bool) -> float:
-        """Turn to the next node, and return the pause. Raises `ClientError` to give up."""
-        self._subject.distrust(self.node)
+        """Move to the next node, and return the delay. Raises `ClientError` to give up."""
+        self._target.distrust(self.node)
         self.nodes.note_failure(self.node)
         if self._has_others:
             self.node, self._complete = (self.node + 1) % self.nodes.count, False
@@ -256,22 +256,22 @@ class Watcher(Generic[T]):
         if is_over and not into_round:
             raise combine_errors(self._errors)
         # A time limit also covers waiting for a node to start.
-        patient = self._begun or self._end < math.inf
-        if patient and self._failed == 1:
+        keeps_trying = self._has_started or self._end < math.inf
+        if keeps_trying and self._failed == 1:
             _log.warning("%s; trying %s", error, "the next node" if self._has_others else "again")
         if into_round:
             return 0.0
-        if patient or rounds <= self._retries:
+        if keeps_trying or rounds <= self._retries:
             return backoff(rounds)
         return self._startup.retry_delay(combine_errors(self._errors))
 
-    def _greet(self, hello: dict[str, Any]) -> None:
-        if not self._begun:
+    def _on_hello(self, hello: dict[str, Any]) -> None:
+        if not self._has_started:
             # A failure from now on is another matter than the start, and gets its own warning.
             self._failed = 0
-        self._begun = self._greeted = True
+        self._has_started = self._has_hello = True
         # A node that was replaced or has crashed may lag like any other, at the same URL.
-        self._subject.connect(self.node, (self.node, hello.get("nodeId"), hello.get("startedAt")))
+        self._target.connect(self.node, (self.node, hello.get("nodeId"), hello.get("startedAt")))
         if hello["resumed"]:
             self._failed = 0
         else:
@@ -281,22 +281,22 @@ class Watcher(Generic[T]):
     def _plan_reading(self, *, is_silent: bool) -> None:
         is_time = self._clock() >= self._next_reading
         # The node's own interval of heartbeats is long enough.
-        may_poll = is_silent and self._subject.is_small and (is_time or not self._has_heartbeats)
+        may_poll = is_silent and self._target.is_small and (is_time or not self._has_heartbeats)
         if self._witnesses:
             self._begin_reading(self._witnesses.pop())
-        elif may_poll or (is_time and self._subject.is_disputed):
+        elif may_poll or (is_time and self._target.is_disputed):
             self._begin_reading(self.node)
 
     def _begin_reading(self, node: int) -> None:
         self._reading_node = node
-        self._subject.begin_reading(node)
+        self._target.begin_reading(node)
 
     def _left(self) -> float:
         return self._end - self._clock()
 
 
 def log_move(node: int, other: int, nodes: NodeSelector) -> None:
-    """Say why a stream moves."""
+    """Log why a stream moves to another node."""
     if nodes.has_marked(node):
         _log.warning("the node of URL %d is in doubt; moving to URL %d", node + 1, other + 1)
     else:
@@ -304,7 +304,7 @@ def log_move(node: int, other: int, nodes: NodeSelector) -> None:
 
 
 def check_stream(response: httpx.Response) -> None:
-    """Raise `ClientError` for an answer without events. The body of a failure has been read."""
+    """Raise `ClientError` for a response without events. The body of a failure has been read."""
     if not response.is_success:
         fields(response)
     if not response.headers.get("Content-Type", "").startswith("text/event-stream"):

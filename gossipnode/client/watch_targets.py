@@ -1,17 +1,17 @@
-"""Remembers what a watch has reported, so that after a break it only reports what changed.
+"""What a watch follows, keys or members, and what it has reported of them. No I/O.
 
-Theory of operation. When a client connects again, the node sends the events that it remembers. If
-these do not reach back far enough, the keys are read again and compared with what was reported. A
-change that was found this way may come again as an event, which is no news then.
+After a reconnect a watch reports only what changed. The node first replays the events that it
+remembers. If these do not reach back far enough, the keys are read again and compared with what was
+reported. A change that was found this way may come again as an event, and is then dropped.
 
 A node that shows an older version, or lacks a key, usually lags: one of its processes by some
-milliseconds, another node by any time. So the watch ignores that, and remembers deletes, lest an
-older value revive a key. It only notes that the node disputes the key.
+milliseconds, another node by any time. So the watch ignores that, and remembers deletes, so that an
+older value cannot revive a key. It only notes that the node disputes the key.
 
 But a node may also have lost changes, as in a restore, or dropped a tombstone. The witnesses of a
 version are the URLs that have shown it, whichever node is there now. Once a witness has disputed a
-key for `SETTLE` seconds without a mark, the watch goes back. If it follows another node by then, it
-reads at the witness too, and that hands its role to the followed node.
+key for `SETTLE` seconds without a `Gossip-Stale` mark, the watch reverts to the older state. If it
+follows another node by then, it reads at the witness too, which makes the followed node a witness.
 """
 
 import json
@@ -37,10 +37,12 @@ from gossipnode.client.endpoints import (
 from gossipnode.client.models import Change, Member
 from gossipnode.client.sse import ServerSentEvent
 
-DELETES: Final = 100_000
+MAX_DELETES: Final = 100_000
 """Deletes that a watch remembers: as many as the old ones that a node keeps."""
 SETTLE: Final = 30.0
 """Seconds after which an older state is no lag: a node without a mark catches up much sooner."""
+
+T = TypeVar("T")
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -60,9 +62,9 @@ class SeenVersions:
         self._clock = clock
         self._values: dict[str, _Seen] = {}
         self._deletes: OrderedDict[str, _Seen] = OrderedDict()
-        self._silent: dict[str, Hashable] = {}
-        """Keys that were read but not reported, with the source: an event is news even if it says
-        the same."""
+        self._unreported: dict[str, Hashable] = {}
+        """Keys that were read but not reported, with the source: an event is reported even if it
+        says the same."""
         self._node = 0
         """The node of the stream."""
         self._source: Hashable = None
@@ -93,7 +95,7 @@ class SeenVersions:
             self._disputes.clear()
 
     def distrust(self, node: int) -> None:
-        """Let the time of a node's disputes begin anew: it has shown a mark, or has failed."""
+        """Restart the timer of a node's disputes: it has shown a mark, or has failed."""
         self._unmarked_since.pop(node, None)
 
     def trust(self, node: int) -> None:
@@ -102,15 +104,15 @@ class SeenVersions:
 
     def on_event(self, change: Change) -> bool:
         """Remember the change in an event; return whether to report it."""
-        was_silent = change.key in self._silent
-        # The first reading may be ahead of the events of its own node, which are still news.
-        is_early = was_silent and self._silent[change.key] == self._source
+        was_unreported = change.key in self._unreported
+        # The first reading may be ahead of the events of its own node, which must be reported.
+        is_early = was_unreported and self._unreported[change.key] == self._source
         if self._is_outdated(change) and not is_early:
             if change.key in self._values or not change.deleted:
                 self._dispute(self._node, change.key)
             return False
-        self._silent.pop(change.key, None)
-        return self._learn(change) or was_silent
+        self._unreported.pop(change.key, None)
+        return self._record(change) or was_unreported
 
     def begin_reading(self, node: int) -> None:
         """Prepare for a reading of all keys: at the node of the stream, or at a witness."""
@@ -119,10 +121,10 @@ class SeenVersions:
         if node == self._node:
             self._unseen.update(self._values)
 
-    def read(self, change: Change, *, tells: bool) -> bool:
+    def read(self, change: Change, *, reports_new: bool) -> bool:
         """Remember a change that was read; return whether to report it.
 
-        Without `tells`, a key that is read for the first time is not reported.
+        Without `reports_new`, a key that is read for the first time is not reported.
         """
         key, had_value = change.key, change.key in self._values
         if self._reading_node != self._node:
@@ -138,10 +140,10 @@ class SeenVersions:
             if not self._settles(key):
                 return False
             self._reverted += 1
-        is_news = self._learn(change)
-        if is_news and not had_value and not tells:
-            self._silent[key] = self._source
-        return is_news and (had_value or (tells and not change.deleted))
+        is_new = self._record(change)
+        if is_new and not had_value and not reports_new:
+            self._unreported[key] = self._source
+        return is_new and (had_value or (reports_new and not change.deleted))
 
     def finish_reading(self) -> list[Change]:
         """Return the deletions of keys that are gone, without a tombstone in the state."""
@@ -183,31 +185,28 @@ class SeenVersions:
         is_witness = seen is not None and bool(seen.witnesses >> node & 1)
         return is_witness and self._reading_began - since >= SETTLE
 
-    def _learn(self, change: Change) -> bool:
-        """Remember a change; return whether it is news."""
+    def _record(self, change: Change) -> bool:
+        """Remember a change; return whether it is new."""
         key, old = change.key, self._seen(change.key)
         # Two nodes may write different values with the same version.
         state = change.version or 0, None if change.deleted else hash(json.dumps(change.value))
-        witnesses, is_news = 1 << self._node, True
+        witnesses, is_new = 1 << self._node, True
         if old is not None and (old.version, old.digest) == state:
-            witnesses, is_news = witnesses | old.witnesses, False
+            witnesses, is_new = witnesses | old.witnesses, False
             self._agree(self._node, key)
         else:
             self._forget(key)
         (self._deletes if change.deleted else self._values)[key] = _Seen(*state, witnesses)
-        if len(self._deletes) > DELETES:
+        if len(self._deletes) > MAX_DELETES:
             self._forget(next(iter(self._deletes)))
-        return is_news
+        return is_new
 
     def _forget(self, key: str) -> None:
         self._values.pop(key, None)
         self._deletes.pop(key, None)
-        self._silent.pop(key, None)
+        self._unreported.pop(key, None)
         for keys in self._disputes.values():
             keys.pop(key, None)
-
-
-T = TypeVar("T")
 
 
 class WatchTarget(ABC, Generic[T]):
@@ -244,11 +243,11 @@ class WatchTarget(ABC, Generic[T]):
 
     @abstractmethod
     def take(self, read: Any) -> Iterator[T]:
-        """Yield the news in the answer to `to_read`, and set that to the next call or None."""
+        """Yield the changes in the response to `to_read`, and set that to the next call or None."""
 
     @abstractmethod
     def on_event(self, event: ServerSentEvent) -> T | None:
-        """Return the news in an event, if any."""
+        """Return the change in an event, if any."""
 
 
 class KeysTarget(WatchTarget[Change]):
@@ -266,7 +265,7 @@ class KeysTarget(WatchTarget[Change]):
         query = {"types": "data_set,data_deleted", "prefix": prefix}
         # An older node ignores `key`, and selects by the prefix.
         super().__init__(prefix, query | {"key": checked_key(prefix)} if exact else query)
-        self._tells = current
+        self._reports_new = current
         self._exact = exact
         self._known = SeenVersions(clock)
         self._reading_node = 0
@@ -292,7 +291,7 @@ class KeysTarget(WatchTarget[Change]):
     def take(self, read: KeyPage) -> Iterator[Change]:
         (self._known.distrust if read.stale else self._known.trust)(self._reading_node)
         for each in read.changes:
-            if self._concerns(each.key) and self._known.read(each, tells=self._tells):
+            if self._matches(each.key) and self._known.read(each, reports_new=self._reports_new):
                 yield each
         self.to_read = None if self._exact else read.next
         if self.to_read is not None:
@@ -300,15 +299,15 @@ class KeysTarget(WatchTarget[Change]):
         else:
             yield from self._known.finish_reading()
             # From now on, every difference is a change.
-            self._tells = True
+            self._reports_new = True
 
     def on_event(self, event: ServerSentEvent) -> Change | None:
-        if event.kind not in {"data_set", "data_deleted"} or not self._concerns(event.data["key"]):
+        if event.kind not in {"data_set", "data_deleted"} or not self._matches(event.data["key"]):
             return None
-        told = change(event.data["key"], event.data)
-        return told if self._known.on_event(told) else None
+        found = change(event.data["key"], event.data)
+        return found if self._known.on_event(found) else None
 
-    def _concerns(self, key: str) -> bool:
+    def _matches(self, key: str) -> bool:
         return key == self.name or not self._exact
 
 
@@ -320,7 +319,7 @@ class MembersTarget(WatchTarget[Member]):
         # An older node refuses `peer_updated` among the `types`. So this takes all types, and keeps
         # the changes of keys away with a prefix that hardly any key has.
         super().__init__("members", {"prefix": "\x7f"})
-        self._tells = current
+        self._reports_new = current
         self._known: dict[str, Member] = {}
         self._source: Hashable = None
         self._last_source: Hashable = None
@@ -335,7 +334,7 @@ class MembersTarget(WatchTarget[Member]):
         for member in read.members:
             old = self._known.get(member.node_id)
             self._known[member.node_id] = member
-            if self._tells and (
+            if self._reports_new and (
                 old is None or (old.status, old.tags) != (member.status, member.tags)
             ):
                 yield member
@@ -343,7 +342,7 @@ class MembersTarget(WatchTarget[Member]):
         if self._source == self._last_source and not read.stale:
             for node_id in sorted(self._known.keys() - {each.node_id for each in read.members}):
                 yield replace(self._known.pop(node_id), status="removed")
-        self.to_read, self._tells, self._last_source = None, True, self._source
+        self.to_read, self._reports_new, self._last_source = None, True, self._source
 
     def on_event(self, event: ServerSentEvent) -> None:
         if event.kind.startswith("peer_"):

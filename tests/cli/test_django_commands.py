@@ -7,7 +7,7 @@ import pytest
 
 from gossip.conf.cluster_key import read_key
 from gossip.stores.location import SQLITE_FILE
-from gossipnode.cli.django_commands import OPERATIONS
+from gossipnode.cli.django_commands import DJANGO_COMMANDS
 from gossipnode.cli.main import main
 from tests.support.asked_node import url
 from tests.support.command import COMMAND, Script, environment
@@ -63,7 +63,7 @@ def test_key_identity_and_simulate_print_their_results(script: Script) -> None:
     assert simulated.output.startswith("3 nodes, ")
 
 
-@pytest.mark.parametrize("name", OPERATIONS)
+@pytest.mark.parametrize("name", DJANGO_COMMANDS)
 def test_each_command_has_the_help_of_its_management_command(
     name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:

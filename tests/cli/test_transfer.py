@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from gossipnode.cli.django_commands import BY_URL, OPERATIONS
+from gossipnode.cli.django_commands import BY_URL, DJANGO_COMMANDS
 from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import main
 from gossipnode.cli.transfer import FEW
@@ -259,7 +259,7 @@ def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_p
         *(
             [option, "x", name, *["new"] * (name in {"backup", "token"})]
             for option in ("--url", "--token")
-            for name in OPERATIONS
+            for name in DJANGO_COMMANDS
             if name not in BY_URL
         ),
         ["backup", "new", "--url", "x"],

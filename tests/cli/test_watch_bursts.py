@@ -40,7 +40,7 @@ def test_changes_that_never_pause_are_reported_too() -> None:
 
 
 def test_a_burst_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watch, "MOST", 2)
+    monkeypatch.setattr(watch, "MAX_BURST_ITEMS", 2)
     assert list(Debouncer(str, 60).of("abc")) == [["a", "b"], ["c"]]
 
 

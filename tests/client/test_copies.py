@@ -21,8 +21,8 @@ from gossipnode.client import (
     endpoints,
     in_batches,
 )
-from tests.client.answers import answer, refused
 from tests.client.conftest import Connect
+from tests.client.responses import answer, refused
 from tests.support.asked_node import url
 from tests.support.cluster import Cluster
 

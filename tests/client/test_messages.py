@@ -120,7 +120,7 @@ def test_what_cannot_be_sent_is_refused_by_the_call(cluster: Cluster, connect: C
 def test_at_a_frozen_node_no_message_is_repeated_and_a_listener_moves_on(
     cluster: Cluster, connect: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listen, "SHORT_SILENCE", 0.5)
+    monkeypatch.setattr(listen, "SHORT_IDLE_TIMEOUT", 0.5)
     frozen, well = cluster
     urls = list(map(url, cluster))
     moving, witness = connect(urls).listen("frozen"), connect(urls[1]).listen("frozen")

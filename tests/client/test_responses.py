@@ -16,7 +16,7 @@ from gossipnode.client import (
     UnexpectedAnswer,
 )
 from gossipnode.client.responses import fields
-from tests.client.answers import answer, refused
+from tests.client.responses import answer, refused
 
 
 def test_a_successful_answer_returns_its_fields() -> None:

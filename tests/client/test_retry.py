@@ -14,8 +14,8 @@ from gossipnode.client import (
     Unreachable,
 )
 from gossipnode.client.failover import NodeSelector
-from gossipnode.client.retry import LONGEST_PAUSE, Attempts, backoff
-from tests.client.answers import URL
+from gossipnode.client.retry import LONGEST_DELAY, Attempts, backoff
+from tests.client.responses import URL
 
 REQUEST = httpx.Request("GET", URL)
 NEVER_SENT = httpx.ConnectError("refused", request=REQUEST)
@@ -65,4 +65,4 @@ def test_a_transport_error_becomes_an_exception_that_says_what_happened(
 
 
 def test_the_pause_between_attempts_is_bounded() -> None:
-    assert backoff(1_000_000) <= LONGEST_PAUSE
+    assert backoff(1_000_000) <= LONGEST_DELAY

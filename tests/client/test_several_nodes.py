@@ -25,8 +25,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(retry, "HASTE", 0.5)
-    monkeypatch.setattr(following, "SHORT_SILENCE", 0.5)
+    monkeypatch.setattr(retry, "FAILOVER_TIMEOUT", 0.5)
+    monkeypatch.setattr(following, "SHORT_IDLE_TIMEOUT", 0.5)
 
 
 @pytest.mark.full

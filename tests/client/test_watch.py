@@ -20,7 +20,7 @@ from gossipnode.client.endpoints import KeyPage
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.watch import IDLE_TIMEOUT, Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget
-from tests.client.answers import URL, answer, refused, state
+from tests.client.responses import URL, answer, refused, state
 
 
 def follow(

@@ -68,13 +68,13 @@ class Command(BaseCommand):
         try:
             match verb:
                 case "backup":
-                    self._tell(back_up(file))
+                    self._print_stderr(back_up(file))
                 case "export":
-                    self._say_local()
-                    self._tell(export_state(file, options["prefix"]))
+                    self._warn_if_url_is_set()
+                    self._print_stderr(export_state(file, options["prefix"]))
                 case "import":
-                    self._say_local()
-                    self._tell(import_state(file, Options.parsed(options)))
+                    self._warn_if_url_is_set()
+                    self._print_stderr(import_state(file, Options.parsed(options)))
                 case "key":
                     self._print_key()
                 case "keys":
@@ -90,7 +90,7 @@ class Command(BaseCommand):
         except OSError as error:
             raise CommandError(for_stream(f"{file}: {error.strerror}", self.stderr)) from error
 
-    def _say_local(self) -> None:
+    def _warn_if_url_is_set(self) -> None:
         if os.environ.get("GOSSIP_URL"):
             self.stderr.write(
                 "gossipnode: GOSSIP_URL is set, but without `gossipnode --url` this command uses"
@@ -100,7 +100,7 @@ class Command(BaseCommand):
 
     def _print_key(self) -> None:
         key = new_key()
-        self._tell(f"made the key {key.name}")
+        self._print_stderr(f"made the key {key.name}")
         self._print(write_key(key))
 
     def _print_token(self, name: str) -> None:
@@ -110,7 +110,9 @@ class Command(BaseCommand):
             )
         token, table = new_token(name)
         self._print(table)
-        self._tell(f"the token {name}, which is stored nowhere; list its rights in the table:")
+        self._print_stderr(
+            f"the token {name}, which is stored nowhere; list its rights in the table:"
+        )
         self.stderr.write(token, str)
 
     def _has_one_file(self) -> bool:
@@ -130,9 +132,9 @@ class Command(BaseCommand):
         node = settings.GOSSIP
         prepare_directory(node.data_dir)
         identity = resolve(node.node_id, node.node_state_file, node.data_dir)
-        self._tell(f"node id:  {identity.node_id}\nnode key: {identity.key.public}")
+        self._print_stderr(f"node id:  {identity.node_id}\nnode key: {identity.key.public}")
         line = member_line(identity.node_id, identity.key.public)
-        self._tell("line for GOSSIP_MEMBERS_FILE:")
+        self._print_stderr("line for GOSSIP_MEMBERS_FILE:")
         self._print(line)
 
     def _print(self, line: str) -> None:
@@ -140,6 +142,6 @@ class Command(BaseCommand):
         # Raises an error for a full disk here, and not when the process ends.
         self.stdout.flush()
 
-    def _tell(self, text: str) -> None:
+    def _print_stderr(self, text: str) -> None:
         # On standard error, because standard output may be the exported file.
         self.stderr.write(for_stream(text, self.stderr), self.style.SUCCESS)

@@ -95,10 +95,10 @@ class Command(BaseCommand):
         plan = _plan(options)
         began = time.monotonic()
 
-        def tell(line: str) -> None:
+        def report(line: str) -> None:
             self.stderr.write(f"{time.monotonic() - began:6.1f} s  {line}")
 
-        result = study(plan, tell)
+        result = study(plan, report)
         self.stdout.write("\n".join(lines(plan, result)))
         if options["picture"] is not None:
             try:

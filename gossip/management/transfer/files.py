@@ -1,4 +1,4 @@
-"""Reads and checks all of what an import was given: a file, standard input or a backup."""
+"""Reads the source of an import (a file, standard input or a backup), and writes an export."""
 
 import sqlite3
 import sys
@@ -39,55 +39,7 @@ _MOVED_ASIDE: Final = """
     WHERE NOT repaired AND key IS NOT NULL
     AND NOT EXISTS (SELECT 1 FROM gossip_entry WHERE gossip_entry.key = gossip_damaged.key)
 """
-
-
-class Damaged(NamedTuple):
-    """A key whose value the backup has lost."""
-
-    key: str | None
-    """None if the key itself is unreadable."""
-
-
-def database_of(path: Path) -> Path | None:
-    """Return the database if the path names a backup or its database. Raises `ArchiveFault`."""
-    if path.is_dir():
-        if not (path / SQLITE_FILE).exists():
-            raise ArchiveFault(f"it is a directory, but no backup: it has no {SQLITE_FILE}")
-        return path / SQLITE_FILE
-    # A pipe would lose what is read here.
-    if not path.is_file():
-        return None
-    with path.open("rb") as file:
-        return path if file.read(len(_MAGIC)) == _MAGIC else None
-
-
-def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
-    """Yield the entries and the damaged keys that begin with `prefix`. Raises `ArchiveFault`."""
-    try:
-        with closing(sqlite3.connect(uri_to_read(file), uri=True)) as database:
-            database.text_factory = lambda text: text.decode(errors="surrogateescape")
-            for found in chain(map(_checked, database.execute(_ROWS)), _moved_aside(database)):
-                if found.key is None or found.key.startswith(prefix):
-                    yield found
-    except sqlite3.Error as error:
-        raise ArchiveFault(f"its entries cannot be read ({error})") from error
-
-
-def _checked(row: Row) -> Entry | Damaged:
-    try:
-        return entry_from_row(row)
-    except RowDamaged:
-        return Damaged(key_of(row))
-
-
-def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
-    """Yield the keys that the node had found damaged, and still lacked at the backup."""
-    # Earlier releases have no such table.
-    if database.execute("SELECT 1 FROM sqlite_master WHERE name = 'gossip_damaged'").fetchone():
-        yield from (Damaged(str(key)) for [key] in database.execute(_MOVED_ASIDE))
-
-
-_NAMES: Final = {
+_FORMAT_NAMES: Final = {
     Format.EXPORT: "an export",
     Format.LIST: "a list of entries",
     Format.OBJECT: "a JSON object",
@@ -97,6 +49,13 @@ _NAMES: Final = {
 }
 _PART: Final = 1_000_000
 """Characters of a long line that are read at once."""
+
+
+class Damaged(NamedTuple):
+    """A key whose value the backup has lost."""
+
+    key: str | None
+    """None if the key itself is unreadable."""
 
 
 @contextmanager
@@ -141,7 +100,7 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPl
     latest = int(time.time() * 1_000) + MOST_AHEAD
     reader = Reader(parts, Limits(), latest, known=options.format, prefix=options.prefix)
     merges = reader.format is Format.EXPORT and not (options.restore or options.overwrite)
-    plan = ImportPlan(spool, options, _NAMES[reader.format], merges=merges)
+    plan = ImportPlan(spool, options, _FORMAT_NAMES[reader.format], merges=merges)
     for line, entry in Progress("read").through(reader):
         plan.add(entry, line)
     plan.left_out.update(reader.left_out)
@@ -156,6 +115,45 @@ def _reading(file: str) -> Iterator[BufferedReader]:
     else:
         with Path(file).open("rb") as source:
             yield source
+
+
+def database_of(path: Path) -> Path | None:
+    """Return the database if the path names a backup or its database. Raises `ArchiveFault`."""
+    if path.is_dir():
+        if not (path / SQLITE_FILE).exists():
+            raise ArchiveFault(f"it is a directory, but no backup: it has no {SQLITE_FILE}")
+        return path / SQLITE_FILE
+    # A pipe would lose what is read here.
+    if not path.is_file():
+        return None
+    with path.open("rb") as file:
+        return path if file.read(len(_MAGIC)) == _MAGIC else None
+
+
+def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
+    """Yield the entries and the damaged keys that begin with `prefix`. Raises `ArchiveFault`."""
+    try:
+        with closing(sqlite3.connect(uri_to_read(file), uri=True)) as database:
+            database.text_factory = lambda text: text.decode(errors="surrogateescape")
+            for found in chain(map(_checked, database.execute(_ROWS)), _moved_aside(database)):
+                if found.key is None or found.key.startswith(prefix):
+                    yield found
+    except sqlite3.Error as error:
+        raise ArchiveFault(f"its entries cannot be read ({error})") from error
+
+
+def _checked(row: Row) -> Entry | Damaged:
+    try:
+        return entry_from_row(row)
+    except RowDamaged:
+        return Damaged(key_of(row))
+
+
+def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
+    """Yield the keys that the node had found damaged, and still lacked at the backup."""
+    # Earlier releases have no such table.
+    if database.execute("SELECT 1 FROM sqlite_master WHERE name = 'gossip_damaged'").fetchone():
+        yield from (Damaged(str(key)) for [key] in database.execute(_MOVED_ASIDE))
 
 
 @contextmanager
@@ -189,7 +187,7 @@ def atomic_write(file: str) -> Iterator[BinaryIO]:
 
 
 def writer(target: BinaryIO) -> Callable[[bytes], object]:
-    """Return what writes lines of an export: exactly, or for a terminal with more escapes.
+    """Return a function that writes export lines: exactly, or with more escapes on a terminal.
 
     JSON allows some control characters in a string. Their escapes mean the same.
     """

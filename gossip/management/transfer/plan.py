@@ -1,4 +1,4 @@
-"""What an import is going to write, and how it tells the operator."""
+"""The plan of an import: the entries to write, and the progress and summary for the operator."""
 
 import sys
 import time
@@ -15,8 +15,14 @@ from gossip.formats.spool import Spool
 from gossip.management.transfer.options import Options
 from gossip.utils.escaping import in_line
 
-TELL_EVERY: Final = 1.0
+PROGRESS_INTERVAL: Final = 1.0
 """Seconds between two messages of progress."""
+_ENDED: Final = "deleted or expired keys"
+_OWNED: Final = "keys that only their own node may write"
+_LOSSES: Final[dict[Reason, str]] = {
+    "rounded": "integers beyond 2^53 are rounded, unless you write them as text",
+    "repeated_name": "a name that is repeated in an object keeps only its last value",
+}
 
 T = TypeVar("T")
 
@@ -27,12 +33,12 @@ class Progress:
     def __init__(self, done: str, total: int | None = None) -> None:
         self._done = done
         self._of = "" if total is None else f" of {total:,}"
-        self._due = time.monotonic() + TELL_EVERY
+        self._due = time.monotonic() + PROGRESS_INTERVAL
 
     def at(self, count: int) -> None:
         """Report that so many entries are done, if a message is due."""
         if time.monotonic() >= self._due:
-            self._due = time.monotonic() + TELL_EVERY
+            self._due = time.monotonic() + PROGRESS_INTERVAL
             sys.stderr.write(f"{self._done} {count:,}{self._of} entries\n")
 
     def through(self, items: Iterable[T]) -> Iterator[T]:
@@ -42,16 +48,8 @@ class Progress:
             self.at(count)
 
 
-_ENDED: Final = "deleted or expired keys"
-_OWNED: Final = "keys that only their own node may write"
-_LOSSES: Final[dict[Reason, str]] = {
-    "rounded": "integers beyond 2^53 are rounded, unless you write them as text",
-    "repeated_name": "a name that is repeated in an object keeps only its last value",
-}
-
-
 class ImportPlan:
-    """The checked entries of a source, from which those drop out that are not to be written."""
+    """The checked entries of a source, less those that the import skips."""
 
     def __init__(self, spool: Spool, options: Options, source: str, *, merges: bool) -> None:
         """`source` says what kind of source it is."""
@@ -121,9 +119,9 @@ class ImportPlan:
         if self.merges:
             parts = [f"would import {count + self._kept:,} entries: {count:,} are newer"]
         else:
-            told = f"would write {counted(count)} from {self._source}"
-            told += f", {self._replaced:,} of which have a value" if self._replaced else ""
-            parts = [told, *self._notes()]
+            summary = f"would write {counted(count)} from {self._source}"
+            summary += f", {self._replaced:,} of which have a value" if self._replaced else ""
+            parts = [summary, *self._notes()]
         return self._result(*parts, "this dry run wrote nothing")
 
     def finish(self, changed: int) -> str:

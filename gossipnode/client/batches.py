@@ -1,11 +1,20 @@
-"""Requests with many keys: batches of writes, and the lines of an export. No I/O."""
+"""Requests with many keys: batches, deletes by prefix, and exports. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, TypeVar
 
 import httpx
 
-from gossipnode.client.endpoints import FIRST, Call, checked_key, copies_option, json_text
+from gossipnode.client.endpoints import (
+    FIRST,
+    Call,
+    KeyPage,
+    checked_key,
+    copies_option,
+    json_text,
+    page,
+    required_version,
+)
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.models import Change, Copies, Write
 from gossipnode.client.responses import fields, require_route
@@ -15,7 +24,7 @@ KEYS: Final = 1_000
 """Keys that a node takes in one batch."""
 BYTES: Final = 1_048_576
 """Bytes of the largest body that a node takes for a batch."""
-_ROOM: Final = BYTES - len(b'{"entries":[],"copies":999999999}')
+_MAX_ITEM_BYTES: Final = BYTES - len(b'{"entries":[],"copies":999999999}')
 
 Item = TypeVar("Item", Write, bytes)
 
@@ -30,7 +39,7 @@ def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
     size = 0
     for item in items:
         key, length = _measure(item)
-        if found and (len(found) == KEYS or size + length > _ROOM or key in keys):
+        if found and (len(found) == KEYS or size + length > _MAX_ITEM_BYTES or key in keys):
             yield found
             found, keys, size = [], set(), 0
         found.append(item)
@@ -46,12 +55,14 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
 
     def read(response: httpx.Response) -> list[Change]:
         return [
-            Change(write.key, write.value, told["version"], told.get("expiresAt"), write.delete)
-            for write, told in zip(writes, _fields(response)["results"], strict=True)
+            Change(
+                write.key, write.value, payload["version"], payload.get("expiresAt"), write.delete
+            )
+            for write, payload in zip(writes, _fields(response)["results"], strict=True)
         ]
 
     body = _body(b"writes", [_write_text(write) for write in writes], copies)
-    only = FIRST if any(write.if_version is not None for write in writes) else None
+    only = FIRST if any(write.if_version is not None or write.only_if for write in writes) else None
     return Call(read, "POST", "gossip/batch", body=body, only=only, copies=copies)
 
 
@@ -77,8 +88,41 @@ def checked_prefix(prefix: str) -> str:
     return prefix
 
 
+class PrefixDeletion:
+    """Deletes the keys with a prefix. Make each `call`, and pass its result to `take`."""
+
+    def __init__(self, prefix: str, copies: Copies | None, *, dry_run: bool = False) -> None:
+        self.count = 0
+        """Keys that are deleted so far, or would be in a dry run."""
+        self.in_flight: list[Write] = []
+        """The deletes of `call`; none if that lists keys."""
+        self._copies = copies
+        self._dry_run = dry_run
+        self._listed: list[Write] = []
+        self._next_page: Call[KeyPage] | None = page(checked_prefix(prefix))
+        self.call: Call[Any] | None = self._next_page
+        """The next request; None at the end."""
+
+    def take(self, result: KeyPage | list[Change]) -> None:
+        """Count the result of `call`, and set the next one."""
+        if not isinstance(result, KeyPage):
+            self.count += sum(bool(change.version) for change in result)
+            del self._listed[: len(result)]
+        elif self._dry_run:
+            self._next_page = result.next
+            self.count += len(result.entries())
+        else:
+            self._next_page = result.next
+            self._listed += [Write(entry.key, delete=True) for entry in result.entries()]
+        if self._listed and (self._next_page is None or len(self._listed) >= KEYS):
+            self.in_flight = next(in_batches(self._listed))
+            self.call = batch(self.in_flight, self._copies)
+        else:
+            self.in_flight, self.call = [], self._next_page
+
+
 class Export:
-    """Finds the lines in the answer to one request for an export."""
+    """Splits the response to an export request into lines."""
 
     def __init__(self, prefix: str) -> None:
         self.has_begun = False
@@ -92,7 +136,7 @@ class Export:
         return {"method": "GET", "url": "gossip/export", "params": {"prefix": self._prefix}}
 
     def check(self, response: httpx.Response) -> None:
-        """Raise `ClientError` for an answer that is no success, whose body has been read."""
+        """Raise `ClientError` for a response that is no success, whose body has been read."""
         if not response.is_success:
             require_route(response, "export by URL")
             fields(response)
@@ -111,7 +155,7 @@ class Export:
         return [line + b"\n" for line in lines]
 
     def finish(self) -> None:
-        """Raise `Unavailable` if the answer has ended before the last line of an export."""
+        """Raise `Unavailable` if the response has ended before the last line of an export."""
         if self._rest or not self._last.startswith(b'{"entries":'):
             raise Unavailable("the export ends before its last line")
 
@@ -124,16 +168,18 @@ def _measure(item: Write | bytes) -> tuple[str | None, int]:
 
 
 def _write_text(write: Write) -> bytes:
-    told: dict[str, object] = {"key": checked_key(write.key)}
+    payload: dict[str, object] = {"key": checked_key(write.key)}
     if not write.delete:
-        told["value"] = write.value
+        payload["value"] = write.value
     elif write.value is None:
-        told["delete"] = True
+        payload["delete"] = True
     else:
         raise BadRequest(f"{write.key!r}: a delete has no value", key=write.key)
-    terms = {"ttl": write.ttl, "ifVersion": write.if_version}
     try:
-        return json_text(told | {name: each for name, each in terms.items() if each is not None})
+        options = {"ttl": write.ttl, "ifVersion": required_version(write.only_if, write.if_version)}
+        return json_text(
+            payload | {name: each for name, each in options.items() if each is not None}
+        )
     except BadRequest as error:
         raise BadRequest(f"{write.key!r}: {error}", key=write.key) from error
 

@@ -1,9 +1,9 @@
-"""The values of a client: entries, writes, changes, members, messages and health."""
+"""The client's data classes: entries, conditions, writes, changes, members, messages, health."""
 
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal, Self, TypeAlias
 
 from gossipnode.client.errors import BadRequest
 
@@ -26,6 +26,26 @@ class Entry:
     expires_at: int | None = None
     """Milliseconds since 1970; None if the key does not expire."""
 
+    @property
+    def data(self) -> Any:
+        """`value`, as `gossip.services` spells it."""
+        return self.value
+
+
+@dataclass(frozen=True, slots=True)
+class Absent:
+    """For `only_if`: the key has no value."""
+
+
+@dataclass(frozen=True, slots=True)
+class AtVersion:
+    """For `only_if`: the key has this version."""
+
+    version: int
+
+
+Condition: TypeAlias = Absent | AtVersion
+
 
 @dataclass(frozen=True, slots=True)
 class Write:
@@ -39,6 +59,8 @@ class Write:
     """Seconds until the key expires."""
     if_version: int | None = None
     """The version that the key must have; 0 means that it must have no value."""
+    only_if: Condition | None = None
+    """Instead of `if_version`, as `gossip.services` spells it."""
 
     def __post_init__(self) -> None:
         if self.value is _NO_VALUE:
@@ -60,6 +82,11 @@ class Change:
     deleted: bool = False
 
     @property
+    def data(self) -> Any:
+        """`value`, as `gossip.services` spells it."""
+        return self.value
+
+    @property
     def entry(self) -> Entry | None:
         """The same as an `Entry`; None if the key is deleted."""
         if self.deleted or self.version is None:
@@ -69,7 +96,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node of the cluster, as the node that answers sees it."""
+    """A node of the cluster, as the responding node sees it."""
 
     node_id: str
     status: str
@@ -86,6 +113,11 @@ class Member:
     tags: Mapping[str, str] = field(default_factory=dict, hash=False)
     encryption: str | None = None
     """What encrypts the link to it: `keys`, only `tls`, or `none`. None without a link."""
+
+    @property
+    def record(self) -> Self:
+        """The member itself, so that `record.node_id` works as in `gossip.services`."""
+        return self
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +137,11 @@ class Message:
     deadline: float | None = field(default=None, compare=False)
     """When the asker of a query gives up, as this machine's `time.time()`; None if unknown."""
 
+    @property
+    def data(self) -> Any:
+        """`value`, as `gossip.services` spells it."""
+        return self.value
+
 
 @dataclass(frozen=True, slots=True)
 class Gap:
@@ -116,7 +153,7 @@ class Gap:
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """The health of the node that answers."""
+    """The health of the responding node."""
 
     status: str
     """`healthy`, `degraded` or `isolated`."""
@@ -126,3 +163,8 @@ class Health:
     """Other members."""
     active: int
     suspected: int
+
+    @property
+    def peers(self) -> Self:
+        """The health itself, so that `peers.active` works as in `gossip.services`."""
+        return self

@@ -38,7 +38,7 @@ _UPSERT = """
 
 def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
     """Replace the stored standing."""
-    _write(alias, sync_status=replace(sync_status, withheld=()), withheld=sync_status.withheld)
+    _write(alias, standing=replace(sync_status, withheld=()), withheld=sync_status.withheld)
 
 
 def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:

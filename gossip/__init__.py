@@ -2,6 +2,8 @@
 
 from typing import TYPE_CHECKING
 
+from gossip.version import __version__ as __version__
+
 if TYPE_CHECKING:
     from typing import TypeVar
     from wsgiref.types import WSGIApplication
@@ -9,8 +11,6 @@ if TYPE_CHECKING:
     from gossip.utils.asgi import Application
 
     A = TypeVar("A", Application, WSGIApplication)
-
-__version__ = "0.2.0"
 
 
 def embed(application: "A") -> "A":

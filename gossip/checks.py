@@ -101,8 +101,8 @@ def sound_sqlite(
     sound = version >= _SOUND[-1] or any(
         version[:2] == first[:2] and version >= first for first in _SOUND
     )
-    kept_away = "factory" in database.get("OPTIONS", {})
-    if sound or kept_away or not database["ENGINE"].endswith("sqlite3"):
+    avoided = "factory" in database.get("OPTIONS", {})
+    if sound or avoided or not database["ENGINE"].endswith("sqlite3"):
         return []
     text = (
         f"SQLite {'.'.join(map(str, version))} may damage the database where two connections write."
@@ -216,7 +216,7 @@ def layer_timeouts(**_: Any) -> list[CheckMessage]:
 def _socket_timeouts(backend: type, config: Any) -> list[object]:
     """Return the timeout of each host of a layer. Nothing connects.
 
-    The libraries themselves say what follows from the form of a host, its URL and their versions.
+    It builds the layer, because the timeout depends on a host's form, its URL and library versions.
     """
     try:
         layer = backend(**config)

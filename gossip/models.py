@@ -126,7 +126,7 @@ class NodeRow(models.Model):
 
 
 class StandingRow(models.Model):
-    """One part of what the store remembers about itself: see `gossip.stores.sync_status`."""
+    """One part of the node's sync status: see `gossip.stores.sync_status`."""
 
     part = models.TextField(primary_key=True)
     content = models.BinaryField(help_text="JSON.")

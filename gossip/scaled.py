@@ -1,4 +1,4 @@
-"""The place from which programs import `attached`."""
+"""The public import path of `attached`, which connects a script to a running node."""
 
 from gossip.host.workers.connect import attached
 

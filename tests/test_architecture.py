@@ -2,7 +2,8 @@
 
 import ast
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ ROOT = Path(__file__).parent.parent
 MODULES = sorted((ROOT / "gossip").rglob("*.py"))
 
 MAY_IMPORT: dict[str, set[str]] = {
+    "version": set(),
     "core": set(),
     "utils": set(),
     "columns": set(),
@@ -21,9 +23,9 @@ MAY_IMPORT: dict[str, set[str]] = {
     "sim": {"core"},
     "formats": {"core"},
     "runtime": {"core", "utils"},
-    # The settings name the class of SQLite's connections, and stores read the settings.
+    # The settings name the files of the data directory, and the class of SQLite's connections.
     "conf": {"core", "stores", "utils"},
-    "stores": {"columns", "conf", "core", "formats", "models", "runtime", "utils"},
+    "stores": {"columns", "core", "formats", "models", "runtime", "utils"},
     "transport": {"conf", "core", "runtime", "utils"},
     "consumers": {"core", "runtime", "utils"},
     "routing": {"consumers", "runtime", "utils"},
@@ -104,7 +106,7 @@ def imports(tree: ast.AST) -> Iterator[str]:
 
 def upward(tree: ast.AST, importer: str) -> list[str]:
     """Imports that this layer may not have."""
-    allowed = MAY_IMPORT[importer] | {importer, "__version__"}
+    allowed = MAY_IMPORT[importer] | {importer, "version", "__version__"}
     own = (name for name in imports(tree) if name.startswith(("gossip.", "gossipnode")))
     return [
         name for name in own if name.startswith("gossipnode") or name.split(".")[1] not in allowed
@@ -120,6 +122,29 @@ def foreign(tree: ast.AST, package: str) -> list[str]:
         if name.partition(".")[0] not in sys.stdlib_module_names
         and not f"{name}.".startswith(tuple(f"{each}." for each in allowed))
     ]
+
+
+def import_graph() -> dict[str, set[str]]:
+    """For each module of both packages: those that it imports, also within functions."""
+    paths = {
+        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
+        for path in (*MODULES, *(ROOT / "gossipnode").rglob("*.py"))
+    }
+    graph = {}
+    for module, path in paths.items():
+        names = imports(ast.parse(path.read_text()))
+        imported = {name if name in paths else name.rpartition(".")[0] for name in names}
+        graph[module] = (imported & paths.keys()) - {module}
+    return graph
+
+
+def cycle(graph: Mapping[str, set[str]]) -> list[str]:
+    """One cycle of this graph; empty if it has none."""
+    try:
+        TopologicalSorter(graph).prepare()
+    except CycleError as error:
+        return error.args[1]
+    return []
 
 
 def impure(tree: ast.AST) -> list[str]:
@@ -149,9 +174,22 @@ def test_each_layer_imports_only_from_layers_below_it(path: Path) -> None:
             for node in ast.parse(path.read_text()).body
             if isinstance(node, ast.Import | ast.ImportFrom)
         ]
-        assert list(imports(ast.Module(at_once, []))) == ["typing.TYPE_CHECKING"]
+        assert list(imports(ast.Module(at_once, []))) == [
+            "typing.TYPE_CHECKING",
+            "gossip.version.__version__",
+        ]
     else:
         assert upward(ast.parse(path.read_text()), layer(path)) == []
+
+
+def test_no_modules_import_each_other_in_a_cycle() -> None:
+    graph = import_graph()
+    assert "gossip.host.wsgi" in graph["gossip"], "imports within functions count"
+    assert cycle(graph) == []
+
+
+def test_no_layers_may_import_each_other_in_a_cycle() -> None:
+    assert cycle(MAY_IMPORT) == []
 
 
 @pytest.mark.parametrize("package", OF_THE_NODE)
@@ -176,6 +214,7 @@ def test_the_checks_find_what_they_forbid_and_nothing_else() -> None:
     late = ast.parse("import gossip.core\ndef late():\n    from gossip.stores import journal")
     assert upward(late, "api") == ["gossip.stores.journal"]
     assert foreign(ast.parse("import django, httpx, json"), "client") == ["django"]
+    assert set(cycle({"a": {"b"}, "b": {"c"}, "c": {"a"}, "d": {"a"}})) == {"a", "b", "c"}
     source = """
 import random, time
 from random import Random, choice

@@ -1,6 +1,15 @@
 """The settings of one node, read from the environment once and checked before anything starts.
 
-`settings` declares each variable, with a parser of `parsers`; `loading` reads them.
+| module | content |
+|---|---|
+| `settings` | `NodeSettings`, which declares each variable once |
+| `fields`, `parsers`, `variables` | how a variable is declared, parsed and listed for `--help` |
+| `loading` | reads the variables, refuses contradictions and warns of likely mistakes |
+| `databases`, `backends`, `secret` | Django's database, caches, channel layer and secret key |
+| `followed_files` | files that are reloaded when they change |
+| `tokens`, `admission_files` | those files: scoped API tokens; cluster keys and members |
+| `cluster_key`, `redis_url` | the text formats of a cluster key and of a Redis URL |
+| `memory_limit` | the memory limit of the process, for the default quota |
 """
 
 from gossip.conf.loading import load, load_given

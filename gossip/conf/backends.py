@@ -1,6 +1,6 @@
 """`CACHES` and `CHANNEL_LAYERS` for the settings of a node: in memory, or in its Redis.
 
-Plain data: a node without Redis does not import its client. Passwords stand under names that
+Plain data: a node without Redis does not import its client. Passwords are under keys that
 Django's error reports hide, and in no address.
 """
 
@@ -11,11 +11,11 @@ from gossip.conf.redis_url import RedisUrl, parse_redis_url
 from gossip.conf.settings import NodeSettings
 
 NODE_CACHE: Final = "node"
-"""The alias of the cache that holds the worker's view of the cluster."""
-ANSWER: Final = 1.0
-"""Seconds to open a connection to Redis, and for the answer to one command."""
-FIND: Final = 0.4
-"""Seconds to connect to a Sentinel, and again for its answer: if two are gone, a third is asked."""
+"""The alias of the cache that holds the worker's snapshot of the cluster."""
+SERVER_TIMEOUT: Final = 1.0
+"""Seconds to open a connection to Redis, and for the response to one command."""
+SENTINEL_TIMEOUT: Final = 0.4
+"""Seconds to connect to a Sentinel, and again for its response: there is time to try three."""
 
 _IN_MEMORY: Final = "django.core.cache.backends.locmem.LocMemCache"
 
@@ -30,7 +30,7 @@ def caches_of(settings: NodeSettings) -> dict[str, dict[str, Any]]:
 
 
 def node_cache_of(settings: NodeSettings) -> dict[str, Any]:
-    """Return the entry of `CACHES` for the worker's view."""
+    """Return the entry of `CACHES` for the worker's snapshot."""
     if settings.redis_url is None:
         return {"BACKEND": _IN_MEMORY, "LOCATION": NODE_CACHE}
     url = parse_redis_url(settings.redis_url)
@@ -68,13 +68,18 @@ def channel_layer_of(settings: NodeSettings) -> dict[str, Any]:
 def server_options(url: RedisUrl) -> dict[str, Any]:
     """Return the options of redis-py for the server, apart from its address and `ssl`."""
     login = {"username": url.username, "password": url.password}
-    return {"db": url.db, **login, **_within(ANSWER), **(url.tls or {})}
+    return {"db": url.db, **login, **_timeout_options(SERVER_TIMEOUT), **(url.tls or {})}
 
 
 def sentinel_options(url: RedisUrl) -> dict[str, Any]:
     """Return the options of redis-py for a Sentinel, apart from its address."""
     login = {"username": url.sentinel_username, "password": url.sentinel_password}
-    return {**login, **_within(FIND), **(url.tls or {}), "ssl": url.tls is not None}
+    return {
+        **login,
+        **_timeout_options(SENTINEL_TIMEOUT),
+        **(url.tls or {}),
+        "ssl": url.tls is not None,
+    }
 
 
 def _pool_options(url: RedisUrl) -> dict[str, Any]:
@@ -95,7 +100,7 @@ def _address(url: RedisUrl) -> str:
     return f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
 
 
-def _within(seconds: float) -> dict[str, Any]:
+def _timeout_options(seconds: float) -> dict[str, Any]:
     return {
         "socket_connect_timeout": seconds,
         "socket_timeout": seconds,

@@ -1,4 +1,4 @@
-"""Django's settings for the node's database: a file in the data directory, or a server."""
+"""Parses `DATABASE_URL`, and builds Django's settings for SQLite or PostgreSQL."""
 
 import os
 from collections.abc import Iterator, Mapping
@@ -18,56 +18,6 @@ OPTIONS: Final = (
     *("sslcert", "sslcrl", "sslkey", "sslmode", "sslrootcert"),
 )
 """The options of libpq that are safe here; `host` is the directory of a socket."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Database:
-    """A database on a PostgreSQL server; libpq chooses the fields that are empty."""
-
-    name: str
-    host: str = ""
-    port: int | None = None
-    user: str = ""
-    password: str = field(default="", repr=False)
-    options: tuple[tuple[str, str], ...] = ()
-
-
-def postgres() -> Parser[Database]:
-    """A database on a PostgreSQL server."""
-    return Parser(
-        _read,
-        "postgres://user:password@host:port/name, with % codes for what is special in a part, and"
-        f" perhaps ?option=value&… of {', '.join(OPTIONS)}",
-    )
-
-
-def _read(text: str) -> Database:
-    try:
-        url = urlsplit(text)
-        options = dict(parse_qsl(url.query, keep_blank_values=True, strict_parsing=bool(url.query)))
-        database = Database(
-            name=unquote(url.path.removeprefix("/"), errors="strict"),
-            host=options.pop("host", "") or unquote(url.hostname or "", errors="strict"),
-            port=url.port,
-            user=unquote(url.username or "", errors="strict"),
-            password=unquote(url.password or "", errors="strict"),
-            options=tuple(options.items()),
-        )
-    except ValueError:
-        raise InvalidValue(text) from None
-    if "://" not in text or url.scheme not in SCHEMES or url.fragment or not all(_sound(database)):
-        raise InvalidValue(text)
-    return database
-
-
-def _sound(database: Database) -> Iterator[bool]:
-    yield bool(database.name) and "/" not in database.name
-    for part in (database.name, database.host, database.user, database.password):
-        yield part.isprintable()
-    for option, value in database.options:
-        yield option in OPTIONS and bool(value) and value.isprintable()
-
-
 SESSION: Final = " ".join(
     f"-c {name}={value}"
     for name, value in {
@@ -92,6 +42,59 @@ CONNECTION: Final = {
     "keepalives_count": 3,
     "tcp_user_timeout": 10_000,
 }
+
+
+@dataclass(frozen=True, kw_only=True)
+class Database:
+    """A database on a PostgreSQL server; libpq chooses the fields that are empty."""
+
+    name: str
+    host: str = ""
+    port: int | None = None
+    user: str = ""
+    password: str = field(default="", repr=False)
+    options: tuple[tuple[str, str], ...] = ()
+
+
+def postgres() -> Parser[Database]:
+    """Return the parser of `DATABASE_URL`."""
+    return Parser(
+        _parse_url,
+        "postgres://user:password@host:port/name, with % codes for what is special in a part, and"
+        f" perhaps ?option=value&… of {', '.join(OPTIONS)}",
+    )
+
+
+def _parse_url(text: str) -> Database:
+    try:
+        url = urlsplit(text)
+        options = dict(parse_qsl(url.query, keep_blank_values=True, strict_parsing=bool(url.query)))
+        database = Database(
+            name=unquote(url.path.removeprefix("/"), errors="strict"),
+            host=options.pop("host", "") or unquote(url.hostname or "", errors="strict"),
+            port=url.port,
+            user=unquote(url.username or "", errors="strict"),
+            password=unquote(url.password or "", errors="strict"),
+            options=tuple(options.items()),
+        )
+    except ValueError:
+        raise InvalidValue(text) from None
+    if (
+        "://" not in text
+        or url.scheme not in SCHEMES
+        or url.fragment
+        or not all(_validity_checks(database))
+    ):
+        raise InvalidValue(text)
+    return database
+
+
+def _validity_checks(database: Database) -> Iterator[bool]:
+    yield bool(database.name) and "/" not in database.name
+    for part in (database.name, database.host, database.user, database.password):
+        yield part.isprintable()
+    for option, value in database.options:
+        yield option in OPTIONS and bool(value) and value.isprintable()
 
 
 def settings_of(
@@ -143,7 +146,7 @@ def sqlite_in(data_dir: Path) -> dict[str, Any]:
 
 
 def _postgres(database: Database) -> dict[str, Any]:
-    _need_driver()
+    _require_driver()
     return {
         "ENGINE": "django.db.backends.postgresql",
         "NAME": database.name,
@@ -157,7 +160,7 @@ def _postgres(database: Database) -> dict[str, Any]:
     }
 
 
-def _need_driver() -> None:
+def _require_driver() -> None:
     try:
         import psycopg  # noqa: F401
     except ImportError as error:

@@ -16,7 +16,7 @@ from gossip.core.errors import ConfigurationError
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
-_SHOWN: Final = 200
+_MAX_SHOWN: Final = 200
 # Credentials and queries of URLs must not get into a message that ends up in a log.
 _CREDENTIALS: Final = re.compile(r"^([a-z]+:(//)?)?.*@", re.DOTALL)
 _QUERY: Final = re.compile(r"\?.*", re.DOTALL)
@@ -49,7 +49,7 @@ class Variable(Generic[T_co]):
             return self.parser.parse(text)
         except InvalidValue as invalid:
             shown = None if self.secret else invalid.text
-            raise refusal(self.name, shown, f"must be {self.parser.allowed}") from None
+            raise variable_error(self.name, shown, f"must be {self.parser.allowed}") from None
 
 
 def variable(name: str, parser: Parser[T], description: str, **options: Any) -> T:
@@ -72,10 +72,10 @@ def text_of(environ: Mapping[str, str], name: str) -> str:
     return text[1:-1].strip() if quoted else text
 
 
-def refusal(name: str, text: str | None, why: str) -> ConfigurationError:
-    """Return the one line for the operator: the name, the value unless it is None, the reason."""
+def variable_error(name: str, text: str | None, why: str) -> ConfigurationError:
+    """Return a one-line error with the name, the value unless it is None, and the reason."""
     if text is None:
         return ConfigurationError(f"{name} {why}")
     harmless = _QUERY.sub("?***", _CREDENTIALS.sub(r"\1***@", text))
-    shown = harmless if len(harmless) <= _SHOWN else harmless[:_SHOWN] + "…"
+    shown = harmless if len(harmless) <= _MAX_SHOWN else harmless[:_MAX_SHOWN] + "…"
     return ConfigurationError(f"{name}={shown!r} {why}")

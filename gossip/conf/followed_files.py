@@ -11,13 +11,17 @@ from gossip.utils.texts import Undecodable, utf8
 T = TypeVar("T")
 
 POLL_INTERVAL: Final = 2.0
-"""Seconds between two looks at a file. A change counts when the second look finds it too."""
+"""Seconds between two polls of a file. A change applies once two polls in a row find it."""
 LONGEST: Final = 16 * 1024 * 1024
 """Maximum bytes of a file: enough for all members, with the longest ids and short comments."""
 
 
+class UnusableFile(Exception):
+    """Why a file cannot be used, without quoting it."""
+
+
 class WatchedFile(Generic[T]):
-    """A file whose last usable content counts."""
+    """A file that is reloaded when it changes. An invalid change leaves the old content in use."""
 
     def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
         """`name` is the environment variable. Raises `ConfigurationError`."""
@@ -49,10 +53,6 @@ class WatchedFile(Generic[T]):
             return self._parse(_text(self._path))
         except UnusableFile as unusable:
             raise ConfigurationError(f"{self._name}: {unusable}") from None
-
-
-class UnusableFile(Exception):
-    """Why a file cannot be used, without quoting it."""
 
 
 def _stamp(path: Path) -> tuple[int, ...] | None:

@@ -1,4 +1,4 @@
-"""Reads the variables into `NodeSettings`, and refuses values that contradict each other."""
+"""Reads the variables into `NodeSettings`, refuses contradictions and warns of likely mistakes."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from gossip.conf.fields import refusal, text_of
+from gossip.conf.fields import text_of, variable_error
 from gossip.conf.settings import NodeSettings
 from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, suggest
 from gossip.core.errors import ConfigurationError
@@ -17,89 +17,11 @@ from gossip.utils.loopback import is_loopback
 _SHORT_TOKEN: Final = 16
 _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
 """Tokens that the examples of earlier releases had."""
-_OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
-_OF_CLIENTS: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
-"""Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
-
-
-def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
-    """Yield one line for each."""
-    yield from _deprecated_names(environ)
-    yield from _unknown_names(environ)
-    yield from _announced(environ, node)
-    yield from _exposure(node)
-    yield from _tokens(node)
-
-
-def _deprecated_names(environ: Mapping[str, str]) -> Iterator[str]:
-    if text_of(environ, "P2P_BOOTSTRAP_PEERS"):
-        if text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
-            yield "P2P_BOOTSTRAP_PEERS is not read, because GOSSIP_BOOTSTRAP_PEERS is set"
-        else:
-            yield "P2P_BOOTSTRAP_PEERS is an old name: use GOSSIP_BOOTSTRAP_PEERS"
-    if text_of(environ, "P2P_PORT"):
-        yield "P2P_PORT has no effect: there is one port now, PORT"
-
-
-def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
-    known = NAMES | _OF_CLIENTS
-    for name, value in sorted(environ.items()):
-        if value.strip() and name.startswith(_OUR_PREFIXES) and name not in known:
-            yield f"{name} is not a variable of this node{suggest(name)}"
-
-
-def _announced(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
-    if is_loopback(node.host):
-        return
-    urls = {"GOSSIP_PUBLIC_URL": node.gossip_public_url}
-    if not node.local_http:
-        urls["PUBLIC_URL"] = node.public_url
-    for name, url in urls.items():
-        if url and names_loopback(url):
-            says = "names" if text_of(environ, name) else "is not set and names"
-            yield (
-                f"{name} {says} localhost, while HOST={node.host} is"
-                " open to other machines: peers there cannot reach this node by it"
-            )
-
-
-def _exposure(node: NodeSettings) -> Iterator[str]:
-    if node.local_http and not (node.has_tokens or names_loopback(node.public_url)):
-        yield (
-            "GOSSIP_HTTP_ACCESS=local without tokens: a proxy on this machine for PUBLIC_URL must"
-            " add X-Forwarded-For, or everybody can read and write"
-        )
-    if node.bound_to_loopback or node.local_http:
-        return
-    if not node.has_tokens:
-        yield "no GOSSIP_API_TOKENS, and the node is not on loopback alone: writes are refused"
-    if node.cluster_keys_file and not node.reads_need_token:
-        yield (
-            "cluster keys protect only the links, and other machines can read all data over HTTP:"
-            " set GOSSIP_HTTP_ACCESS=local or GOSSIP_READ_ACCESS=token"
-        )
-
-
-def _tokens(node: NodeSettings) -> Iterator[str]:
-    lists = {"GOSSIP_API_TOKENS": node.api_tokens, "GOSSIP_READ_TOKENS": node.read_tokens}
-    for name, tokens in lists.items():
-        if any(len(token) < _SHORT_TOKEN for token in tokens):
-            yield f"{name} has a token of less than {_SHORT_TOKEN} characters: easy to guess"
-        if tokens & _PLACEHOLDERS:
-            yield (
-                f"{name} has the placeholder of an example, which everybody can look up:"
-                " replace it by the output of `openssl rand -hex 24`"
-            )
-    if node.read_tokens and not node.reads_need_token:
-        yield "GOSSIP_READ_TOKENS limits no reads: reading is open without GOSSIP_READ_ACCESS=token"
-    if node.read_tokens and not (node.api_tokens or node.tokens_file):
-        yield "there are only GOSSIP_READ_TOKENS: writes are refused without GOSSIP_API_TOKENS"
-    if node.tokens_file and not node.reads_need_token:
-        yield "GOSSIP_TOKENS_FILE limits no reads: reading is open without GOSSIP_READ_ACCESS=token"
-
-
 _HEARTBEATS: Final = 3
 """Heartbeats within a suspicion timeout, as with the defaults."""
+_OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
+_CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
+"""Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
 
 
 def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
@@ -125,7 +47,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     )
     _check_timeouts(node, given)
     node = _with_room_for_heartbeats(node)
-    _check_companions(node)
+    _check_dependencies(node)
     return replace(
         node, bootstrap_peers=_other_peers(node), warnings=tuple(likely_mistakes(environ, node))
     )
@@ -182,16 +104,17 @@ def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
     suspicion = f"GOSSIP_SUSPICION_TIMEOUT ({node.suspicion_timeout})"
     if "heartbeat_interval" in given and node.heartbeat_interval >= node.suspicion_timeout:
         why = f"must be less than {suspicion}"
-        raise refusal("GOSSIP_HEARTBEAT_INTERVAL", str(node.heartbeat_interval), why)
+        raise variable_error("GOSSIP_HEARTBEAT_INTERVAL", str(node.heartbeat_interval), why)
     if "cleanup_timeout" in given and node.cleanup_timeout < node.suspicion_timeout:
         why = f"must be no less than {suspicion}"
-        raise refusal("GOSSIP_CLEANUP_TIMEOUT", str(node.cleanup_timeout), why)
+        raise variable_error("GOSSIP_CLEANUP_TIMEOUT", str(node.cleanup_timeout), why)
 
 
 def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
-    """Move the default of one time if the given other would close links between two heartbeats.
+    """Keep the suspicion timeout above the heartbeat interval: adjust the one that is not set.
 
-    The cleanup timeout never moves: it must be equal on all nodes.
+    Otherwise links would close between two heartbeats. The cleanup timeout never changes:
+    it must be equal on all nodes.
     """
     if node.heartbeat_interval < node.suspicion_timeout:
         return node
@@ -200,20 +123,96 @@ def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
     return replace(node, heartbeat_interval=node.suspicion_timeout // _HEARTBEATS)
 
 
-def _check_companions(node: NodeSettings) -> None:
+def _check_dependencies(node: NodeSettings) -> None:
     """Refuse a variable that comes without another one that it needs."""
     if node.admission is Admission.REQUIRE and not (node.cluster_keys_file or node.members_file):
         why = "needs GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE: nobody could get in"
-        raise refusal("GOSSIP_ADMISSION", "require", why)
+        raise variable_error("GOSSIP_ADMISSION", "require", why)
     if node.reads_need_token and not node.has_tokens:
         why = "needs GOSSIP_API_TOKENS, GOSSIP_READ_TOKENS or GOSSIP_TOKENS_FILE: nobody could read"
-        raise refusal("GOSSIP_READ_ACCESS", "token", why)
+        raise variable_error("GOSSIP_READ_ACCESS", "token", why)
     if node.read_tokens & node.api_tokens:
         why = "shares a token with GOSSIP_API_TOKENS, which could write"
-        raise refusal("GOSSIP_READ_TOKENS", "***", why)
+        raise variable_error("GOSSIP_READ_TOKENS", "***", why)
     if node.tls_key_file and not node.tls_cert_file:
         why = "must come with GOSSIP_TLS_CERT_FILE"
-        raise refusal("GOSSIP_TLS_KEY_FILE", str(node.tls_key_file), why)
+        raise variable_error("GOSSIP_TLS_KEY_FILE", str(node.tls_key_file), why)
     if node.superuser_username and not node.superuser_password:
         why = "must come with DJANGO_SUPERUSER_PASSWORD"
-        raise refusal("DJANGO_SUPERUSER_USERNAME", node.superuser_username, why)
+        raise variable_error("DJANGO_SUPERUSER_USERNAME", node.superuser_username, why)
+
+
+def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
+    """Yield a one-line warning for each setting that works, but probably not as intended."""
+    yield from _deprecated_names(environ)
+    yield from _unknown_names(environ)
+    yield from _url_warnings(environ, node)
+    yield from _exposure_warnings(node)
+    yield from _token_warnings(node)
+
+
+def _deprecated_names(environ: Mapping[str, str]) -> Iterator[str]:
+    if text_of(environ, "P2P_BOOTSTRAP_PEERS"):
+        if text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
+            yield "P2P_BOOTSTRAP_PEERS is not read, because GOSSIP_BOOTSTRAP_PEERS is set"
+        else:
+            yield "P2P_BOOTSTRAP_PEERS is an old name: use GOSSIP_BOOTSTRAP_PEERS"
+    if text_of(environ, "P2P_PORT"):
+        yield "P2P_PORT has no effect: there is one port now, PORT"
+
+
+def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
+    known = NAMES | _CLIENT_VARIABLES
+    for name, value in sorted(environ.items()):
+        if value.strip() and name.startswith(_OUR_PREFIXES) and name not in known:
+            yield f"{name} is not a variable of this node{suggest(name)}"
+
+
+def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
+    if is_loopback(node.host):
+        return
+    urls = {"GOSSIP_PUBLIC_URL": node.gossip_public_url}
+    if not node.local_http:
+        urls["PUBLIC_URL"] = node.public_url
+    for name, url in urls.items():
+        if url and names_loopback(url):
+            says = "names" if text_of(environ, name) else "is not set and names"
+            yield (
+                f"{name} {says} localhost, while HOST={node.host} is"
+                " open to other machines: peers there cannot reach this node by it"
+            )
+
+
+def _exposure_warnings(node: NodeSettings) -> Iterator[str]:
+    if node.local_http and not (node.has_tokens or names_loopback(node.public_url)):
+        yield (
+            "GOSSIP_HTTP_ACCESS=local without tokens: a proxy on this machine for PUBLIC_URL must"
+            " add X-Forwarded-For, or everybody can read and write"
+        )
+    if node.bound_to_loopback or node.local_http:
+        return
+    if not node.has_tokens:
+        yield "no GOSSIP_API_TOKENS, and the node is not on loopback alone: writes are refused"
+    if node.cluster_keys_file and not node.reads_need_token:
+        yield (
+            "cluster keys protect only the links, and other machines can read all data over HTTP:"
+            " set GOSSIP_HTTP_ACCESS=local or GOSSIP_READ_ACCESS=token"
+        )
+
+
+def _token_warnings(node: NodeSettings) -> Iterator[str]:
+    lists = {"GOSSIP_API_TOKENS": node.api_tokens, "GOSSIP_READ_TOKENS": node.read_tokens}
+    for name, tokens in lists.items():
+        if any(len(token) < _SHORT_TOKEN for token in tokens):
+            yield f"{name} has a token of less than {_SHORT_TOKEN} characters: easy to guess"
+        if tokens & _PLACEHOLDERS:
+            yield (
+                f"{name} has the placeholder of an example, which everybody can look up:"
+                " replace it by the output of `openssl rand -hex 24`"
+            )
+    if node.read_tokens and not node.reads_need_token:
+        yield "GOSSIP_READ_TOKENS limits no reads: reading is open without GOSSIP_READ_ACCESS=token"
+    if node.read_tokens and not (node.api_tokens or node.tokens_file):
+        yield "there are only GOSSIP_READ_TOKENS: writes are refused without GOSSIP_API_TOKENS"
+    if node.tokens_file and not node.reads_need_token:
+        yield "GOSSIP_TOKENS_FILE limits no reads: reading is open without GOSSIP_READ_ACCESS=token"

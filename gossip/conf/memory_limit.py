@@ -15,7 +15,7 @@ _INHERITED: Final = re.compile(r"^hierarchical_memory_limit (\d+)$", re.MULTILIN
 
 
 def memory_limit(root: Path = Path("/")) -> int | None:
-    """Return the least limit in bytes; None if the system tells none.
+    """Return the lowest limit in bytes; None if the system reports none.
 
     `root` is the directory that holds `proc` and `sys`.
     """
@@ -41,7 +41,7 @@ def _of_groups(root: Path) -> Iterator[int]:
         elif "memory" in controllers.split(","):
             for directory in _upwards(mounts / "memory", group):
                 yield from _numbers(directory / "memory.limit_in_bytes", _WHOLE_FILE)
-                # Version 1 also tells the limits of parents that a container cannot see.
+                # Version 1 also reports the limits of parents that a container cannot see.
                 yield from _numbers(directory / "memory.stat", _INHERITED)
 
 

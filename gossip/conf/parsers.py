@@ -1,6 +1,6 @@
-"""Parsers of variables: how to read the text, and in words what is allowed.
+"""Parsers of environment variables. Each also describes the values that it accepts.
 
-A parser raises `InvalidValue`; `gossip.conf.fields` makes the one line for the operator of it.
+A parser raises `InvalidValue`, which `gossip.conf.fields` turns into a one-line error.
 """
 
 import ipaddress
@@ -43,8 +43,8 @@ _OWN_PATHS = ("/admin/", "/static/", "/gossip/data/", "/gossip/aside/")
 """Paths of the node below which anything may follow, even another of these paths."""
 _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
 _EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
-_MOST_DIGITS = 18
-_LONGEST_PART = 63
+_MAX_DIGITS = 18
+_MAX_DNS_LABEL = 63
 _VALID_HOST = "with a host that browsers take (only an IPv4 address may end in a number)"
 
 
@@ -74,7 +74,7 @@ def integer(low: int, high: int) -> Parser[int]:
 
     def parse(text: str) -> int:
         digits = text.removeprefix("-")
-        if not (digits.isascii() and digits.isdecimal() and len(digits) <= _MOST_DIGITS):
+        if not (digits.isascii() and digits.isdecimal() and len(digits) <= _MAX_DIGITS):
             raise InvalidValue(text)
         number = int(text)
         if not low <= number <= high:
@@ -245,7 +245,7 @@ def endpoint() -> Parser[str]:
         if gossip_url(url, Limits()) is None or not node_js_takes(url):
             raise InvalidValue(text)
         # DNS allows no name with a part that is empty or longer.
-        if not all(1 <= len(part) <= _LONGEST_PART for part in place(url).host.split(".")):
+        if not all(1 <= len(part) <= _MAX_DNS_LABEL for part in place(url).host.split(".")):
             raise InvalidValue(text)
         return url
 
@@ -297,7 +297,7 @@ def name() -> Parser[str]:
 
 
 def label() -> Parser[str]:
-    """A name that the node tells its peers."""
+    """A name that the node sends to its peers."""
 
     def parse(text: str) -> str:
         _refuse_key(text)
@@ -306,6 +306,16 @@ def label() -> Parser[str]:
         return text
 
     return Parser(parse, "at most 64 letters, digits and -_.")
+
+
+def tags_parser() -> Parser[dict[str, str]]:
+    """Tags, as `name=value` pairs or as a JSON object."""
+    return Parser(
+        _parse_tags,
+        "name=value separated by commas, or a JSON object of texts, with each name once and at most"
+        f" {MOST_BYTES:,} bytes as JSON; a name has 1 to 64 ASCII letters, digits, '_', '.' or '-',"
+        " and does not begin with '.' or '-'",
+    )
 
 
 def either(word: str, other: Parser[T]) -> Parser[T | None]:
@@ -378,19 +388,9 @@ def _host(text: str) -> str:
         return name
 
 
-def tags_parser() -> Parser[dict[str, str]]:
-    """Tags by name."""
-    return Parser(
-        _parse,
-        "name=value separated by commas, or a JSON object of texts, with each name once and at most"
-        f" {MOST_BYTES:,} bytes as JSON; a name has 1 to 64 ASCII letters, digits, '_', '.' or '-',"
-        " and does not begin with '.' or '-'",
-    )
-
-
-def _parse(text: str) -> dict[str, str]:
+def _parse_tags(text: str) -> dict[str, str]:
     try:
-        pairs = _pairs(text)
+        pairs = _tag_pairs(text)
         tags = {checked_name(name): checked_value(value) for name, value in pairs}
     except (EntryFault, *MALFORMED):
         raise InvalidValue(text) from None
@@ -399,7 +399,7 @@ def _parse(text: str) -> dict[str, str]:
     return tags
 
 
-def _pairs(text: str) -> list[tuple[str, str]]:
+def _tag_pairs(text: str) -> list[tuple[str, str]]:
     if text.startswith("{"):
         return list(msgspec.json.decode(text, type=dict[str, str]).items())
     items = (item.partition("=") for item in text.split(",") if item.strip())

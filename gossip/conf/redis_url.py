@@ -18,7 +18,7 @@ REDIS_PORT: Final = 6379
 SENTINEL_PORT: Final = 26_379
 
 _SCHEMES = frozenset({"redis", "rediss", "unix", "redis+sentinel", "rediss+sentinel"})
-_PLACE = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
+_HOST_AND_PORT = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
 _SERVICE = re.compile(r"[\w.-]+", re.ASCII)
 _DB = re.compile(r"\d{1,9}", re.ASCII)
 _OWN_OPTIONS = frozenset({"db", "username", "password"})
@@ -69,14 +69,14 @@ def parse_redis_url(text: str) -> RedisUrl:
     options = _options(query)
     _refuse_unknown(options, scheme)
     authority, slash, path = before.partition("/")
-    userinfo, _, places = authority.rpartition("@")
+    userinfo, _, addresses = authority.rpartition("@")
     username, _, password = userinfo.partition(":")
     unix = scheme == "unix"
     service, db = (None, "") if unix else _path(scheme, path)
-    if unix and (places or not path):
+    if unix and (addresses or not path):
         raise UrlFault
     return RedisUrl(
-        hosts=() if unix else _hosts(scheme, places),
+        hosts=() if unix else _hosts(scheme, addresses),
         path=slash + unquote(path) if unix else None,
         service=service,
         db=_db(options.get("db") or db or "0"),
@@ -119,14 +119,14 @@ def _path(scheme: str, path: str) -> tuple[str | None, str]:
     return service, db
 
 
-def _hosts(scheme: str, places: str) -> tuple[tuple[str, int], ...]:
+def _hosts(scheme: str, addresses: str) -> tuple[tuple[str, int], ...]:
     if not scheme.endswith("+sentinel"):
-        return (_host(places, REDIS_PORT),)
-    return tuple(_host(place, SENTINEL_PORT) for place in places.split(","))
+        return (_host(addresses, REDIS_PORT),)
+    return tuple(_host(address, SENTINEL_PORT) for address in addresses.split(","))
 
 
-def _host(place: str, default_port: int) -> tuple[str, int]:
-    match = _PLACE.fullmatch(place)
+def _host(address: str, default_port: int) -> tuple[str, int]:
+    match = _HOST_AND_PORT.fullmatch(address)
     port = int(match[3] or default_port) if match else 0
     if not match or not 1 <= port <= 65_535:
         raise UrlFault

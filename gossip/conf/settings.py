@@ -1,4 +1,4 @@
-"""`NodeSettings`: each variable of a node, and what follows from them.
+"""`NodeSettings`: declares each variable of a node, and derives values from them.
 
 Loading, `--help` and the tests of the manual all read these declarations.
 """
@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from gossip import __version__
 from gossip.conf import parsers
 from gossip.conf.databases import Database, postgres
 from gossip.conf.fields import variable
@@ -26,12 +25,13 @@ from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.members.record import NodeKey
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.utils.loopback import is_loopback
+from gossip.version import __version__
 
 ALIAS: Final = "gossip"
 """The alias of the node's database in a host project."""
 
 _LOOPBACK_HOSTS: Final = ("localhost", "127.0.0.1", "[::1]")
-_ANYBODY: Final = Rules()
+_ADMIT_ALL: Final = Rules()
 _QUOTA: Final = 2**31
 _SHORTEST_TIME: Final = 10
 _HOUR: Final = 3_600_000
@@ -424,7 +424,7 @@ class NodeSettings:
     suspicion_timeout_given: bool = False
     """Whether these were set. Each then promises more than its default does: see `Config`."""
     offline: str = ""
-    """The directory whose copy is shown, without peers and writes; empty: a normal node."""
+    """In offline mode (no peers, no writes), the data directory whose copy is served."""
     embedded: bool = False
     """Whether the node runs within a host project: see `gossip.host.django_project`."""
     ignored: tuple[str, ...] = ()
@@ -518,11 +518,11 @@ class NodeSettings:
         node_id: str,
         public_key: str,
         key: NodeKey | None = None,
-        rules: Rules = _ANYBODY,
+        rules: Rules = _ADMIT_ALL,
     ) -> Config:
         """Return the configuration of the core, with times in seconds.
 
-        `rules` come from `gossip.stores.admission_files`, which reads the files that the settings name.
+        `rules` come from `gossip.conf.admission_files`.
         """
         return Config(
             node_id=node_id,

@@ -44,7 +44,7 @@ class Rights:
     """Prefixes for each right, and whole names for `tags`. None: no limit."""
     revoked: threading.Event = field(default_factory=threading.Event, compare=False)
     """Set once the file no longer has this token with these rights."""
-    _ends: set[Callable[[], None]] = field(default_factory=set, compare=False)
+    _revoke_callbacks: set[Callable[[], None]] = field(default_factory=set, compare=False)
 
     def has(self, right: Right) -> bool:
         """Whether the client has this right for anything."""
@@ -77,18 +77,18 @@ class Rights:
             with suppress(RuntimeError):
                 loop.call_soon_threadsafe(end)
 
-        self._ends.add(notify)
+        self._revoke_callbacks.add(notify)
         try:
             if self.revoked.is_set():
                 end()
             yield
         finally:
-            self._ends.discard(notify)
+            self._revoke_callbacks.discard(notify)
 
     def revoke(self) -> None:
-        """End what was begun with these rights. For any thread."""
+        """End the streams that use these rights. Thread-safe."""
         self.revoked.set()
-        for notify in self._ends.copy():
+        for notify in self._revoke_callbacks.copy():
             notify()
 
 
@@ -103,7 +103,7 @@ class TokensFile:
         taken = frozenset(_digest(token.encode()) for token in unscoped)
         self._file = WatchedFile("GOSSIP_TOKENS_FILE", path, partial(_parse, taken))
         self._by_digest = self._file.content
-        self._looking = threading.Lock()
+        self._poll_lock = threading.Lock()
 
     def problems(self) -> tuple[str, ...]:
         """Return why a changed file is not used, for health."""
@@ -111,13 +111,13 @@ class TokensFile:
         return (f"tokens-file: {problem}",) if problem else ()
 
     def find(self, token: bytes) -> Rights | None:
-        """Return the rights of this token. The time reveals something of its hash at most."""
+        """Return the rights of this token. Timing can leak only a part of its hash."""
         # A script that hashes a variable which is not set must not let everybody in.
         return self._by_digest.get(_digest(token)) if token else None
 
     def poll(self) -> None:
-        """Take a change of the file over, once two looks in a row have found it. Blocks."""
-        with self._looking:
+        """Apply a change of the file, once two polls in a row have found it. Blocks."""
+        with self._poll_lock:
             if not self._file.poll():
                 return
             old, new = self._by_digest, self._file.content
@@ -129,34 +129,34 @@ class TokensFile:
                 rights.revoke()
         _log.info("tokens_changed", tokens=len(new), revoked=[each.name for each in revoked[:20]])
 
-    def follow(self) -> None:
-        """Look at the file until the process ends."""
+    def poll_forever(self) -> None:
+        """Poll the file until the process ends."""
         while True:
             time.sleep(POLL_INTERVAL)
             self.poll()
 
 
-_followed: dict[Path, TokensFile] = {}
+_watched: dict[Path, TokensFile] = {}
 
 
 def tokens_file(node: NodeSettings) -> TokensFile | None:
     """Return the file of this node, if it has one. Raises `ConfigurationError`.
 
-    The first call reads it, and starts a thread that follows it: a WSGI process has no event loop
+    The first call reads it, and starts a thread that polls it: a WSGI process has no event loop
     for that.
     """
     path = node.tokens_file
     if path is None:
         return None
-    if path not in _followed:
+    if path not in _watched:
         file = TokensFile(path, node.api_tokens | node.read_tokens)
-        if _followed.setdefault(path, file) is file:
-            threading.Thread(target=file.follow, name="gossip-tokens", daemon=True).start()
-    return _followed[path]
+        if _watched.setdefault(path, file) is file:
+            threading.Thread(target=file.poll_forever, name="gossip-tokens", daemon=True).start()
+    return _watched[path]
 
 
 # A forked process lacks the thread.
-os.register_at_fork(after_in_child=_followed.clear)
+os.register_at_fork(after_in_child=_watched.clear)
 
 
 class _Fault(Exception):

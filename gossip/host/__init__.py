@@ -1,18 +1,16 @@
-"""Where a node runs. Begin with `runner`: it tells how a node starts and stops.
+"""Runs a node in a process, under any server. Begin with `runner`.
 
 | module | content |
 |---|---|
-| `runner` | the start and the stop, under every server |
-| `election`, `lease_election` | which process runs the engine: by a file lock, or by Redis |
-| `lease_guard`, `standby`, `announcements` | parts of the election by Redis |
-| `backends`, `view_cache` | the layer and the cache of the node; the worker's view in it |
-| `parts` | builds the engine from the core, the store and the transport |
-| `client` | all other processes: web processes, shells, commands |
+| `runner` | start-up and shutdown, under every server |
+| `builder` | builds the engine from the core, the store and the transport |
+| `workers` | elects the process that runs the engine, and connects the others to it |
 | `application` | the ASGI application of a standalone node |
-| `guest`, `site` | a node in a host site: its ASGI application, and its settings |
-| `tested` | whether a project is under test, and so has no real node |
-| `uvicorn_server`, `uvicorn_guard` | the server of `rungossip`, and its bounds |
-| `daphne_command`, `daphne_guard`, `runserver_command` | the commands of Daphne and Django |
-| `signals`, `ending`, `memory`, `descriptors` | the process of a standalone node |
-| `static_files`, `lazy` | files and pages that are loaded at their first request |
+| `embedded`, `wsgi` | `gossip.embed` for the ASGI or WSGI application of a host project |
+| `django_project` | the node's settings and database in a host project |
+| `uvicorn_server`, `uvicorn_protocols` | the server of `rungossip`, and its limits |
+| `daphne_command`, `daphne_server` | the `daphne` command as a node, and its limits |
+| `runserver_command` | Django's `runserver` as a node |
+| `process` | stop signals, forced exit, garbage collection and file descriptors |
+| `static_files`, `asgi_wrappers` | static files, lazy loading and the local-only check |
 """

@@ -55,7 +55,7 @@ class NodeApplication:
         elif registry.has_own_node() or registry.running() is not None:
             await self._http(scope, receive, _closing(scope, send) if registry.draining() else send)
         else:
-            await _explain(send)
+            await _send_not_started(send)
 
     async def run_until(self, ending: asyncio.Event) -> int:
         """Run the node under Daphne, which has no lifespan. Returns the exit code."""
@@ -71,12 +71,12 @@ class NodeApplication:
         # The reactor ends first if Daphne cannot listen.
         ended = asyncio.create_task(ending.wait())
         ended.add_done_callback(lambda _: runner.stop())
-        following = asyncio.create_task(admit_requests())
+        admitting = asyncio.create_task(admit_requests())
         try:
             # This takes the signals from Twisted, so that the node leaves before sockets close.
             return await run_command(runner)
         finally:
-            await cancel(ended, following)
+            await cancel(ended, admitting)
 
 
 def log_warnings() -> None:
@@ -106,7 +106,7 @@ async def _lifespan(receive: Receive, send: Send) -> None:
 async def _stop_before_the_server(
     runner: Runner, running: asyncio.Task[None], shutdown: asyncio.Future[Message]
 ) -> None:
-    """Stop the node at a signal, and then the server. Return when the server asks for the end.
+    """Stop the node at a signal, and then the server. Return at `lifespan.shutdown`.
 
     Servers close every connection before the lifespan ends, so no peer would get our `leave`.
     """
@@ -138,7 +138,7 @@ def _failure(running: asyncio.Task[None]) -> str:
 
 
 def _with_path(scope: Scope) -> Scope:
-    """Take path and host from a whole URL, which clients request that take us for a proxy.
+    """Take path and host from an absolute-form request target, as clients send it to a proxy.
 
     Every server must understand it (RFC 9112, 3.2.2); stock servers leave that to applications.
     """
@@ -147,18 +147,18 @@ def _with_path(scope: Scope) -> Scope:
         return scope
     host, _, path = rest.partition("/")
     headers = [header for header in scope["headers"] if header[0] != b"host"]
-    meant = {
+    rewritten = {
         **scope,
         "path": f"/{path}",
         "headers": [(b"host", host.encode("latin-1", "replace")), *headers],
     }
     if raw := scope.get("raw_path"):
-        meant["raw_path"] = b"/" + raw.partition(b"://")[2].partition(b"/")[2]
-    return meant
+        rewritten["raw_path"] = b"/" + raw.partition(b"://")[2].partition(b"/")[2]
+    return rewritten
 
 
 def _closing(scope: Scope, send: Send) -> Send:
-    """Tell the client to send its next request on another connection."""
+    """Add `Connection: close`, so that the client's next request uses another connection."""
 
     async def closing(message: Message) -> None:
         if message["type"] == "http.response.start" and scope["http_version"] == "1.1":
@@ -169,7 +169,7 @@ def _closing(scope: Scope, send: Send) -> Send:
     return closing
 
 
-async def _explain(send: Send) -> None:
+async def _send_not_started(send: Send) -> None:
     headers = [
         (b"content-type", b"application/json"),
         (b"content-length", b"%d" % len(_NOT_STARTED)),

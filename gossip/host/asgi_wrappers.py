@@ -1,4 +1,4 @@
-"""Applications that are loaded at their first request, so that an unused one costs nothing."""
+"""Helpers for the ASGI applications in front of Django: lazy loading and the local-only check."""
 
 import asyncio
 from collections.abc import Callable
@@ -10,7 +10,7 @@ from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 
 class Lazy:
-    """Calls the application that `load` returns. `load` runs in a thread, once.
+    """An application that is loaded at its first request. `load` runs in a thread, once.
 
     If it raises, all requests that wait for it fail, and the next one tries again.
     """
@@ -20,7 +20,7 @@ class Lazy:
         self._loading: asyncio.Task[Application] | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one request."""
+        """Serve one request."""
         if self._loading is None or _failed(self._loading):
             self._loading = asyncio.create_task(asyncio.to_thread(self._load))
         # Shielded, because other requests wait for the same task.
@@ -33,7 +33,10 @@ def _failed(loading: asyncio.Task[Application]) -> bool:
 
 
 def is_refused_as_remote(scope: Scope) -> bool:
-    """Whether the request must go on to the API, which answers the probes and refuses all else."""
+    """Whether `GOSSIP_HTTP_ACCESS=local` applies, and the request comes from another machine.
+
+    Pass such a request to the API, which serves the health probes and refuses all else.
+    """
     if not settings.GOSSIP.local_http:
         return False
     address = (scope.get("client") or ("",))[0]

@@ -12,6 +12,7 @@ from django.db import connections
 
 from gossip.admin.auth import make_first_user
 from gossip.conf import NodeSettings
+from gossip.conf.admission_files import AdmissionFiles, startup_warnings
 from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
@@ -22,7 +23,6 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.history import Record
 from gossip.runtime.ports import Committed, Failed
-from gossip.stores.admission_files import AdmissionFiles, startup_warnings
 from gossip.stores.errors import database_error
 from gossip.stores.files import keep_private
 from gossip.stores.identity import KEY_FILE, resolve
@@ -50,12 +50,11 @@ from gossip.transport.resolver import Resolver
 from gossip.transport.tls import PeerTls
 from gossip.utils.log import get_logger
 
-_log = get_logger()
-
-
-CONTEND_FOR: Final = 60.0
+TAKEOVER_TIMEOUT: Final = 60.0
 """Seconds that a worker waits at a takeover for a database that another worker has locked."""
-_RETRY: Final = 0.25
+_RETRY_INTERVAL: Final = 0.25
+
+_log = get_logger()
 
 
 class EngineBuilder:
@@ -75,17 +74,17 @@ class EngineBuilder:
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
         # The files may have changed while this process stood by.
         files.latest()
-        for concern in startup_warnings(settings, identity, files.rules):
-            _log.warning("admission", detail=concern)
+        for warning in startup_warnings(settings, identity, files.rules):
+            _log.warning("admission", detail=warning)
         config = settings.core(identity.node_id, identity.public_key, identity.key, files.rules)
         database = DatabaseState(
             config,
             alias=settings.database_alias,
             after_epoch=last_epoch,
-            patience=0.0 if settings.redis_url is None else CONTEND_FOR,
+            lock_timeout=0.0 if settings.redis_url is None else TAKEOVER_TIMEOUT,
         )
         resolver = Resolver(allow=settings.dial_allow, deny=settings.dial_deny)
-        parts = EngineComponents(
+        components = EngineComponents(
             config=config,
             # Secure randomness, because the challenges for peers must be new and unpredictable.
             node=Node(config, SystemRandom()),
@@ -97,7 +96,7 @@ class EngineBuilder:
             rules=files if settings.cluster_keys_file or settings.members_file else None,
             copies=settings.copies,
         )
-        return Engine(parts), database
+        return Engine(components), database
 
 
 def prepare_tables(settings: NodeSettings) -> None:
@@ -120,41 +119,41 @@ def prepare_tables(settings: NodeSettings) -> None:
 
 
 def _keep_files_private(settings: NodeSettings) -> None:
-    """Narrow the rights that an earlier release, or the restore of a backup, left on our files."""
+    """Restrict the permissions that an earlier release or a restored backup left on our files."""
     names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
     keep_private(*(settings.data_dir / name for name in names))
     if connections[settings.database_alias].vendor != "sqlite":
-        # Nobody opens the database from before the move to a server, which would do this.
+        # Opening a SQLite file does this, but nobody opens it after the move to a server.
         keep_private(*files_of(settings.data_dir / SQLITE_FILE))
 
 
 class DatabaseState:
-    """The node's state in Django's database: a `gossip.runtime.engine.StoredState`, and the journal."""
+    """Implements `gossip.runtime.engine.StoredState` on Django's database; creates the journal."""
 
     def __init__(
-        self, config: Config, *, alias: str, after_epoch: int = 0, patience: float = 0.0
+        self, config: Config, *, alias: str, after_epoch: int = 0, lock_timeout: float = 0.0
     ) -> None:
         """`after_epoch`: the latest epoch that others have seen; they ignore lower ones.
 
-        `patience`: seconds to wait for a database that another process has locked.
+        `lock_timeout`: seconds to wait for a database that another process has locked.
         """
-        self._patience = patience
+        self._lock_timeout = lock_timeout
         self._given_up = threading.Event()
         self._alias = alias
         self._after_epoch = after_epoch
         self._node_id = config.node_id
-        self._life: Epoch | None = None
+        self._epoch: Epoch | None = None
 
     @property
     def epoch(self) -> int:
         """The epoch of this start, once `begin_epoch` has taken it."""
-        return self._begun.epoch
+        return self._current_epoch.epoch
 
     @property
-    def _begun(self) -> Epoch:
-        if self._life is None:
-            raise RuntimeError("no life has begun")
-        return self._life
+    def _current_epoch(self) -> Epoch:
+        if self._epoch is None:
+            raise RuntimeError("no epoch has begun")
+        return self._epoch
 
     def begin_epoch(self, wall: int) -> int:
         """Take the node over, once no other process is in the middle of a transaction.
@@ -162,28 +161,28 @@ class DatabaseState:
         A process that was paused there keeps SQLite locked until it continues or is killed. We do
         not kill it: its process id may belong to another process by now.
         """
-        ends = monotonic() + self._patience
-        while self._life is None:
+        deadline = monotonic() + self._lock_timeout
+        while self._epoch is None:
             try:
-                self._life = begin_epoch(
+                self._epoch = begin_epoch(
                     self._node_id, wall, after_epoch=self._after_epoch, alias=self._alias
                 )
             except ConfigurationError as error:
-                if monotonic() >= ends or self._given_up.is_set():
+                if monotonic() >= deadline or self._given_up.is_set():
                     raise
                 _log.warning("take_over_waits", detail=str(error))
-                self._given_up.wait(_RETRY)
-        return self._life.incarnation
+                self._given_up.wait(_RETRY_INTERVAL)
+        return self._epoch.incarnation
 
     def give_up(self) -> None:
-        """Make no further try to take over; the one under way may still succeed."""
+        """Stop retrying the takeover; the attempt under way may still succeed."""
         self._given_up.set()
 
     def entries(self) -> Iterator[tuple[Entry, ...]]:
         return restore_entries(alias=self._alias)
 
     def sync_status(self) -> SyncStatus:
-        return self._begun.sync_status
+        return self._current_epoch.sync_status
 
     def damaged(self) -> tuple[str, ...]:
         return load_damaged(alias=self._alias)

@@ -1,14 +1,9 @@
 """The stock `daphne` command as a full node.
 
 The command parses its arguments, imports the application, and then creates its server. During the
-import we tell the settings where it will listen, and ask Twisted's reactor to start the node once
-it runs. Daphne and Twisted are imported within functions: other servers import this module too.
-
-Bounds the memory of a standalone node under the `daphne` command.
-
-Daphne stores a whole body, all output that a client has not read, and all frames that the
-application has not taken. The guard counts these and parses nothing. Importing this module imports
-neither Daphne nor Twisted, because other servers load the same application.
+import we put its address into the settings, install the server of `daphne_server`, and schedule the
+node's start in Twisted's reactor. Daphne and Twisted are imported within functions: other servers
+import this module too.
 """
 
 import asyncio
@@ -20,18 +15,20 @@ from typing import Any, Final
 from gossip.core.errors import ConfigurationError
 from gossip.host.process import force_exit_soon
 
+SHUTDOWN_GRACE: Final = 0.2
+"""Seconds between the end of the node and that of the server."""
+
 
 def install() -> None:
-    """Call this while the command imports the application. Never call it in a host site."""
+    """Make the command use `GuardedServer`.
+
+    Call this while the command imports the application. Never call it in a host project.
+    """
     from daphne.cli import CommandLineInterface
 
     from gossip.host.daphne_server import GuardedServer
 
     CommandLineInterface.server_class = GuardedServer
-
-
-LAST_ANSWERS: Final = 0.2
-"""Seconds between the end of the node and that of the server."""
 
 
 def is_running() -> bool:
@@ -43,7 +40,7 @@ def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) 
     """Set `PORT` and `HOST` to the address that the command will listen on.
 
     Raises `ConfigurationError` if they name another address, or if they are not set and the
-    arguments do not tell the address.
+    arguments do not give the address.
     """
     bound = address(arguments)
     if bound is None:
@@ -64,7 +61,7 @@ def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) 
         environ[name] = given or value
 
 
-def with_reactor(live: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]]) -> None:
+def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]]) -> None:
     """Run a coroutine function for as long as Daphne serves.
 
     Its argument is set when the reactor is about to stop, which then waits for it. If it ends
@@ -76,22 +73,22 @@ def with_reactor(live: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
     ending = asyncio.Event()
 
     def start() -> None:
-        living = asyncio.ensure_future(live(ending))
-        living.add_done_callback(ended)
-        reactor.addSystemEventTrigger("before", "shutdown", stop, living)
+        task = asyncio.ensure_future(main(ending))
+        task.add_done_callback(ended)
+        reactor.addSystemEventTrigger("before", "shutdown", stop, task)
 
-    def stop(living: asyncio.Task[int | None]) -> Any:
+    def stop(task: asyncio.Task[int | None]) -> Any:
         ending.set()
-        return None if living.done() else Deferred.fromFuture(living)
+        return None if task.done() else Deferred.fromFuture(task)
 
-    def ended(living: asyncio.Task[int | None]) -> None:
+    def ended(task: asyncio.Task[int | None]) -> None:
         code: int | None = 1
         try:
-            code = living.result()
+            code = task.result()
         finally:
             if not ending.is_set():
-                # Daphne cancels all applications at once; let them send their last answers.
-                reactor.callLater(LAST_ANSWERS, reactor.stop)
+                # Daphne cancels all applications at once; let them send their last responses.
+                reactor.callLater(SHUTDOWN_GRACE, reactor.stop)
                 reactor.addSystemEventTrigger("after", "shutdown", force_exit_soon, code or 0)
 
     # Not `callWhenRunning`, which calls before the event loop runs.

@@ -1,4 +1,9 @@
-"""Daphne's server with counters on its sockets. `daphne_guard` installs it."""
+"""Daphne's server with limits that bound the memory of a standalone node.
+
+Daphne stores a whole body, all output that a client has not read, and all frames that the
+application has not taken. These wrappers count them and parse nothing. `daphne_command` installs
+the server.
+"""
 
 import asyncio
 import sys
@@ -102,7 +107,7 @@ class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
 
 
 class _Output:
-    """Twisted's push producer for one socket: it hears when the write buffer fills and empties."""
+    """Twisted's push producer for one socket: notified when the write buffer fills or empties."""
 
     def __init__(self) -> None:
         self.has_room = asyncio.Event()

@@ -13,13 +13,10 @@ from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from django.apps import apps
-from django.conf import settings
-from django.core import mail
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 from django.db import connections
 from django.db.models import Model
-from django.dispatch import receiver
 
 from gossip.conf import ALIAS, NodeSettings, load_given
 from gossip.conf.databases import sqlite_in
@@ -27,28 +24,9 @@ from gossip.conf.variables import VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, runserver_command
 
-_overridden: set[str] = set()
-"""The settings that a test has overridden."""
-
-
-def is_tested() -> bool:
-    """Whether Django's test runner or pytest-django runs this project.
-
-    Both runners collect mail and allow the host `testserver`; a site may well do one of these
-    itself. A test may override the hosts.
-    """
-    allowed = "testserver" in settings.ALLOWED_HOSTS or "ALLOWED_HOSTS" in _overridden
-    return allowed and hasattr(mail, "outbox")
-
-
-@receiver(setting_changed)
-def _note(*, setting: str, **_: Any) -> None:
-    _overridden.add(setting)
-
-
 T = TypeVar("T")
 
-OF_THE_PROJECT: Final = frozenset(
+STANDALONE_ONLY: Final = frozenset(
     {
         *("DATABASE_URL", "DJANGO_SECRET_KEY"),
         *("DJANGO_SUPERUSER_USERNAME", "DJANGO_SUPERUSER_PASSWORD", "DJANGO_SUPERUSER_EMAIL"),
@@ -76,7 +54,7 @@ def configure(settings: Any) -> None:
         "gossip.host.django_project.OwnDatabase",
         *settings.DATABASE_ROUTERS,
     ]
-    setting_changed.connect(_follow)
+    setting_changed.connect(_apply_override)
 
 
 def register() -> None:
@@ -98,14 +76,14 @@ class OwnDatabase:
 
     def allow_migrate(self, db: str, app_label: str, **hints: Any) -> bool | None:
         if "model_name" in hints and "model" not in hints and db == ALIAS:
-            # `makemigrations` asks; it would open a file that exists only after a node ran.
+            # The caller is `makemigrations`; it would open a file that only a node creates.
             return False
         if app_label == "gossip":
             return db == ALIAS
         return False if db == ALIAS else None
 
 
-def _follow(*, setting: str, value: Any, **_: Any) -> None:
+def _apply_override(*, setting: str, value: Any, **_: Any) -> None:
     """Apply the setting `GOSSIP` when a test overrides it."""
     from django.conf import settings
 
@@ -117,9 +95,9 @@ def _node_settings(settings: Any) -> NodeSettings:
     given = getattr(settings, "GOSSIP", {})
     if not isinstance(given, Mapping):
         raise ImproperlyConfigured("GOSSIP must be a dict of variables: see docs/configuration.md")
-    if unfit := OF_THE_PROJECT & given.keys():
-        raise ImproperlyConfigured(f"GOSSIP: {min(unfit)} is for a node of its own")
-    environ = _without(os.environ, OF_THE_PROJECT)
+    if standalone_only := STANDALONE_ONLY & given.keys():
+        raise ImproperlyConfigured(f"GOSSIP: {min(standalone_only)} is for a node of its own")
+    environ = _without(os.environ, STANDALONE_ONLY)
     # The command that runs knows its address better than the settings do.
     address = _address()
     environ |= address
@@ -132,17 +110,17 @@ def _node_settings(settings: Any) -> NodeSettings:
         raise ImproperlyConfigured(f"GOSSIP: {error}") from None
     # Other servers listen behind a proxy, which forwards requests from everybody.
     ours = runserver_command.is_running(sys.argv) or "rungossip" in sys.argv[1:2]
-    astray = tuple(
+    misplaced = tuple(
         f"{variable.name} is a setting of its own: it belongs into the dict GOSSIP"
         for variable in VARIABLES
         if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
     )
-    warnings = (*node.warnings, *astray)
+    warnings = (*node.warnings, *misplaced)
     return replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
 
 
 def _foreign(environ: Mapping[str, str]) -> Iterator[str]:
-    """Yield the everyday names whose values a node cannot use: the project means something else."""
+    """Yield unprefixed variables, such as `HOST`, with invalid values: they are the project's."""
     for variable in VARIABLES:
         if variable.name in environ and not variable.name.startswith("GOSSIP_"):
             try:

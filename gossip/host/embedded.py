@@ -17,7 +17,6 @@ from django.conf import settings
 from gossip.core.errors import GossipError
 from gossip.host import daphne_command, process, runserver_command
 from gossip.host.application import log_warnings
-from gossip.host.django_project import is_tested
 from gossip.host.runner import Runner
 from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
@@ -26,8 +25,9 @@ from gossip.runtime.tasks import cancel
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
 from gossip.utils.streams import IN_REQUEST, STREAMS
+from gossip.utils.under_test import is_tested
 
-START_WITHIN: Final = 20.0
+START_TIMEOUT: Final = 20.0
 """Seconds that the site waits for its node, whose database may hang. gunicorn allows 30."""
 
 _log = get_logger()
@@ -35,14 +35,14 @@ _log = get_logger()
 
 def embed(site: Application) -> Application:
     """Return the site's application, extended by the node and the links of its peers."""
-    guest = EmbeddedApplication(site)
+    application = EmbeddedApplication(site)
     developing = runserver_command.is_running(sys.argv) and apps.is_installed("daphne")
     if not (developing or is_tested()):
         # `runserver` has shown them with its system checks.
         log_warnings()
     if developing or daphne_command.is_running():
-        daphne_command.with_reactor(guest.run_until)
-    return guest
+        daphne_command.with_reactor(application.run_until)
+    return application
 
 
 class EmbeddedApplication:
@@ -72,7 +72,7 @@ class EmbeddedApplication:
             await ending.wait()
 
     async def _lifespan(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Run the node around the lifespan of the site; answer for a site that has none."""
+        """Run the node around the lifespan of the site; respond for a site that has none."""
         startup, phase = await receive(), "new"
 
         async def receiving() -> Message:
@@ -111,21 +111,21 @@ class EmbeddedApplication:
 
     @asynccontextmanager
     async def _node(self, ending: asyncio.Event | None = None) -> AsyncIterator[None]:
-        """Run the node during this block. `ending` breaks its start off, which may take long."""
-        runner = Runner(settings.GOSSIP, Role.GUEST)
+        """Run the node during this block. `ending` cancels its start, which may take long."""
+        runner = Runner(settings.GOSSIP, Role.EMBEDDED)
         self._starting = starting = asyncio.Event()
         running = asyncio.create_task(runner.run())
         waits = [asyncio.create_task(each.wait()) for each in (runner.started, ending) if each]
-        overhearing = asyncio.create_task(_overhear_once_tagged(runner))
+        detecting = asyncio.create_task(_detect_stop_once_tagged(runner))
         try:
-            await asyncio.wait(waits, timeout=START_WITHIN, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(waits, timeout=START_TIMEOUT, return_when=asyncio.FIRST_COMPLETED)
             self._starting = None
             starting.set()
             if settings.GOSSIP.drain_time:
                 _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
             elif ending is None:
                 # Daphne cancels its requests; others wait for them. A site that serves no events
-                # keeps the very handlers of its server.
+                # keeps its server's signal handlers unchanged.
                 STREAMS.before_first = lambda: process.chain_stop_handler(STREAMS.end)
             yield
         finally:
@@ -134,21 +134,21 @@ class EmbeddedApplication:
                 runner.recycle()
             else:
                 runner.stop()
-            await cancel(overhearing, *waits)
+            await cancel(detecting, *waits)
             try:
                 await running
             except GossipError as error:
                 _log.error("node_failed", detail=str(error))
 
 
-async def _overhear_once_tagged(runner: Runner) -> None:
-    """Tell a stop from recycling. A site without tags keeps the very handlers of its server."""
+async def _detect_stop_once_tagged(runner: Runner) -> None:
+    """Watch for stop signals, which recycling lacks. Without tags, leave the handlers alone."""
     await runner.tagged.wait()
     process.chain_stop_handler(runner.note_stop_signal)
 
 
 def _drain_before_the_server_stops(seconds: float) -> None:
-    """Hold a stop signal back while `/readyz` says 503, because the operator asked for that."""
+    """Delay a stop signal for `GOSSIP_DRAIN_TIME`, while `/readyz` returns 503."""
     draining: list[asyncio.Task[None]] = []
 
     async def drain(number: signal.Signals) -> None:

@@ -1,4 +1,4 @@
-"""The signals that stop a node in order."""
+"""Process-wide concerns: stop signals, forced exit, garbage collection and file descriptors."""
 
 import asyncio
 import gc
@@ -16,41 +16,19 @@ from gossip.core.limits import Limits
 from gossip.runtime.watchers import WATCHERS
 from gossip.utils.log import get_logger
 
-
-def freeze() -> None:
-    """Exclude all present objects from garbage collection; they live as long as the process.
-
-    Call it once the node is prepared. Imports and state make at least 150,000 objects. Under load,
-    each full collection of them would block the event loop, and delay every request.
-    """
-    # Otherwise the garbage of the start would stay for ever.
-    gc.collect()
-    gc.freeze()
-
-
-AT_LAST: Final = 0.5
+EXIT_GRACE: Final = 0.5
 """Seconds that threads have to end by themselves, of the five for a whole stop."""
-
-
-def force_exit(code: int) -> NoReturn:
-    """Exit with this code, even if a thread hangs. Call it last in a command.
-
-    Python first joins the threads of its pools, and one of them may wait for a database that hangs.
-    """
-    last = threading.Timer(AT_LAST, os._exit, (code,))
-    last.daemon = True
-    last.start()
-    sys.exit(code)
-
-
-def force_exit_soon(code: int) -> None:
-    """Make the process exit with this code, from within a command of others that would return 0."""
-    last = threading.Timer(AT_LAST, os._exit, (code,))
-    last.daemon = code == 0
-    last.start()
-
+SOCKETS: Final = 3_000
+"""Accepted sockets, HTTP and WebSocket: a third each for links, watchers and other clients."""
+BACKLOG: Final = 512
+"""Connections that the kernel may queue. asyncio accepts them all before the cap closes any, so
+they must fit into the spare descriptors."""
+OTHERS: Final = Limits().links + WATCHERS + 52
+"""Descriptors for links that we dial, for watches between our processes, and for some 30 files."""
 
 Handler = Callable[[int, FrameType | None], object]
+
+_log = get_logger()
 
 
 def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
@@ -106,15 +84,33 @@ def forward_signal(number: signal.Signals) -> None:
     signal.raise_signal(signal.SIGTERM if number is signal.SIGHUP else number)
 
 
-SOCKETS: Final = 3_000
-"""Accepted sockets, HTTP and WebSocket: a third each for links, watchers and other clients."""
-BACKLOG: Final = 512
-"""Connections that the kernel may queue. asyncio accepts them all before the cap closes any, so
-they must fit into the spare descriptors."""
-OTHERS: Final = Limits().links + WATCHERS + 52
-"""Descriptors for links that we dial, for watches between our processes, and for some 30 files."""
+def force_exit(code: int) -> NoReturn:
+    """Exit with this code, even if a thread hangs. Call it last in a command.
 
-_log = get_logger()
+    Python first joins the threads of its pools, and one of them may wait for a database that hangs.
+    """
+    last = threading.Timer(EXIT_GRACE, os._exit, (code,))
+    last.daemon = True
+    last.start()
+    sys.exit(code)
+
+
+def force_exit_soon(code: int) -> None:
+    """Make the process exit with this code, from a third-party command that would return 0."""
+    last = threading.Timer(EXIT_GRACE, os._exit, (code,))
+    last.daemon = code == 0
+    last.start()
+
+
+def freeze() -> None:
+    """Exclude all present objects from garbage collection; they live as long as the process.
+
+    Call it once the node is prepared. Imports and state make at least 150,000 objects. Under load,
+    each full collection of them would block the event loop, and delay every request.
+    """
+    # Otherwise the garbage of the start would stay for ever.
+    gc.collect()
+    gc.freeze()
 
 
 def accepted_sockets(wanted: int) -> int:

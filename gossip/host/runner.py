@@ -2,19 +2,19 @@
 
 The process that wins the election runs the engine; every other process is its client.
 
-    process                       role     starts by          stops by            see
-    manage.py rungossip           SERVER   the command        a signal            `run_command`
-    manage.py rungossip --no-web  WORKER   the command        a signal            `run_command`
-    the node under daphne         SERVER   Twisted's reactor  a signal            `application`
-    the node under uvicorn,       SIBLING  ASGI lifespan      a signal; then the  `application`
-      gunicorn and others                                       server gets it
-    a site under daphne           GUEST    Twisted's reactor  the reactor's end   `guest`
-    a site under runserver        GUEST    Twisted's reactor  an abrupt exit      `guest`
-    a site under uvicorn,         GUEST    ASGI lifespan      ASGI lifespan       `guest`
+    process                       role      starts by          stops by            see
+    manage.py rungossip           SERVER    the command        a signal            `run_command`
+    manage.py rungossip --no-web  WORKER    the command        a signal            `run_command`
+    the node under daphne         SERVER    Twisted's reactor  a signal            `application`
+    the node under uvicorn,       SIBLING   ASGI lifespan      a signal; then the  `application`
+      gunicorn and others                                        server gets it
+    a site under daphne           EMBEDDED  Twisted's reactor  the reactor's end   `embedded`
+    a site under runserver        EMBEDDED  Twisted's reactor  an abrupt exit      `embedded`
+    a site under uvicorn,         EMBEDDED  ASGI lifespan      ASGI lifespan       `embedded`
       gunicorn and others
 
-A standalone node stops before its server, so that peers get its `leave`. A guest stops after the
-last request of its site, and dials a peer to send `leave`.
+A standalone node stops before its server, so that peers get its `leave`. An embedded node stops
+after the last request of its site, and dials a peer to send `leave`.
 
 Without Redis, all of these processes stand for election. With Redis, only workers do, and the
 others stay clients. Shells, commands and WSGI processes run no `Runner`: they are always clients
@@ -27,7 +27,7 @@ recycles first waits until another one has the tags (`gossip.runtime.shared_tags
     1. Stand for election. If it loses, a worker stands by, and any other process serves as a
        client; both stand again, and carry the tags of the node meanwhile.
     2. Take the node over and load its state. Nothing is served from a half-loaded state.
-    3. Answer the other processes (`gossip.rpc`).
+    3. Serve the other processes (`gossip.rpc`).
     4. Open the port of `rungossip`. Daphne listens from its start, and its requests wait.
     5. Dial the peers. At a stop the node hands its last writes over and sends `leave`; no `leave`
        if a standby with Redis goes on with the node.
@@ -35,7 +35,7 @@ recycles first waits until another one has the tags (`gossip.runtime.shared_tags
        Publish changes on the channel layer (`gossip.layer`): beside the engine if the layer is
        shared, beside the jobs if it is in memory.
 
-If the engine fails, a standalone process exits, and a guest tries again.
+If the engine fails, a standalone process exits, and an embedded node tries again.
 """
 
 import asyncio
@@ -50,7 +50,7 @@ from gossip.core.errors import GossipError
 from gossip.host import process
 from gossip.host.builder import EngineBuilder
 from gossip.host.workers import connect
-from gossip.host.workers.election import Election, Role, election_of
+from gossip.host.workers.election import Election, Role, by_lock
 from gossip.layer import publisher
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_carrier import TagFollower
@@ -64,11 +64,11 @@ from gossip.utils.stderr import unblocked
 
 STOP_WITHIN: Final = 4.5
 """Seconds for a stop after the drain time, of the five for the end of the process."""
-FIRST_PAUSE: Final = 1.0
-"""Seconds before a guest tries again; doubles with each failure to start."""
-LONGEST_PAUSE: Final = 60.0
+MIN_BACKOFF: Final = 1.0
+"""Seconds before an embedded node tries again; doubles with each failure to start."""
+MAX_BACKOFF: Final = 60.0
 REDIAL_WITHIN: Final = 0.5
-"""Seconds that a stopping guest waits for a link on which it can leave."""
+"""Seconds that a stopping embedded node waits for a link on which it can leave."""
 
 T = TypeVar("T")
 Resource = AbstractAsyncContextManager[None]
@@ -81,11 +81,11 @@ class NodeFailed(GossipError):
 
 
 class _Stopped(Exception):
-    """Leaves the blocks of a start, wherever it waits."""
+    """Unwinds a start, at whichever step it waits."""
 
 
 class Runner:
-    """The part that one process plays in a node. Use it once, in one event loop."""
+    """Starts, runs and stops the node in one process. Use it once, in one event loop."""
 
     def __init__(
         self,
@@ -103,80 +103,82 @@ class Runner:
         self._outer = AsyncExitStack()
         """What outlives the engine: Redis and the server."""
         self._jobs = Tasks()
-        self._asked_to_stop = asyncio.Event()
+        self._stop_requested = asyncio.Event()
         self._stopping = asyncio.Event()
         self._drain_for = 0.0
-        self._pause = FIRST_PAUSE
+        self._backoff = MIN_BACKOFF
         self._tags: TagFollower | SharedTags | None = None
         self._recycled = False
-        self._for_good = False
+        self._server_stopping = False
         self.tagged = asyncio.Event()
         """Set once this process holds tags that were set at run time."""
         self.started = asyncio.Event()
-        """Set once this process serves, or a guest has failed to start."""
+        """Set once this process serves, or an embedded node has failed to start."""
 
     def stop(self, *, drain: bool = False) -> None:
         """Make `run` end. `drain`: first serve for `GOSSIP_DRAIN_TIME`, but say "not ready"."""
         self.note_stop_signal()
-        # No balancer asks a worker.
+        # No load balancer polls a worker.
         if drain and self.started.is_set() and self._role is not Role.WORKER:
             self._drain_for = self._settings.drain_time / 1000
-        self._asked_to_stop.set()
+        self._stop_requested.set()
 
     def recycle(self) -> None:
         """Like `stop`, if the server ends this process by itself, as after so many requests."""
         # With Redis, the tags outlast all web processes in a worker.
         self._recycled = self._settings.redis_url is None
-        self._asked_to_stop.set()
+        self._stop_requested.set()
 
     def note_stop_signal(self) -> None:
         """Make `recycle` wait for no other process, because the whole server may be stopping."""
-        self._for_good = True
+        self._server_stopping = True
 
     async def run(self) -> None:
         """Take part in the node until `stop`. Raises `GossipError` if that fails."""
         registry.claim()
-        if self._role is not Role.GUEST:
+        if self._role is not Role.EMBEDDED:
             # Also in a worker, which has a socket for each watcher of its web processes.
             process.raise_limit()
-        living = asyncio.create_task(self._live())
+        task = asyncio.create_task(self._main())
         try:
-            await _first(living, self._asked_to_stop.wait())
+            await _first(task, self._stop_requested.wait())
             if self._drain_for:
-                await _first(living, registry.drain(self._drain_for))
+                await _first(task, registry.drain(self._drain_for))
             if self._recycled:
                 # The site has shut down, and may have closed what its jobs need.
                 await self._jobs.stop()
-                await _first(living, self._pass_tags_on())
+                await _first(task, self._hand_over_tags())
         finally:
             await self._jobs.stop()
             self._stopping.set()
-            await asyncio.wait((living,), timeout=STOP_WITHIN)
-        if not living.done():
-            living.cancel()
+            await asyncio.wait((task,), timeout=STOP_WITHIN)
+        if not task.done():
+            task.cancel()
             raise NodeFailed(f"the node did not stop within {STOP_WITHIN:g} seconds")
-        living.result()
+        task.result()
 
-    async def _pass_tags_on(self) -> None:
-        """Go on as a process of the node for as long as its tags would end with this one."""
+    async def _hand_over_tags(self) -> None:
+        """Keep running until another process holds the run-time tags, which would else be lost."""
         try:
             async with asyncio.timeout(REPLACED_WITHIN):
-                while not (self._for_good or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # the holder changes
+                while not (self._server_stopping or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # the holder changes
                     await asyncio.sleep(0.05)
         except TimeoutError:
             _log.warning("tags_not_carried", detail="no other process of the node has started")
 
-    async def _live(self) -> None:
+    async def _main(self) -> None:
         async with self._outer:
             await self._outer.enter_async_context(self._redis)
             with suppress(_Stopped):
-                await (self._persist() if self._role is Role.GUEST else self._take_part())
+                await (
+                    self._run_with_retries() if self._role is Role.EMBEDDED else self._run_once()
+                )
 
-    async def _persist(self) -> None:
-        """Take part again after each failure: the site goes on without its node meanwhile."""
+    async def _run_with_retries(self) -> None:
+        """Restart after each failure: the site goes on without its node meanwhile."""
         while True:
             try:
-                await self._take_part()
+                await self._run_once()
             except _Stopped:
                 raise
             except GossipError as error:
@@ -184,47 +186,47 @@ class Runner:
             except Exception:  # noqa: BLE001  # a bug of ours must not end the site
                 _log.exception("node_failed")
             self._admit_requests()
-            await self._wait(asyncio.sleep(self._pause))
-            self._pause = min(2 * self._pause, LONGEST_PAUSE)
+            await self._wait(asyncio.sleep(self._backoff))
+            self._backoff = min(2 * self._backoff, MAX_BACKOFF)
 
-    async def _take_part(self) -> None:
+    async def _run_once(self) -> None:
         settings = self._settings
         if settings.tokens_file and (
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
             config_reload.register_problems(tokens.problems)
-        self._tags = carrier = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
+        self._tags = tag_follower = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             if settings.redis_url is not None and self._role is not Role.WORKER:
                 # With Redis, only workers stand for election.
-                await self._follow(held, until_won, carrier)
+                await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(asyncio.Event().wait())
             # First, so that a standby with wrong settings fails now, and not when it is needed.
             builder = await self._wait(in_thread(lambda: EngineBuilder(settings)))
-            election = await held.enter_async_context(election_of(settings, self._role))
-            follower = None
+            election = await held.enter_async_context(_election_of(settings, self._role))
+            remote = None
             if not await self._wait(election.campaign()):
                 if self._role is Role.WORKER:
                     node = await self._wait(connect.connect(settings))
                     until_won.push_async_callback(node.close)
-                    await until_won.enter_async_context(carrier.following(node.client))
+                    await until_won.enter_async_context(tag_follower.following(node.client))
                     _log.info("standing_by")
                 else:
                     _log.info("forwarding", detail="another process runs the node")
-                    follower = await self._follow(held, until_won, carrier)
+                    remote = await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(election.wait_won())
-            tags = carrier.table
+            tags = tag_follower.table
             await until_won.aclose()
-            await self._lead(election, builder, follower, tags)
+            await self._lead(election, builder, remote, tags)
 
-    async def _follow(
-        self, held: AsyncExitStack, until_won: AsyncExitStack, carrier: TagFollower
+    async def _serve_as_client(
+        self, held: AsyncExitStack, until_won: AsyncExitStack, tag_follower: TagFollower
     ) -> RemoteNode:
         """Serve as a client of the process that runs the node, or without one."""
         node = await self._wait(connect.connect(self._settings))
         held.callback(registry.unregister, node)
         held.push_async_callback(node.close)
-        await until_won.enter_async_context(carrier.following(node.client))
+        await until_won.enter_async_context(tag_follower.following(node.client))
         try:
             await self._wait(node.client.wait_connected(connect.startup_timeout(self._settings)))
         except Unavailable as error:
@@ -238,10 +240,10 @@ class Runner:
         self,
         election: Election,
         builder: EngineBuilder,
-        follower: RemoteNode | None,
+        remote: RemoteNode | None,
         tags: TagTable,
     ) -> None:
-        """Run the engine. Requests go to the database through `follower` until it is loaded."""
+        """Run the engine. Requests go to the database through `remote` until it is loaded."""
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
         async with AsyncExitStack() as held:
             held.push_async_callback(engine.finish)
@@ -252,15 +254,17 @@ class Runner:
             await held.enter_async_context(election.lead(engine, database.epoch))
             held.push_async_callback(self._leave, engine, election)
             await self._open_port()
-            if follower is not None:
-                registry.unregister(follower)
+            if remote is not None:
+                registry.unregister(remote)
             await engine.begin()
-            held.push_async_callback(cancel, asyncio.create_task(connect.show_life(self._settings)))
+            held.push_async_callback(
+                cancel, asyncio.create_task(connect.keep_lock_fresh(self._settings))
+            )
             if any(self._published):
                 publishing = Tasks()
                 held.push_async_callback(publishing.stop)
                 publishing.start(publisher.publish_shared(*self._published))
-            self._pause = FIRST_PAUSE
+            self._backoff = MIN_BACKOFF
             self._admit_requests()
             await self._wait(engine.wait_failed())
             raise NodeFailed("the node failed and is stopped; the log says why")
@@ -271,14 +275,14 @@ class Runner:
         return self._settings.published_prefixes, self._settings.published_topics
 
     async def _leave(self, engine: Engine, election: Election) -> None:
-        if self._role is Role.GUEST and engine.ready:
+        if self._role is Role.EMBEDDED and engine.ready:
             await _wait_for_a_link(engine)
         # If a standby goes on with this node, the cluster need not notice.
         await engine.finish(leave=not election.has_successor)
 
     async def _open_port(self) -> None:
         server, self._server = self._server, nullcontext()
-        if self._role is not Role.GUEST and not self.started.is_set():
+        if self._role is not Role.EMBEDDED and not self.started.is_set():
             process.freeze()
         await self._outer.enter_async_context(server)
 
@@ -320,8 +324,18 @@ async def run_command(runner: Runner) -> int:
     return 0
 
 
+def _election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextManager[Election]:
+    """Return the election of these settings. The end of the block frees what was won."""
+    if settings.redis_url is None:
+        return by_lock(settings, role)
+    # Imports Redis and the channel layer, which other nodes do not need.
+    from gossip.host.workers.lease_election import by_lease
+
+    return by_lease(settings, settings.redis_url)
+
+
 async def _first(kept: "asyncio.Future[Any]", other: Coroutine[Any, Any, object]) -> None:
-    """Wait until one of both has ended, and cancel `other`."""
+    """Wait until either has ended, and cancel `other`."""
     waiting = asyncio.create_task(other)
     try:
         await asyncio.wait((kept, waiting), return_when=asyncio.FIRST_COMPLETED)
@@ -334,7 +348,7 @@ async def _wait_for_a_link(engine: Engine) -> None:
     with suppress(TimeoutError):
         async with asyncio.timeout(REDIAL_WITHIN):
             while True:
-                # Also at first: the node may not have heard yet that its links are closed.
+                # Also at first: the node may not have noticed yet that its links are closed.
                 await asyncio.sleep(0.05)
                 active = [view for view in await engine.port.members() if view.status == "active"]
                 if not active or any(view.linked for view in active):

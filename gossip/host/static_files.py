@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from wsgiref.headers import Headers
 
 MAX_AGE: Final = 60
-"""Seconds for which a browser uses its cache without asking; then it revalidates by `ETag`. File
+"""Seconds for which a browser uses its cache; then it revalidates by `ETag`. File
 names carry no hash, so a longer time would mix the files of two releases."""
 AT_ONCE: Final = 32
 """Files that are sent at once: each needs a file descriptor and a thread. Other requests wait."""
@@ -32,11 +32,11 @@ class StaticFiles:
         self._application = application
         # A host project that serves no files has none.
         self._prefix: str = settings.STATIC_URL or ""
-        self._turns = asyncio.Semaphore(AT_ONCE)
+        self._slots = asyncio.Semaphore(AT_ONCE)
         self._serve = Lazy(self._list)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one HTTP request."""
+        """Serve one HTTP request."""
         if not (self._prefix and scope["path"].startswith(self._prefix)) or is_refused_as_remote(
             scope
         ):
@@ -65,7 +65,7 @@ class StaticFiles:
             if scope["path"] not in files.files:
                 await self._application(scope, receive, send)
                 return
-            async with self._turns:
+            async with self._slots:
                 await _serve_while_connected(files, scope, receive, send)
 
         return serve

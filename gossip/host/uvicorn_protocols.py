@@ -2,8 +2,8 @@
 
 httptools is the parser that makes a request cheap, but uvicorn gives it every byte that arrives. So
 a head may have any size, and pipelined requests pile up. `HttpProtocol` stands in front: it passes
-on one head, line or body at a time, counts, and holds the next request back until the last one is
-answered. Only the parser decides what is valid and where a request ends.
+on one head, line or body at a time, counts, and holds the next request back until the last one has
+its response. Only the parser decides what is valid and where a request ends.
 
 The classes override methods of asyncio's protocols and callbacks of httptools, and nothing else.
 """
@@ -25,20 +25,38 @@ from gossip.runtime.websocket import BudgetedReads
 from gossip.utils.log import ThrottledWarnings
 
 LINKS: Final = 0.4
-"""The part of the sockets that may be WebSockets. The rest is left to clients, whatever peers do.
+"""The fraction of the sockets that may be WebSockets. Clients keep the rest, whatever peers do.
 Of 3,000 that is more than `Limits.links`, so the node itself decides which link to close."""
 IDLE_ENOUGH: Final = 30.0
 """Seconds without a request after which a full server closes a socket to accept another."""
 READS: Final = 8 * 1_048_576
-"""Bytes that all sockets may read in one turn of the event loop, before any request sees them."""
+"""Bytes that all sockets may read in one event loop iteration, before any request sees them."""
 LONGEST_READ: Final = 262_144
 """As in asyncio."""
-BLOCKED: Final = 128
-"""Answers that may wait for their clients to read. Each holds a value or two."""
+MAX_BLOCKED: Final = 128
+"""Responses that may wait for their clients to read. Each holds a value or two."""
+REQUEST_TIMEOUT: Final = 30.0
+"""Seconds to send a whole request, or a handshake. Further bytes do not extend them."""
+CLOSE_TIMEOUT: Final = 2.0
+"""Seconds that a client has to read our last bytes before a close."""
+HEAD_LIMIT: Final = 16_384
+"""Bytes of a request's URL and headers."""
+HEADERS_LIMIT: Final = 500
+"""Headers of a request."""
+UNSENT_LIMIT: Final = 16_384
+"""Bytes that may wait for room in the kernel before a response has to wait too."""
+PONGS_LIMIT: Final = 16_384
+"""Bytes of pongs that may wait for a peer. An honest one sends a ping in 20 seconds."""
+
+_SHORT_HEAD: Final = re.compile(rb"(?:[^\r\n]+\r\n){1,100}\r\n")
+"""A whole head with fewer lines than `HEADERS_LIMIT`."""
+_OTHER_UPGRADE: Final = re.compile(rb"upgrade:(?!\s*websocket\s*$)", re.IGNORECASE)
+"""`curl --http2` and Java's client offer `Upgrade: h2c`. httptools then skips the body, although
+uvicorn declines the offer. So the parser never sees this line."""
 
 
 class Socket:
-    """One connection, from its accept to its close, whatever is spoken on it."""
+    """One connection, from its accept to its close, whatever its protocol."""
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self.transport = transport
@@ -66,7 +84,7 @@ class Sockets:
         self._idle_since: dict[Socket, float] = {}
         """The sockets between two requests, oldest first."""
         self._blocked: dict[Socket, None] = {}
-        """The sockets whose answer waits for the client, longest first."""
+        """The sockets whose response waits for the client, longest first."""
         self._buffer = memoryview(bytearray(LONGEST_READ))
         self._warnings = ThrottledWarnings()
 
@@ -97,13 +115,13 @@ class Sockets:
         return self._buffer[: READS // max(1, len(self._open))]
 
     def mark_blocked(self, socket: Socket) -> None:
-        """Note that an answer waits. Of too many, drop the one that has waited longest."""
+        """Note that a response waits. Of too many, drop the one that has waited longest."""
         self._blocked[socket] = None
-        if len(self._blocked) > BLOCKED:
+        if len(self._blocked) > MAX_BLOCKED:
             longest = next(iter(self._blocked))
             self.remove(longest)
             longest.transport.abort()
-            self.warn("slow_readers_dropped", waiting=BLOCKED)
+            self.warn("slow_readers_dropped", waiting=MAX_BLOCKED)
 
     def mark_flowing(self, socket: Socket) -> None:
         """Note that the client has read what waited for it."""
@@ -134,26 +152,6 @@ class Sockets:
         return False
 
 
-REQUEST_TIMEOUT: Final = 30.0
-"""Seconds to send a whole request, or a handshake. Further bytes do not extend them."""
-CLOSE_TIMEOUT: Final = 2.0
-"""Seconds that a client has to read our last words."""
-HEAD_LIMIT: Final = 16_384
-"""Bytes of a request's URL and headers."""
-HEADERS_LIMIT: Final = 500
-"""Headers of a request."""
-UNSENT_LIMIT: Final = 16_384
-"""Bytes that may wait for room in the kernel before an answer has to wait too."""
-PONGS_LIMIT: Final = 16_384
-"""Bytes of pongs that may wait for a peer. An honest one sends a ping in 20 seconds."""
-
-_SHORT_HEAD: Final = re.compile(rb"(?:[^\r\n]+\r\n){1,100}\r\n")
-"""A whole head with fewer lines than `HEADERS_LIMIT`."""
-_OTHER_UPGRADE: Final = re.compile(rb"upgrade:(?!\s*websocket\s*$)", re.IGNORECASE)
-"""`curl --http2` and Java's client offer `Upgrade: h2c`. httptools then skips the body, although
-uvicorn declines the offer. So the parser never sees this line."""
-
-
 class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     """One connection until it closes or becomes a WebSocket. Scopes have it in their `state`."""
 
@@ -164,10 +162,10 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         self.in_body = False
         """Whether the head of a request has arrived, but not yet the end of its body."""
         self.streams_events = False
-        """Whether the answer is a stream of events. These have a bound of their own."""
+        """Whether the response is a stream of events. These have a bound of their own."""
         self._tls = tls
         self._serving = False
-        self._answering = False
+        self._responding = False
         self._unread = b""
         self._head_size = self._head_lines = self._body_left = 0
 
@@ -185,7 +183,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self._handshake = asyncio.create_task(self._serve_tls(transport, self._tls))
 
     async def _serve_tls(self, plain: asyncio.Transport, tls: ssl.SSLContext) -> None:
-        # With uvicorn's own option, we would not hear of a socket until its handshake has ended.
+        # With uvicorn's own option, we would not learn of a socket until its handshake has ended.
         secure = None
         with suppress(OSError):
             secure = await asyncio.get_running_loop().start_tls(plain, self, tls, server_side=True)
@@ -211,13 +209,13 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             super().connection_lost(None)
 
     def pause_writing(self) -> None:
-        """Count the answer among those that wait."""
+        """Count the response among those that wait."""
         super().pause_writing()
         if not self.streams_events:
             self.sockets.mark_blocked(self.socket)
 
     def resume_writing(self) -> None:
-        """Let the answer go on."""
+        """Let the response go on."""
         self.sockets.mark_flowing(self.socket)
         super().resume_writing()
 
@@ -239,7 +237,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
 
     def on_response_sent(self) -> None:
         """Go on to the next request. The application calls this when it has ended."""
-        self._answering = False
+        self._responding = False
         if self._transport.is_closing():
             return
         if self._unread:
@@ -251,7 +249,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     def _feed(self) -> None:
         data, self._unread = self._unread, b""
         unread = BytesIO(data)
-        while self.in_body or not self._answering:
+        while self.in_body or not self._responding:
             size = self._body_left if self.in_body else self._plain_head(data, unread.tell())
             piece = unread.read(size) if size > 0 else unread.readline()
             if not self.in_body and self._is_too_large(piece):
@@ -283,7 +281,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         elif not _OTHER_UPGRADE.match(piece):
             self._head_lines += 1
             super().data_received(piece)
-            if self._transport.is_closing() and not self._answering:
+            if self._transport.is_closing() and not self._responding:
                 self.sockets.warn(
                     "not_http",
                     by=(self._transport.get_extra_info("peername") or "?")[0],
@@ -300,8 +298,8 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             f"HTTP/1.1 {status.value} {status.phrase}\r\ncontent-type: application/json\r\n"
             f"content-length: {len(body)}\r\nconnection: close\r\n\r\n{body}".encode()
         )
-        # Closing at once would reset a client that still sends, and it might lose the answer.
-        self._answering = True
+        # Closing at once would reset a client that still sends, and it might lose the response.
+        self._responding = True
         self.socket.clear_deadline()
         self.socket.set_deadline(CLOSE_TIMEOUT)
         return True
@@ -316,7 +314,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     def on_headers_complete(self) -> None:
         """Note that the application starts."""
         super().on_headers_complete()
-        self.in_body = self._answering = True
+        self.in_body = self._responding = True
         self._head_size = 0
 
     def on_body(self, body: bytes) -> None:

@@ -27,95 +27,19 @@ from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
 
 STARTS: Final = 64
-"""Reads that begin in one turn of the event loop. Each builds an answer, and the memory of one
-that is dropped because nobody reads it is free only some turns later."""
-
-_SERVER: Final = b"server", b"uvicorn"
-_EVENTS: Final = b"Content-Type", b"text/event-stream"
-_TOO_MANY_LINKS: Final = json.dumps({"success": False, "message": "Too many WebSockets"}).encode()
-
-
-class RequestGuard:
-    """Wraps the application of a server whose connections are `HttpProtocol`s."""
-
-    def __init__(self, application: Application) -> None:
-        self._application = application
-        self._starts = asyncio.Semaphore(STARTS)
-        self._started = 0
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one request or one WebSocket."""
-        serve = self._serve_request if scope["type"] == "http" else self._serve_link
-        await serve(scope["state"].pop("connection"), scope, receive, send)
-
-    async def _serve_request(
-        self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send
-    ) -> None:
-        async def respond(message: Message) -> None:
-            if message["type"] == "http.response.start":
-                date = _date_header(int(time.time()))
-                message = {**message, "headers": [date, _SERVER, *message.get("headers", ())]}
-                connection.streams_events = _EVENTS in message["headers"]
-            elif connection.in_body and not message.get("more_body"):
-                # The end of the response may close the socket. That would reset a client that still
-                # sends, and it would never read its 413. So discard the rest of the body first.
-                await send({**message, "more_body": True})
-                while (await receive()).get("more_body"):
-                    pass
-                message = {"type": "http.response.body"}
-            await send(message)
-
-        if scope["method"] == "GET":
-            await self._starts.acquire()
-            if not self._started:
-                asyncio.get_running_loop().call_soon(self._end_turn)
-            self._started += 1
-        await self._application(scope, receive, respond)
-        # After an exception, uvicorn closes the connection.
-        connection.on_response_sent()
-
-    def _end_turn(self) -> None:
-        for _ in range(self._started):
-            self._starts.release()
-        self._started = 0
-
-    async def _serve_link(
-        self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send
-    ) -> None:
-        socket = connection.socket
-        if not connection.sockets.admit_link(socket):
-            headers = [(b"content-type", b"application/json"), (b"retry-after", b"60")]
-            await send({"type": "websocket.http.response.start", "status": 503, "headers": headers})
-            await send({"type": "websocket.http.response.body", "body": _TOO_MANY_LINKS})
-            return
-
-        async def send_or_close(message: Message) -> None:
-            if message["type"] == "websocket.accept" and socket.transport.is_closing():
-                # A server that stops has refused the handshake. uvicorn would ignore this message,
-                # and fail at the next one.
-                raise ClientDisconnected
-            if message["type"] == "websocket.close":
-                # uvicorn would wait for as long as the peer does not read.
-                socket.set_deadline(CLOSE_TIMEOUT)
-            await send(message)
-
-        socket.clear_deadline()
-        await self._application(scope, receive, send_or_close)
-
-
-@lru_cache(maxsize=1)
-def _date_header(second: int) -> tuple[bytes, bytes]:
-    """Return the header that uvicorn renews in its main loop, which our server does not run."""
-    return b"date", formatdate(second, usegmt=True).encode()
-
-
+"""GET requests that begin in one iteration of the event loop. Each builds a response, and the
+memory of one that is dropped because nobody reads it is free only some iterations later."""
 IDLE_TIMEOUT: Final = 620
 """Seconds between two requests. Proxies keep a connection for up to 600, and a request that arrives
 while we close is lost."""
 STALLED: Final = 60
 """Seconds after which the kernel drops a client that reads nothing. Only Linux can."""
 CLOSE_WITHIN: Final = 0.5
-"""Seconds to answer pending requests once the node has stopped."""
+"""Seconds to finish pending requests once the node has stopped."""
+
+_SERVER: Final = b"server", b"uvicorn"
+_EVENTS: Final = b"Content-Type", b"text/event-stream"
+_TOO_MANY_LINKS: Final = json.dumps({"success": False, "message": "Too many WebSockets"}).encode()
 
 _log = get_logger()
 
@@ -179,12 +103,86 @@ class _Server(uvicorn.Server):
         self.stopping = asyncio.Event()
 
     async def main_loop(self) -> None:
-        """Wait for the stop. uvicorn polls ten times a second, which triples the cost of rest."""
+        """Wait for the stop. uvicorn polls ten times a second, which triples the idle cost."""
         await self.stopping.wait()
 
     def capture_signals(self) -> AbstractContextManager[None]:  # type: ignore[override]
         """Leave the signals to the caller: the node must leave before its sockets close."""
         return nullcontext()
+
+
+class RequestGuard:
+    """ASGI middleware that applies the limits of `HttpProtocol` to requests and WebSockets."""
+
+    def __init__(self, application: Application) -> None:
+        self._application = application
+        self._starts = asyncio.Semaphore(STARTS)
+        self._started = 0
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Serve one request or one WebSocket."""
+        serve = self._serve_request if scope["type"] == "http" else self._serve_link
+        await serve(scope["state"].pop("connection"), scope, receive, send)
+
+    async def _serve_request(
+        self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send
+    ) -> None:
+        async def respond(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                date = _date_header(int(time.time()))
+                message = {**message, "headers": [date, _SERVER, *message.get("headers", ())]}
+                connection.streams_events = _EVENTS in message["headers"]
+            elif connection.in_body and not message.get("more_body"):
+                # The end of the response may close the socket. That would reset a client that still
+                # sends, and it would never read its 413. So discard the rest of the body first.
+                await send({**message, "more_body": True})
+                while (await receive()).get("more_body"):
+                    pass
+                message = {"type": "http.response.body"}
+            await send(message)
+
+        if scope["method"] == "GET":
+            await self._starts.acquire()
+            if not self._started:
+                asyncio.get_running_loop().call_soon(self._release_starts)
+            self._started += 1
+        await self._application(scope, receive, respond)
+        # After an exception, uvicorn closes the connection.
+        connection.on_response_sent()
+
+    def _release_starts(self) -> None:
+        for _ in range(self._started):
+            self._starts.release()
+        self._started = 0
+
+    async def _serve_link(
+        self, connection: HttpProtocol, scope: Scope, receive: Receive, send: Send
+    ) -> None:
+        socket = connection.socket
+        if not connection.sockets.admit_link(socket):
+            headers = [(b"content-type", b"application/json"), (b"retry-after", b"60")]
+            await send({"type": "websocket.http.response.start", "status": 503, "headers": headers})
+            await send({"type": "websocket.http.response.body", "body": _TOO_MANY_LINKS})
+            return
+
+        async def send_or_close(message: Message) -> None:
+            if message["type"] == "websocket.accept" and socket.transport.is_closing():
+                # A server that stops has refused the handshake. uvicorn would ignore this message,
+                # and fail at the next one.
+                raise ClientDisconnected
+            if message["type"] == "websocket.close":
+                # uvicorn would wait for as long as the peer does not read.
+                socket.set_deadline(CLOSE_TIMEOUT)
+            await send(message)
+
+        socket.clear_deadline()
+        await self._application(scope, receive, send_or_close)
+
+
+@lru_cache(maxsize=1)
+def _date_header(second: int) -> tuple[bytes, bytes]:
+    """Return the header that uvicorn renews in its main loop, which our server does not run."""
+    return b"date", formatdate(second, usegmt=True).encode()
 
 
 def _is_a_defect(record: logging.LogRecord) -> bool:
@@ -200,9 +198,9 @@ def _is_a_defect(record: logging.LogRecord) -> bool:
 
 
 def _listen(host: str, port: int) -> socket.socket:
-    """Raises `ConfigurationError`, with the variable to change."""
+    """Open the listening socket. Raises `ConfigurationError`, with the variable to change."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    # Without the protocol's number, asyncio does not set TCP_NODELAY: 40 ms for each answer.
+    # Without the protocol's number, asyncio does not set TCP_NODELAY: 40 ms for each response.
     listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     if hasattr(socket, "TCP_USER_TIMEOUT"):

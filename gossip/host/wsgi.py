@@ -17,9 +17,9 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction
 
 from gossip import background, signals
-from gossip.host.django_project import is_tested
 from gossip.runtime import registry
 from gossip.utils.log import get_logger
+from gossip.utils.under_test import is_tested
 
 START_WITHIN: Final = 2.0
 """Seconds that first requests wait for the signals to begin. Celery gives a new process four."""
@@ -28,7 +28,7 @@ _log = get_logger()
 
 
 def is_wsgi(application: object) -> bool:
-    """Whether this takes the two arguments of WSGI. What does not say, as `*args`, is ASGI."""
+    """Whether this takes the two arguments of WSGI. A signature like `*args` counts as ASGI."""
     if not callable(application) or iscoroutinefunction(application):
         return False
     try:

@@ -1,1 +1,13 @@
-"""What a node stores: its database, its data directory with its key, and its lease in Redis."""
+"""What a node stores: its database, and its data directory.
+
+| module | content |
+|---|---|
+| `journal` | group commit from one thread; begin here |
+| `backlog`, `transactions` | the journal's write-behind queue, and its transactions |
+| `rows`, `row_scan`, `sync_status` | the SQL that writes and reads the tables |
+| `loading`, `migrating` | what a start reads, and its migrations |
+| `integrity`, `damage` | detection and quarantine of damaged rows |
+| `archive` | export and import |
+| `sqlite`, `location`, `errors` | SQLite's connections; which database is used; its errors |
+| `files`, `lock`, `identity` | the data directory, its lock, and the node's id and key |
+"""

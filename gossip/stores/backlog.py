@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 class QueuedSyncStatus(NamedTuple):
-    """A standing, and whom to tell once it is durable."""
+    """A sync status, and the callback for when it is durable."""
 
     sync_status: SyncStatus
     stored: Callable[[SyncStatus], None]
@@ -49,15 +49,15 @@ class Backlog:
 
     def __init__(self) -> None:
         self._waiting = BacklogBatch({}, {}, {}, {})
-        self._standing: QueuedSyncStatus | None = None
+        self._sync_status: QueuedSyncStatus | None = None
         self._ahead = 0
-        """Entries at the head of the queue that the standing must not overtake."""
+        """Entries at the head of the queue that the sync status must not overtake."""
 
     def __len__(self) -> int:
-        return self._waiting.size + (self._standing is not None)
+        return self._waiting.size + (self._sync_status is not None)
 
     def __bool__(self) -> bool:
-        # The journal asks for each entry, and `len` is slow.
+        # The journal tests this for each entry, and `len` is slow.
         return bool(self._waiting.entries) or len(self) > 0
 
     def add_entry(self, entry: Entry) -> None:
@@ -80,8 +80,8 @@ class Backlog:
             del records[min(records)]
 
     def add_sync_status(self, sync_status: QueuedSyncStatus) -> None:
-        """Queue a standing behind the entries that wait now. It replaces an earlier one."""
-        self._standing, self._ahead = sync_status, len(self._waiting.entries)
+        """Queue a sync status behind the entries that wait now. It replaces an earlier one."""
+        self._sync_status, self._ahead = sync_status, len(self._waiting.entries)
 
     def take(self, limit: int, written: Iterable[str] = ()) -> BacklogBatch:
         """Take out at most `limit` members and entries, oldest first; the few members go first.
@@ -102,16 +102,16 @@ class Backlog:
         self._ahead = min(ahead, len(self._waiting.entries))
         sync_status = None
         if not self._ahead:
-            sync_status, self._standing = self._standing, None
+            sync_status, self._sync_status = self._sync_status, None
         return BacklogBatch(entries, dropped, peers, records, sync_status)
 
     def put_back(self, learned: BacklogBatch) -> None:
         """Queue again what could not be written, unless something newer was queued meanwhile."""
-        # The entries return to the head of the queue, so that the standing stays behind them.
+        # The entries return to the head of the queue, so the sync status stays behind them.
         entries = learned.entries | self._waiting.entries
         self._waiting = self._waiting._replace(entries=entries)
         self._ahead = min(self._ahead + len(learned.entries), len(entries))
-        self._standing = self._standing or learned.sync_status
+        self._sync_status = self._sync_status or learned.sync_status
         for key, tombstone in learned.dropped.items():
             self._waiting.dropped.setdefault(key, tombstone)
         for node_id, peer in learned.peers.items():

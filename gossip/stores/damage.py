@@ -1,8 +1,8 @@
-"""Moves damaged rows to a table of their own, and knows which keys still lack a sound row.
+"""Quarantines damaged rows in a table of their own, and reports which keys the database may lack.
 
 A damaged row must leave the table of entries, because the upsert replaces only lesser rows: the
-sound entry from a peer would change nothing, and a version that flipped upward would swallow every
-later write. Its key counts as damaged until it has had a sound row again.
+intact entry from a peer would change nothing, and a version that flipped upward would swallow every
+later write. Its key counts as damaged until it has had an intact row again.
 
 The functions that write need a transaction of their caller.
 """
@@ -18,7 +18,7 @@ from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
 from gossip.stores.errors import database_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
-from gossip.stores.row_scan import Placed, delete_row, select_after, select_keys
+from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import is_complete
 from gossip.utils.log import get_logger
@@ -27,17 +27,19 @@ log = get_logger()
 
 _AT_ONCE: Final = 500
 """Rows in one query."""
+NAMED: Final = 10
+"""Keys that a message names."""
 
 
-def move_aside(alias: str, rows: Iterable[Placed]) -> set[str]:
-    """Move the damaged ones of these rows aside; return the keys of the others."""
-    sound = set()
+def quarantine(alias: str, rows: Iterable[LocatedRow]) -> set[str]:
+    """Quarantine the damaged ones of these rows; return the keys of the others."""
+    intact = set()
     for place, row in rows:
-        if (entry := _sound_or_kept(alias, row)) is None:
+        if (entry := _entry_or_quarantine(alias, row)) is None:
             delete_row(alias, place)
         else:
-            sound.add(entry.key)
-    return sound
+            intact.add(entry.key)
+    return intact
 
 
 def replace_damaged(alias: str, entries: Sequence[Entry]) -> int:
@@ -46,24 +48,24 @@ def replace_damaged(alias: str, entries: Sequence[Entry]) -> int:
     Returns how many they were.
     """
     keys = list({entry.key: None for entry in entries})
-    sound = move_aside(alias, select_keys(alias, keys))
-    return upsert_entries(alias, [entry for entry in entries if entry.key not in sound])
+    intact = quarantine(alias, select_keys(alias, keys))
+    return upsert_entries(alias, [entry for entry in entries if entry.key not in intact])
 
 
 def note_repairs(alias: str) -> None:
-    """Note the damaged keys that have a row again. Call it once all rows are known to be sound."""
+    """Note the damaged keys that have a row again. Call it once all rows are known to be intact."""
     DamagedRow.objects.using(alias).filter(_has_row(), repaired=False).update(repaired=True)
 
 
 def note_dropped(alias: str, keys: Iterable[str]) -> None:
-    """Note that these keys had a sound row, a tombstone, although they now have none."""
+    """Note that these keys had an intact row, a tombstone, although they now have none."""
     waiting = DamagedRow.objects.using(alias).filter(repaired=False)
     if waiting.exists():
         waiting.filter(key__in=list(keys)).update(repaired=True)
 
 
 def damaged_keys(alias: str) -> QuerySet[DamagedRow, str]:
-    """Return the keys whose row was moved aside, and that have had no other since, in order."""
+    """Return the keys whose row was quarantined, and that have had no other since, in order."""
     rows = DamagedRow.objects.using(alias).filter(~_has_row(), repaired=False, key__isnull=False)
     return rows.order_by("key").values_list("key", flat=True).distinct()
 
@@ -71,7 +73,7 @@ def damaged_keys(alias: str) -> QuerySet[DamagedRow, str]:
 def repair_index(alias: str) -> None:
     """On SQLite, rebuild the table of entries if its index does not match it.
 
-    SQLite stores each key twice. If one copy is damaged, queries miss sound rows, the upsert adds
+    SQLite stores each key twice. If one copy is damaged, queries miss intact rows, the upsert adds
     second rows, and the damaged row cannot be deleted. `REINDEX` fails if two keys became equal.
     """
     if connections[alias].vendor != "sqlite":
@@ -93,12 +95,14 @@ def repair_index(alias: str) -> None:
         last = None
         while rows := select_after(alias, last, _AT_ONCE, "gossip_copy"):
             last = rows[-1]
-            upsert_entries(alias, filter(None, [_sound_or_kept(alias, row) for _, row in rows]))
+            upsert_entries(
+                alias, filter(None, [_entry_or_quarantine(alias, row) for _, row in rows])
+            )
         cursor.execute("DROP TABLE gossip_copy")
 
 
-def _sound_or_kept(alias: str, row: Row) -> Entry | None:
-    """Return the entry of a sound row. Keep a copy of a damaged one, and return None."""
+def _entry_or_quarantine(alias: str, row: Row) -> Entry | None:
+    """Return the entry of an intact row. Keep a copy of a damaged one, and return None."""
     try:
         return entry_from_row(row)
     except RowDamaged as damage:
@@ -113,14 +117,10 @@ def _has_row() -> Exists:
     return Exists(EntryRow.objects.filter(key=OuterRef("key")))
 
 
-NAMED: Final = 10
-"""Keys that a message names."""
-
-
 def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str) -> str | None:
     """Return why the database may lack entries; None if it has all. The connection stays open.
 
-    It looks at one `key`, or at the keys that have this prefix and follow `after`. Raises
+    It checks one `key`, or at the keys that have this prefix and follow `after`. Raises
     `ConfigurationError`.
     """
     try:
@@ -138,7 +138,7 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
 
 
 def records_gaps(alias: str) -> bool:
-    """Return whether `gap` can be asked: the database of an earlier release lacks its tables."""
+    """Return whether `gap` can be called: the database of an earlier release lacks its tables."""
     try:
         tables = connections[alias].introspection.table_names()
     except DatabaseFailure as error:

@@ -37,7 +37,7 @@ def database_error(alias: str, problem: object) -> ConfigurationError:
 def open_error(alias: str) -> ConfigurationError:
     """Return the error for a SQLite file that is missing, or that this user may not open."""
     file = Path(connections[alias].settings_dict["NAME"])
-    # `Path.exists` raises an error if it may not look.
+    # `Path.exists` raises an error if the directory may not be read.
     exists = os.access(file, os.F_OK)
     closed = os.access(file.parent, os.F_OK) and not os.access(file.parent, os.W_OK | os.X_OK)
     return _refusal(

@@ -1,4 +1,4 @@
-"""Makes files durable, and keeps them from other users."""
+"""File helpers: the data directory, `fsync`, atomic creation and private permissions."""
 
 import fcntl
 import os
@@ -49,8 +49,26 @@ def sync_path(path: Path) -> None:
         os.close(descriptor)
 
 
+def create_once(path: Path, content: bytes) -> None:
+    """Create a private file atomically and durably.
+
+    An existing file stays: several workers of one node may start for the first time together.
+    """
+    # The temporary file has a unique name and mode 0600.
+    with tempfile.NamedTemporaryFile(
+        dir=path.parent, prefix=f"{path.stem}-", suffix=".new"
+    ) as file:
+        file.write(content)
+        file.flush()
+        sync(file.fileno())
+        with suppress(FileExistsError):
+            # Unlike a rename, a link replaces nothing.
+            os.link(file.name, path)
+    sync_path(path.parent)
+
+
 def keep_private(*files: Path) -> None:
-    """Take all rights from group and others. Skips files that are missing or not ours to change."""
+    """Remove the permissions of group and others. Skips files that are missing or not ours."""
     for file in files:
         with suppress(OSError):
             mode = file.stat().st_mode

@@ -1,9 +1,6 @@
 """The identity of this node: set by the operator, or derived from a key made at the first start."""
 
-import os
-from contextlib import suppress
 from pathlib import Path
-from tempfile import NamedTemporaryFile
 from typing import Literal
 
 import msgspec
@@ -19,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import (
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, bound_id
-from gossip.stores.files import sync, sync_path
+from gossip.stores.files import create_once
 from gossip.utils.texts import Undecodable, utf8
 
 KEY_FILE = "identity.pem"
@@ -99,7 +96,8 @@ def _own_key(path: Path) -> Ed25519PrivateKey:
     try:
         if not path.exists():
             key = Ed25519PrivateKey.generate()
-            _keep(path, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+            # Durably: a node that loses its key becomes another node.
+            create_once(path, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
         # Read the file even after making a key: another worker may have been first.
         pem = path.read_bytes()
     except OSError as error:
@@ -120,19 +118,3 @@ def _parse_key(path: Path, pem: bytes) -> Ed25519PrivateKey:
             "restore it, or remove it and the node gets a new id"
         )
     return key
-
-
-def _keep(path: Path, pem: bytes) -> None:
-    """Write the file atomically and durably: a node that loses its key becomes another node.
-
-    An existing file stays: several workers of one node may start for the first time together.
-    """
-    # The temporary file has a unique name and mode 0600.
-    with NamedTemporaryFile(dir=path.parent, prefix=f"{path.stem}-", suffix=".new") as file:
-        file.write(pem)
-        file.flush()
-        sync(file.fileno())
-        with suppress(FileExistsError):
-            # Unlike a rename, a link replaces nothing.
-            os.link(file.name, path)
-    sync_path(path.parent)

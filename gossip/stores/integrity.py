@@ -66,9 +66,9 @@ def stored_hash(hashes: bytes) -> int:
 
 
 def key_of(row: Row) -> str | None:
-    """Return the key to which a damaged row belongs; None if nobody can tell.
+    """Return the key to which a damaged row belongs; None if it cannot be determined.
 
-    If a bit of the key itself has flipped, the hash of the entry tells which.
+    If a bit of the key itself has flipped, the hash of the entry shows which.
     """
     stored = row[0].encode(errors="surrogateescape") if isinstance(row[0], str) else row[0]
     if not isinstance(stored, bytes) or not 0 < len(stored) <= _LONGEST_KEY:
@@ -81,7 +81,7 @@ def key_of(row: Row) -> str | None:
 def _plainly_has_hash(value: bytes | None, expected: bytes) -> bool:
     """Return whether the value has this hash as it is, or once the names in it are sorted.
 
-    That is true of all sound values but those with rare numbers or names, and is much faster to
+    That is true of all intact values but those with rare numbers or names, and is much faster to
     check than the canonical form.
     """
     if value is None:

@@ -19,10 +19,10 @@ from gossip.core.replica.steps import BULK_BYTES
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
-from gossip.stores.damage import damaged_keys, move_aside, note_repairs, repair_index
+from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
 from gossip.stores.errors import database_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
-from gossip.stores.row_scan import Placed, select_after, select_keys, select_rows
+from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
 from gossip.stores.sync_status import begin_sync_status
 from gossip.utils.log import get_logger
@@ -48,19 +48,19 @@ class Epoch(NamedTuple):
 def restore_entries(
     batch: int = AT_START, *, alias: str = "default"
 ) -> Iterator[tuple[Entry, ...]]:
-    """Yield all sound entries in any order, and move damaged rows aside. For a start."""
+    """Yield all intact entries in any order, and quarantine damaged rows. For a start."""
     with _reading(alias), transaction.atomic(using=alias, durable=True):
         repair_index(alias)
-    entries, last = _sound_behind(None, batch, alias)
+    entries, last = _intact_after(None, batch, alias)
     while entries:
         yield tuple(entries)
-        entries, last = _sound_behind(last, batch, alias)
+        entries, last = _intact_after(last, batch, alias)
     with _reading(alias):
         note_repairs(alias)
 
 
 def load_damaged(*, alias: str = "default") -> tuple[str, ...]:
-    """Return the keys that have had no sound row since theirs was moved aside."""
+    """Return the keys that have had no intact row since theirs was quarantined."""
     with _reading(alias):
         return tuple(damaged_keys(alias))
 
@@ -137,15 +137,17 @@ def begin_epoch(
     return Epoch(incarnation, epoch, sync_status)
 
 
-def _sound_behind(last: Placed | None, limit: int, alias: str) -> tuple[list[Entry], Placed | None]:
-    """Return the next sound entries and the last of their rows; None at the end of the table."""
+def _intact_after(
+    last: LocatedRow | None, limit: int, alias: str
+) -> tuple[list[Entry], LocatedRow | None]:
+    """Return the next intact entries and the last of their rows; None at the end of the table."""
     with _reading(alias):
         while rows := select_after(alias, last, limit):
             with suppress(RowDamaged):
                 return [entry_from_row(row) for _, row in rows], rows[-1]
-            # Read again: on a server the place of a row holds only within a transaction.
+            # Read again: on a server the location of a row is valid only within a transaction.
             with transaction.atomic(using=alias, durable=True):
-                move_aside(alias, select_after(alias, last, limit))
+                quarantine(alias, select_after(alias, last, limit))
     return [], None
 
 

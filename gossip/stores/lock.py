@@ -4,7 +4,7 @@ The workers of a node with Redis share it, because the lease and the epoch decid
 active. Without Redis, the process that has it runs the engine.
 
 It is an advisory lock of the kernel (`flock`), so a killed process leaves none behind; the text in
-the file tells who has it. Commands that run beside a node do not take it.
+the file names the holder. Commands that run beside a node do not take it.
 """
 
 import fcntl
@@ -46,13 +46,13 @@ class DirectoryTaken(ConfigurationError):
 _held: WeakSet["EngineLock"] = WeakSet()
 
 
-def _let_go() -> None:
+def _release_after_fork() -> None:
     """Release the locks in a forked process: it must not keep those of its parent."""
     for lock in _held:
         lock.release()
 
 
-os.register_at_fork(after_in_child=_let_go)
+os.register_at_fork(after_in_child=_release_after_fork)
 
 
 class EngineLock:

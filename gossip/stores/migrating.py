@@ -1,6 +1,6 @@
 """Prepares the database for the start of a node.
 
-The order at a start: `directory.prepare_directory`, then `EngineLock.acquire`, so that no second
+The order at a start: `files.prepare_directory`, then `EngineLock.acquire`, so that no second
 process migrates at the same time, then `prepare_database`.
 """
 

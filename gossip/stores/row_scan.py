@@ -1,4 +1,4 @@
-"""Reads rows of entries as they are, also those at which the database's driver would fail."""
+"""Reads raw rows of entries, including damaged ones that the database's driver cannot decode."""
 
 import sqlite3
 from collections.abc import Iterator, Sequence
@@ -34,8 +34,8 @@ _KEYS: Final = 500
 lenient: Final = partial(str, encoding="utf-8", errors="surrogateescape")
 """Decodes any bytes; those that are not UTF-8 become lone surrogates."""
 
-Placed = tuple[Any, Row]
-"""Where a row is in its table, and the row. The place holds until the transaction ends."""
+LocatedRow = tuple[Any, Row]
+"""A row's location (`rowid` or `ctid`), valid until the transaction ends, and the row."""
 
 
 def select_rows(
@@ -46,7 +46,7 @@ def select_rows(
     *,
     size: int = BULK_BYTES,
     table: str = "gossip_entry",
-) -> list[Placed]:
+) -> list[LocatedRow]:
     """Return the first step of the rows that these clauses of SQL select: see `first_step`.
 
     Only an empty step says that no row is left.
@@ -55,7 +55,7 @@ def select_rows(
     with connection.cursor() as cursor:
         if connection.vendor == "sqlite":
 
-            def step() -> list[Placed]:
+            def step() -> list[LocatedRow]:
                 cursor.execute(f"SELECT rowid, {_COLUMNS} FROM {table} {clauses}", parameters)  # noqa: S608
                 return [(row[0], row[1:]) for row in first_step(iter(cursor), most, size, _length)]
 
@@ -74,18 +74,18 @@ def select_rows(
 
 
 def select_after(
-    alias: str, last: Placed | None, most: int, table: str = "gossip_entry"
-) -> list[Placed]:
-    """Return the rows that follow a sound one, or the first rows, in the order that is fastest."""
+    alias: str, last: LocatedRow | None, most: int, table: str = "gossip_entry"
+) -> list[LocatedRow]:
+    """Return the rows that follow an intact one, or the first rows, in the fastest order."""
     if connections[alias].vendor == "sqlite":
         # In the order of the file: by key, SQLite would read most pages many times.
-        clauses, behind = "WHERE rowid > %s ORDER BY rowid", last[0] if last else 0
+        clauses, start = "WHERE rowid > %s ORDER BY rowid", last[0] if last else 0
     else:
-        clauses, behind = "WHERE key > %s ORDER BY key", last[1][0] if last else ""
-    return select_rows(alias, clauses, (behind,), most, table=table)
+        clauses, start = "WHERE key > %s ORDER BY key", last[1][0] if last else ""
+    return select_rows(alias, clauses, (start,), most, table=table)
 
 
-def select_keys(alias: str, keys: Sequence[str]) -> Iterator[Placed]:
+def select_keys(alias: str, keys: Sequence[str]) -> Iterator[LocatedRow]:
     """Yield the rows of these keys. The caller may write between two of them."""
     for start in range(0, len(keys), _KEYS):
         left = set(keys[start : start + _KEYS])
@@ -97,12 +97,12 @@ def select_keys(alias: str, keys: Sequence[str]) -> Iterator[Placed]:
             left = left - found if found else set()
 
 
-def delete_row(alias: str, place: Any) -> None:
-    """Delete a row by its place: the key of a damaged row may be one that no query can name."""
+def delete_row(alias: str, location: Any) -> None:
+    """Delete a row by its location: the key of a damaged row may be one that no query can name."""
     connection = connections[alias]
     where = "rowid = %s" if connection.vendor == "sqlite" else "ctid = %s::tid"
     with connection.cursor() as cursor:
-        cursor.execute(f"DELETE FROM gossip_entry WHERE {where}", [place])  # noqa: S608
+        cursor.execute(f"DELETE FROM gossip_entry WHERE {where}", [location])  # noqa: S608
 
 
 @contextmanager
@@ -119,9 +119,9 @@ def _length(placed: Sequence[Any]) -> int:
     return length_hint(placed[1]) + length_hint(placed[3])
 
 
-def _from_server(place: str, *row: Any) -> Placed:
+def _from_server(location: str, *row: Any) -> LocatedRow:
     key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
-    return place, (
+    return location, (
         unescaped(lenient(key)),
         version,
         None if value is None else lenient(value),

@@ -29,7 +29,7 @@ _creating = threading.Lock()
 
 
 class Connection(sqlite3.Connection):
-    """Makes no checkpoints unless told to, and closes itself if its setup fails.
+    """Makes no checkpoints by default, and closes itself if its setup fails.
 
     It keeps its file from other users. A database that a host project defines does not use it.
 
@@ -58,7 +58,7 @@ class Connection(sqlite3.Connection):
         """Make a checkpoint now, if it is worth it. It waits for no other connection."""
         if self.total_changes - self._moved >= EARLIER:
             self._moved = self.total_changes
-            # If it fails, the next commit does so as well, and its writer is told.
+            # If it fails, the next commit does so as well, and its writer gets the error.
             with suppress(sqlite3.Error):
                 self.cursor().execute("PRAGMA wal_checkpoint(PASSIVE)")
 
@@ -112,7 +112,7 @@ def files_of(database: Path) -> tuple[Path, ...]:
 
 
 def _make_private(file: Path) -> None:
-    """SQLite would create a file that others can read. Its other files get this one's rights."""
+    """SQLite would create a file that others can read. Its other files get this one's mode."""
     # Closing a file ends all locks that the process has on it: no thread may have opened it yet.
     with _creating, suppress(OSError):
         file.touch(mode=0o600, exist_ok=False)

@@ -25,7 +25,7 @@ log = get_logger()
 T = TypeVar("T")
 
 UNREADABLE: Final = SyncStatus(complete=False)
-"""Replaces a damaged standing: the node catches up again."""
+"""Replaces a damaged sync status: the node catches up again."""
 
 # The condition spares the disk a row that has not changed.
 _UPSERT = """
@@ -37,18 +37,19 @@ _UPSERT = """
 
 
 def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
-    """Replace the stored standing."""
+    """Replace the stored sync status."""
+    # The keywords are the stored names of the rows.
     _write(alias, standing=replace(sync_status, withheld=()), withheld=sync_status.withheld)
 
 
 def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
-    """Store the standing with which this start begins, and return it.
+    """Store the sync status with which this start begins, and return it.
 
     `before` is the node's row as the last run left it. The start overwrites that row, so a later
     one could no longer tell a new store from that of an earlier release.
     """
     try:
-        sync_status = _found(alias, before)
+        sync_status = _load(alias, before)
     except msgspec.DecodeError as error:
         log.warning("standing_damaged", detail=str(error))
         sync_status = UNREADABLE
@@ -58,7 +59,7 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
 
 
 def is_complete(alias: str) -> bool:
-    """Return whether a key that the store lacks can be taken not to exist."""
+    """Return whether the database is complete enough to report a key as missing."""
     if not (parts := _parts(alias, "standing")):
         # Only an earlier release has run here, or no node at all.
         return NodeRow.objects.using(alias).exists()
@@ -68,20 +69,20 @@ def is_complete(alias: str) -> bool:
         return False
 
 
-def _found(alias: str, before: NodeRow) -> SyncStatus:
+def _load(alias: str, before: NodeRow) -> SyncStatus:
     if not before.incarnation:
         return NEW
     if not (parts := _parts(alias, "standing", "withheld", "incarnation")):
-        return SyncStatus(contact=_last_sign_of_life(alias, before))
+        return SyncStatus(contact=_last_activity(alias, before))
     withheld = _decoded(parts, "withheld", tuple[str, ...])
     sync_status = replace(_decoded(parts, "standing", SyncStatus), withheld=withheld)
     if _decoded(parts, "incarnation", int) != before.incarnation:
         # An earlier release has run in between.
-        return replace(sync_status, contact=_last_sign_of_life(alias, before), inherited=None)
+        return replace(sync_status, contact=_last_activity(alias, before), inherited=None)
     return sync_status
 
 
-def _last_sign_of_life(alias: str, node: NodeRow) -> int:
+def _last_activity(alias: str, node: NodeRow) -> int:
     """Return the latest wall time that the last run left in the database."""
     recorded = HistoryRow.objects.using(alias).order_by("number").values_list("at", flat=True)
     seen = PeerRow.objects.using(alias).aggregate(last=Max("last_seen"))["last"]

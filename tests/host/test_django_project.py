@@ -26,7 +26,7 @@ def environment(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]
     monkeypatch.delitem(sys.modules, "daphne.cli", raising=False)
     yield monkeypatch
     # `configure` connects it for the life of the process.
-    setting_changed.disconnect(django_project._follow)
+    setting_changed.disconnect(django_project._apply_override)
 
 
 def project(**given: Any) -> Any:

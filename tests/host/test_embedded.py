@@ -15,8 +15,8 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 
 from gossip.host import embedded
-from gossip.host.django_project import is_tested
 from gossip.runtime import registry
+from gossip.utils.under_test import is_tested
 from tests.support.marks import mostly_full
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess

@@ -11,7 +11,7 @@ from tests.support.serving import ROOT
 ASK = """
 import resource
 from gossip.runtime import logs
-from gossip.host.descriptors import accepted_sockets
+from gossip.host.process import accepted_sockets
 logs.configure("info")
 print(accepted_sockets({wanted}), resource.getrlimit(resource.RLIMIT_NOFILE)[0])
 """

@@ -11,7 +11,7 @@ from tests.support.process import ROOT
 WAITING = """
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
-from gossip.host.ending import force_exit
+from gossip.host.process import force_exit
 ThreadPoolExecutor().submit(Event().wait, {seconds})
 force_exit(3)
 """

@@ -15,6 +15,7 @@ from structlog.testing import capture_logs
 
 from gossip import background
 from gossip.conf import NodeSettings, load
+from gossip.conf.admission_files import member_line
 from gossip.core.errors import ConfigurationError, WriteRefused
 from gossip.host import runner as running_nodes
 from gossip.host.builder import prepare_tables
@@ -26,7 +27,6 @@ from gossip.runtime import registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import EpochOver, NodePort
 from gossip.runtime.registry import running
-from gossip.stores.admission_files import member_line
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
 from tests.stores.databases import locked
@@ -132,12 +132,12 @@ async def test_a_node_that_is_taken_over_ends_and_loses_no_acknowledged_write(
 async def test_a_guest_starts_its_node_again_after_a_failure(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(running_nodes, "FIRST_PAUSE", 0.01)
+    monkeypatch.setattr(running_nodes, "MIN_BACKOFF", 0.01)
     settings.data_dir.mkdir()
     file = settings.data_dir / "gossip.sqlite3"
     file.write_bytes(b"no database" * 1_000)
     with capture_logs() as logs:
-        async with started(settings, Role.GUEST):
+        async with started(settings, Role.EMBEDDED):
             assert running() is None
             file.unlink()
             async with asyncio.timeout(30):
@@ -154,7 +154,7 @@ async def test_a_guest_starts_its_node_again_after_a_failure(
     )
 
 
-@pytest.mark.parametrize("role", [Role.SERVER, Role.GUEST])
+@pytest.mark.parametrize("role", [Role.SERVER, Role.EMBEDDED])
 async def test_only_a_standalone_node_freezes_garbage_collection(
     settings: NodeSettings, role: Role
 ) -> None:
@@ -352,7 +352,7 @@ async def test_a_site_does_not_wait_for_ever_for_its_node(
 
     monkeypatch.setattr(Engine, "prepare", load_for_ever)
     monkeypatch.setattr("django.conf.settings.GOSSIP", settings)
-    monkeypatch.setattr("gossip.host.embedded.START_WITHIN", 1.0)
+    monkeypatch.setattr("gossip.host.embedded.START_TIMEOUT", 1.0)
     guest = EmbeddedApplication(site)
     living = asyncio.create_task(guest.run_until(ending))
     await asyncio.wait_for(loading.wait(), 30)

@@ -11,11 +11,13 @@ from pytest_django import DjangoDbBlocker
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.stores.archive import BATCH, LINE, ArchiveFault, ImportProgress, export_chunks, read
+from gossip.formats.json_scanner import ArchiveFault
+from gossip.stores.archive import BATCH, ImportProgress, export_chunks
 from gossip.stores.loading import begin_epoch, load_entries
 from gossip.stores.rows import stored_epoch, upsert_entries
 from gossip.utils.texts import lines
 from tests.stores.databases import database_at
+from tests.stores.exports import LINE, read
 
 LATEST = 10**13
 ENTRIES = [

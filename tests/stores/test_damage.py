@@ -27,6 +27,7 @@ from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries
 from gossip.stores.rows import entry_to_row, upsert_entries
 from gossip.stores.sync_status import write_sync_status
+from tests.stores import exports
 from tests.stores.test_journal import execute, running
 
 A, K, Z = (Entry(key, 5, b'{"b":1,"a":2}', 900, 7, "me") for key in "akz")
@@ -217,7 +218,7 @@ def test_an_import_replaces_a_damaged_row(either: str) -> None:
     upsert_entries(either, [A, K, Z])
     lines = b"".join(part for _, part in archive.export_chunks(alias=either)).splitlines()
     execute(either, "UPDATE gossip_entry SET value = '1' WHERE key = 'k'")
-    [*_, taken] = archive.read(lines, Limits(), 10, alias=either)
+    [*_, taken] = exports.read(lines, Limits(), 10, alias=either)
     assert (taken.newer, list(load_entries(alias=either))) == (1, [(A, K, Z)])
 
 

@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 from gossip.core.events import RequestId
 from gossip.core.replica.entries import Entry
 from gossip.stores import journal as hanging
-from gossip.stores.journal import LOOKS, Watchdog
+from gossip.stores.journal import HANG_POLLS, Watchdog
 from tests.stores.databases import locked, until
 from tests.stores.test_journal import running, stored
 
@@ -82,7 +82,7 @@ async def test_an_idle_store_does_not_count_as_hanging(alias: str) -> None:
     async with running(alias) as (journal, answers):
         journal.commit(RequestId(1), Entry("k", 1, b"1"))
         await answers.wait(1)
-        await Thread(answered=True).watched(3 * LOOKS)
+        await Thread(answered=True).watched(3 * HANG_POLLS)
         assert journal.error is None
 
 
@@ -107,11 +107,11 @@ class Thread:
 
 async def test_a_thread_that_keeps_answering_does_not_count_as_hanging() -> None:
     thread = Thread(answered=True)
-    await thread.watched(3 * LOOKS)
+    await thread.watched(3 * HANG_POLLS)
     assert thread.found == []
 
 
 async def test_a_call_that_hangs_is_reported_once() -> None:
     thread = Thread(answered=False)
-    await thread.watched(3 * LOOKS)
+    await thread.watched(3 * HANG_POLLS)
     assert thread.found == [5.0]

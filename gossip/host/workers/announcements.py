@@ -1,7 +1,6 @@
-"""Tells the other processes over the Channels layer that another worker runs the node, or none.
+"""Notifies the other processes over the channel layer that the lease has changed hands.
 
-Then they look at the lease at once. The layer may lose an announcement: they look now and then
-anyway.
+They then read the lease at once. The layer may lose an announcement, so they also poll.
 """
 
 import asyncio
@@ -17,21 +16,21 @@ from gossip.utils.log import Outage
 GROUP: Final = "processes"
 NOBODY: Final = "processes.probe"
 """A group without members."""
-TELL_WITHIN: Final = 0.3
+ANNOUNCE_TIMEOUT: Final = 0.3
 """Seconds for an announcement. A worker that renews its lease, or stops, has no time to wait."""
 RETRY: Final = 1.0
 """Seconds before the next try to listen, after the layer failed."""
 
 
 async def announce(layer: RedisPubSubChannelLayer) -> None:
-    """Announce that the lease has changed, if Redis answers at once."""
+    """Announce that the lease has changed, if Redis responds at once."""
     with suppress(RedisError, OSError):
-        async with asyncio.timeout(TELL_WITHIN):
+        async with asyncio.timeout(ANNOUNCE_TIMEOUT):
             await layer.group_send(GROUP, {"type": "worker"})
 
 
-async def listen(layer: RedisPubSubChannelLayer, heard: Callable[[], None]) -> None:
-    """Call `heard` after each announcement, until cancelled."""
+async def listen(layer: RedisPubSubChannelLayer, on_announcement: Callable[[], None]) -> None:
+    """Call `on_announcement` after each announcement, until cancelled."""
     channel = await _join(layer)
     try:
         # From here on the layer reconnects by itself.
@@ -39,7 +38,7 @@ async def listen(layer: RedisPubSubChannelLayer, heard: Callable[[], None]) -> N
             # The content does not matter, so neither does one that cannot be decoded.
             with suppress(ValueError):
                 await layer.receive(channel)
-            heard()
+            on_announcement()
     finally:
         with suppress(RedisError, OSError):
             await layer.group_discard(GROUP, channel)

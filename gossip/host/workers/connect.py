@@ -18,7 +18,6 @@ from django.conf import settings as django_settings
 from django.db import connections
 
 from gossip.conf import NodeSettings
-from gossip.host.django_project import is_tested
 from gossip.host.workers import snapshot_cache
 from gossip.host.workers.redis_backends import open_layer
 from gossip.rpc.remote import RemoteNode
@@ -27,6 +26,7 @@ from gossip.runtime import registry
 from gossip.runtime.ports import NodePort, Unavailable
 from gossip.runtime.tasks import cancel, in_thread
 from gossip.stores.lock import EngineLock
+from gossip.utils.under_test import is_tested
 
 T = TypeVar("T")
 
@@ -34,9 +34,12 @@ FIND_WITHIN: Final = 5.0
 """Seconds to find the node, which another process may be taking over."""
 RESTART_WITHIN: Final = 300.0
 """Seconds without a sign of life after which a node counts as gone, and its database as old."""
-_LIFE_EVERY: Final = 20.0
-_VIEW_WITHIN: Final = 0.5
-"""Seconds that a new connection waits for the view in Redis, if it has no other sign of life."""
+_TOUCH_INTERVAL: Final = 20.0
+_SNAPSHOT_TIMEOUT: Final = 0.5
+"""Seconds that a new connection waits for the snapshot in Redis, lacking other signs of life."""
+
+_connection: "_Connection | None" = None
+_connection_lock = threading.Lock()
 
 
 def startup_timeout(settings: NodeSettings) -> float:
@@ -50,8 +53,8 @@ def startup_timeout(settings: NodeSettings) -> float:
 async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNode:
     """Return the node of these settings, whichever process runs it, now or later.
 
-    The first look for it is over by then. Call `RemoteNode.close` at the end. `foreign`: it is not
-    the project's node, so the project's database has other data.
+    Returns after the first attempt to connect. Call `RemoteNode.close` at the end. `foreign`: it is
+    not the project's node, so the project's database has other data.
     """
     alias = None if foreign else settings.database_alias
 
@@ -118,9 +121,9 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
     """
     foreign = _identity(settings) != _identity(django_settings.GOSSIP)
     if settings.redis_url is None and not foreign:
-        beside = _beside()
-        beside.run(beside.node.client.wait_connected(within))
-        if not registry.has_own_node() and registry.running() not in (None, beside.node):
+        shared = _shared_connection()
+        shared.run(shared.node.client.wait_connected(within))
+        if not registry.has_own_node() and registry.running() not in (None, shared.node):
             raise RuntimeError("this process is attached to another node already")
         yield
         return
@@ -148,10 +151,10 @@ class _Connection:
 
     def __init__(self, settings: NodeSettings, *, foreign: bool = False) -> None:
         self._loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self._live, name="gossip", daemon=True)
+        self._thread = threading.Thread(target=self._run_loop, name="gossip", daemon=True)
         self._thread.start()
         self.node = self.run(connect(settings, foreign=foreign))
-        self.view_due = time.monotonic() + _VIEW_WITHIN
+        self.snapshot_deadline = time.monotonic() + _SNAPSHOT_TIMEOUT
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run this coroutine in the thread, and wait for its result."""
@@ -162,30 +165,26 @@ class _Connection:
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
 
-    def _live(self) -> None:
+    def _run_loop(self) -> None:
         self._loop.run_forever()
         self._loop.close()
-
-
-_found: _Connection | None = None
-_finding = threading.Lock()
 
 
 def connect_to_running() -> registry.NodeHandle | None:
     """Return the node that another process runs with the project's settings, if any."""
     if is_tested():
         return None
-    if (found := _found) is None:
+    if (found := _connection) is None:
         settings = django_settings.GOSSIP
         # Without a socket or Redis there is none, and we need no thread.
         if not (settings.redis_url or local_address(settings.data_dir)):
             return None
-        found = _beside()
+        found = _shared_connection()
     return found.node if found.node.client.connected else None
 
 
 def _absent_node() -> NodePort | None:
-    """Return the project's node, which does not answer now, if it may be restarting."""
+    """Return the project's node, which does not respond now, if it may be restarting."""
     settings = django_settings.GOSSIP
     if is_tested():
         return None
@@ -193,43 +192,41 @@ def _absent_node() -> NodePort | None:
     with suppress(OSError):
         away_for = time.time() - EngineLock(settings.data_dir).path.stat().st_mtime
     if away_for < RESTART_WITHIN:
-        return _beside().node
-    # Workers on other machines leave no lock here, but a view in Redis.
+        return _shared_connection().node
+    # Workers on other machines leave no lock here, but a snapshot in Redis.
     elsewhere = settings.redis_url and connections[settings.database_alias].vendor != "sqlite"
-    if (found := _found) is None or (away_for == inf and not elsewhere):
+    if (found := _connection) is None or (away_for == inf and not elsewhere):
         return None
-    while elsewhere and found.node.away_for == inf and time.monotonic() < found.view_due:
+    while elsewhere and found.node.away_for == inf and time.monotonic() < found.snapshot_deadline:
         time.sleep(0.01)
     return found.node if found.node.away_for < RESTART_WITHIN else None
 
 
-async def show_life(settings: NodeSettings) -> None:
-    """Touch the lock file until cancelled: it tells a new process when the node last ran."""
+async def keep_lock_fresh(settings: NodeSettings) -> None:
+    """Touch the lock file until cancelled: it shows a new process when the node last ran."""
     path = EngineLock(settings.data_dir).path
     while True:
         with suppress(OSError):
             await in_thread(lambda: os.utime(path))
-        await asyncio.sleep(_LIFE_EVERY)
+        await asyncio.sleep(_TOUCH_INTERVAL)
+
+
+def _shared_connection() -> _Connection:
+    """Return the one connection of this process to the node."""
+    global _connection  # noqa: PLW0603
+    with _connection_lock:
+        if _connection is None:
+            _connection = _Connection(django_settings.GOSSIP)
+            # The app's own function imports this module at each call: a fifth of a read.
+            registry.set_fallback(connect_to_running)
+        return _connection
+
+
+def _reset_after_fork() -> None:
+    """Reset a forked process: it lacks the thread, and may have a lock that nobody releases."""
+    global _connection, _connection_lock
+    _connection, _connection_lock = None, threading.Lock()
 
 
 registry.set_offline_reader(_absent_node)
-
-
-def _beside() -> _Connection:
-    """Return the one connection of this process to the node."""
-    global _found  # noqa: PLW0603
-    with _finding:
-        if _found is None:
-            _found = _Connection(django_settings.GOSSIP)
-            # The app's own function imports this module at each call: a fifth of a read.
-            registry.set_fallback(connect_to_running)
-        return _found
-
-
-def _start_anew() -> None:
-    """Reset a forked process: it lacks the thread, and may have a lock that nobody releases."""
-    global _found, _finding
-    _found, _finding = None, threading.Lock()
-
-
-os.register_at_fork(after_in_child=_start_anew)
+os.register_at_fork(after_in_child=_reset_after_fork)

@@ -1,7 +1,7 @@
 """Decides which process runs the engine. Without Redis, the lock of the data directory does.
 
-The winner answers the others on a socket in that directory. When it ends, the kernel frees the
-lock, and the next process that asks for it wins.
+The winner serves the others on a socket in that directory. When it ends, the kernel frees the
+lock, and the next process that requests it wins.
 """
 
 import asyncio
@@ -28,8 +28,8 @@ class Role(Enum):
     """It is the only process on its port."""
     SIBLING = auto()
     """Its server may run more processes on the same port."""
-    GUEST = auto()
-    """A sibling that belongs to a host site, which must not notice the node."""
+    EMBEDDED = auto()
+    """A sibling within a host project, which the node must not disturb."""
     WORKER = auto()
     """It has no port."""
 
@@ -52,21 +52,12 @@ class Election(Protocol):
         """Try again until this process wins."""
 
     def lead(self, engine: Engine, epoch: int) -> AbstractAsyncContextManager[None]:
-        """Answer the other processes during this block. The engine is loaded, and has not begun."""
-
-
-def election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextManager[Election]:
-    """Return the election of these settings. The end of the block frees what was won."""
-    if settings.redis_url is None:
-        return _by_lock(settings, role)
-    # Imports Redis and the channel layer, which other nodes do not need.
-    from gossip.host.workers.lease_election import by_lease
-
-    return by_lease(settings, settings.redis_url)
+        """Serve the other processes during this block. The engine is loaded, and has not begun."""
 
 
 @asynccontextmanager
-async def _by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]:
+async def by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]:
+    """Stand for election by the lock during this block."""
     prepare_directory(settings.data_dir)
     lock = EngineLock(settings.data_dir)
     try:
@@ -78,7 +69,7 @@ async def _by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election
 class _LockElection:
     last_epoch = 0
     has_successor = False
-    """The lock does not tell who waits, and mostly the whole server stops."""
+    """The lock does not show who waits, and mostly the whole server stops."""
 
     def __init__(self, settings: NodeSettings, role: Role, lock: EngineLock) -> None:
         self._settings = settings

@@ -1,10 +1,10 @@
-"""The active worker's lease, for a quick takeover; the epoch in the database has the last word.
+"""The active worker's lease, for a quick takeover; the database's epoch is the fencing token.
 
 The active worker renews its lease several times in a term. A standby polls, and takes a lease that
 
     was released, or expired when it was due                at once
     Redis lost: it came back empty or with old data         two terms after noticing
-    was gone when Redis answered again after an outage      two terms after noticing
+    was gone when Redis came back after an outage           two terms after noticing
 
 In the last two cases the active worker is probably well, and has time to take its lease back.
 """
@@ -31,7 +31,7 @@ RENEWED: Final = 1 / 12
 """A fraction of a term: a lease that ends so much later was renewed, which happens every sixth."""
 
 # The keys are the lease, which is empty after its release; the greatest epoch that wrote here; and
-# one that exists while a standby polls. The renewal also has the active worker's place. A
+# one that exists while a standby polls. The renewal also has the active worker's address. A
 # `cautious` caller takes the lease only if it was released.
 _TAKE = """
 local holder = redis.call('GET', KEYS[1])
@@ -112,9 +112,9 @@ class Lease:
         self._free_from = -inf
         """From when on a standby takes a lease that is gone."""
         self._vacant = False
-        """Whether it was gone at the last look."""
+        """Whether it was gone at the last poll."""
         self._ends = inf
-        """When the lease of another worker ran out, as of the last look."""
+        """When the lease of another worker ran out, as of the last poll."""
         self.stood_by = False
         """Whether another worker has renewed its lease since this one first saw it."""
         self.has_standby = False
@@ -155,13 +155,13 @@ class Lease:
         """Seconds for which the lease lasts."""
         return self._term
 
-    async def renew(self, place: bytes, epoch: int) -> bool:
+    async def renew(self, address: bytes, epoch: int) -> bool:
         """Extend the lease, or take it back if Redis lost it, and publish where this worker is.
 
         Returns False if another worker has it or had it since: this worker must stop.
         """
         sent, again = self._clock(), "again" if self._renewed else ""
-        ours = await self._renew(self._keys, self._value, self._milliseconds, epoch, place, again)
+        ours = await self._renew(self._keys, self._value, self._milliseconds, epoch, address, again)
         self._renewed = self._renewed or bool(ours)
         self._sent = sent if ours else None
         self.has_standby = ours == 2  # see the script

@@ -1,6 +1,6 @@
-"""The election among the workers of a node with Redis: by a lease, which says where the winner is.
+"""The election among the workers of a node with Redis, by a lease that has the winner's address.
 
-The workers may be on several machines. The epoch in the database has the last word (`lease_guard`).
+The workers may be on several machines. The database's epoch is the fencing token (`lease_guard`).
 """
 
 import asyncio
@@ -40,53 +40,10 @@ from gossip.utils.log import Outage, get_logger
 
 STANDBY_TIMEOUT_TERMS: Final = 2
 """Terms of the lease without a sign of a standby after which it counts as lost."""
+RELEASE_TIMEOUT: Final = 0.3
+"""Seconds that a stop waits for Redis, which may hang: a stop has five in all."""
 
 _log = get_logger()
-
-
-class StandbyMonitor:
-    """The standby as the active worker sees it. `stood_by`: until now this worker was it."""
-
-    def __init__(
-        self,
-        lease: Lease,
-        *,
-        stood_by: bool = False,
-        wall: Callable[[], int] = lambda: instant().wall,
-    ) -> None:
-        self._lease = lease
-        self._wall = wall
-        self._since: int | None = None
-        self._seen = wall() if stood_by else None
-
-    @property
-    def since(self) -> int | None:
-        """Wall time, in milliseconds, since which a standby is there."""
-        now = self._wall()
-        if self._lease.has_standby:
-            self._seen = now
-            if self._since is None:
-                self._since = now
-                _log.info("standby_found")
-        elif (
-            self._since
-            and now - (self._seen or 0) > STANDBY_TIMEOUT_TERMS * self._lease.term * 1000
-        ):
-            self._since = None
-            _log.warning("standby_lost")
-        return self._since
-
-    @property
-    def reasons(self) -> tuple[str, ...]:
-        """The problems, for people. A worker that never had a standby misses none."""
-        if self.since is not None or self._seen is None:
-            return ()
-        lost = datetime.fromtimestamp(self._seen / 1000, UTC)
-        return (f"standby: none since {lost:%Y-%m-%dT%H:%M:%SZ}, so nobody would take over",)
-
-
-ANSWER_WITHIN: Final = 0.3
-"""Seconds that a stop waits for Redis, which may hang: a stop has five in all."""
 
 
 @asynccontextmanager
@@ -107,7 +64,7 @@ async def by_lease(settings: NodeSettings, url: str) -> AsyncIterator[Election]:
 
 
 class LeaseElection:
-    """Implements `Election`."""
+    """Implements `Election` by a lease in Redis."""
 
     def __init__(
         self, settings: NodeSettings, redis: Redis, layer: RedisPubSubChannelLayer, node_id: str
@@ -162,10 +119,10 @@ class LeaseElection:
             await asyncio.sleep(POLL_INTERVAL)
             await self._is_ours(self._lease.acquire())
 
-    async def _is_ours(self, asking: Awaitable[bool]) -> bool:
-        """Return whether the lease is ours; False if Redis does not answer."""
+    async def _is_ours(self, attempt: Awaitable[bool]) -> bool:
+        """Return whether the lease is ours; False if Redis does not respond."""
         try:
-            ours = await asking
+            ours = await attempt
         except RedisUnavailable as error:
             self._outage.begin(error)
             return False
@@ -174,7 +131,7 @@ class LeaseElection:
 
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:
-        """Answer on a port that the lease names, and on the socket of the data directory.
+        """Serve on a port that the lease names, and on the socket of the data directory.
 
         Processes of this machine find the socket while Redis is away, or without its URL.
         """
@@ -185,7 +142,7 @@ class LeaseElection:
             epoch,
             outage=self._outage,
             epoch_holds=lambda: _epoch_holds(epoch, settings.database_alias),
-            tell=self._tell,
+            announce=self._announce,
         )
         secret = secrets.token_hex(32)
         server = partial(
@@ -212,7 +169,7 @@ class LeaseElection:
         listened, announced = await in_thread(lambda: worker_hosts(settings))
         port = await remote.open(listened, settings.worker_port)
         try:
-            guard.place = msgspec.msgpack.encode(Address(epoch, announced, port, secret))
+            guard.address = msgspec.msgpack.encode(Address(epoch, announced, port, secret))
             engine.share(guard, lambda: standby.reasons, complete)
             # From now on the guard renews the lease.
             await cancel(*self._keeping)
@@ -228,16 +185,57 @@ class LeaseElection:
         """Release the lease, so that a standby gets it at once."""
         await cancel(*self._keeping)
         with suppress(RedisUnavailable, TimeoutError):
-            async with asyncio.timeout(ANSWER_WITHIN):
+            async with asyncio.timeout(RELEASE_TIMEOUT):
                 await self._lease.release()
-        await self._tell()
+        await self._announce()
 
-    async def _tell(self) -> None:
+    async def _announce(self) -> None:
         await announcements.announce(self._layer)
 
 
+class StandbyMonitor:
+    """Tracks whether the active worker has a standby. `stood_by`: it was the standby itself."""
+
+    def __init__(
+        self,
+        lease: Lease,
+        *,
+        stood_by: bool = False,
+        wall: Callable[[], int] = lambda: instant().wall,
+    ) -> None:
+        self._lease = lease
+        self._wall = wall
+        self._since: int | None = None
+        self._seen = wall() if stood_by else None
+
+    @property
+    def since(self) -> int | None:
+        """Wall time, in milliseconds, since which a standby is there."""
+        now = self._wall()
+        if self._lease.has_standby:
+            self._seen = now
+            if self._since is None:
+                self._since = now
+                _log.info("standby_found")
+        elif (
+            self._since
+            and now - (self._seen or 0) > STANDBY_TIMEOUT_TERMS * self._lease.term * 1000
+        ):
+            self._since = None
+            _log.warning("standby_lost")
+        return self._since
+
+    @property
+    def reasons(self) -> tuple[str, ...]:
+        """The problems, for people. A worker that never had a standby misses none."""
+        if self.since is not None or self._seen is None:
+            return ()
+        lost = datetime.fromtimestamp(self._seen / 1000, UTC)
+        return (f"standby: none since {lost:%Y-%m-%dT%H:%M:%SZ}, so nobody would take over",)
+
+
 async def _epoch_holds(epoch: int, alias: str) -> bool:
-    """Return whether the database still has this epoch. Waits while it does not answer."""
+    """Return whether the database still has this epoch. Waits while it does not respond."""
     while True:
         try:
             return await in_thread(lambda: _stored_epoch(alias)) == epoch

@@ -19,7 +19,7 @@ from gossip.conf import NodeSettings
 from gossip.conf.backends import NODE_CACHE, channel_layer_of, node_cache_of
 
 CLOSE_WITHIN: Final = 0.3
-"""Seconds to close the layer: a Redis that hangs does not answer the close of TLS."""
+"""Seconds to close the layer: a Redis that hangs does not respond to a TLS close."""
 
 
 @asynccontextmanager
@@ -43,7 +43,7 @@ async def open_layer(settings: NodeSettings) -> AsyncIterator[Any]:
 
 
 def node_cache(settings: NodeSettings) -> BaseCache:
-    """Return the cache for the worker's view. Django has one instance for each thread."""
+    """Return the cache for the worker's snapshot. Django has one instance for each thread."""
     if _has_our_cache(settings):
         return caches[NODE_CACHE]
     wanted = node_cache_of(settings)

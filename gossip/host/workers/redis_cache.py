@@ -10,7 +10,7 @@ from django.core.cache.backends.redis import RedisCache
 from redis.sentinel import Sentinel, SentinelConnectionPool
 
 LARGEST: Final = 16 * 1024 * 1024
-"""Bytes of a value. The view of the largest cluster, 20,000 members, has some 12 MB."""
+"""Bytes of a value. The snapshot of the largest cluster, 20,000 members, has some 12 MB."""
 
 
 class NodeRedisCache(RedisCache):

@@ -1,7 +1,7 @@
 """Clients of the Redis that the processes of one node share.
 
 Every call ends soon, even if Redis is gone, and nothing is retried here. The caller knows better
-what to do meanwhile, and what has changed by the time Redis answers.
+what to do meanwhile, and what has changed by the time Redis responds.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ CALL_TIMEOUT: Final = 2.0
 
 
 class RedisUnavailable(Unavailable):
-    """Redis does not answer, or refuses a command. The text is for people."""
+    """Redis does not respond, or refuses a command. The text is for people."""
 
 
 @asynccontextmanager
@@ -42,14 +42,14 @@ async def redis_timeout() -> AsyncIterator[None]:
 
 
 class Script:
-    """A script of one client, sent in full only to a Redis that does not know it."""
+    """A Lua script of one client, sent in full only to a Redis that does not know it."""
 
     def __init__(self, redis: Redis, source: str) -> None:
         self._redis = redis
         self._run = redis.register_script(source)
 
     async def __call__(self, keys: Sequence[str], *arguments: str | bytes | int) -> Any:
-        """Run the script and return its result. Raises `RedisUnavailable`, as `redis_timeout` does."""
+        """Run the script and return its result. Raises `RedisUnavailable`."""
         async with redis_timeout():
             try:
                 return await self._run(keys=keys, args=arguments)
@@ -68,8 +68,8 @@ async def open_redis(url: str) -> AsyncIterator[Redis]:
         if parsed.service is not None:
             sentinel = Sentinel(parsed.hosts, sentinel_kwargs=sentinel_options(parsed))
             # Only the latest releases of redis-py close these with the Sentinel.
-            for asked in sentinel.sentinels:
-                held.push_async_callback(asked.aclose)
+            for connection in sentinel.sentinels:
+                held.push_async_callback(connection.aclose)
             client: Redis = sentinel.master_for(parsed.service, **options)
         elif parsed.path is not None:
             client = Redis(unix_socket_path=parsed.path, **options)
@@ -79,6 +79,6 @@ async def open_redis(url: str) -> AsyncIterator[Redis]:
         try:
             yield client
         finally:
-            # A hanging server does not answer the close of TLS; the connection is closed anyway.
+            # A hanging server does not respond to a TLS close; the connection is closed anyway.
             with suppress(RedisError):
                 await client.aclose()

@@ -42,7 +42,7 @@ def socket_url(data_dir: Path) -> str:
 
 @asynccontextmanager
 async def local_redis(data_dir: Path) -> AsyncIterator[None]:
-    """Run a server on the socket during this block, unless one answers there already.
+    """Run a server on the socket during this block, unless one responds there already.
 
     `data_dir` is absolute. Raises `ConfigurationError`.
     """
@@ -51,7 +51,7 @@ async def local_redis(data_dir: Path) -> AsyncIterator[None]:
         raise ConfigurationError(f"{path} is too long for a socket: set a shorter GOSSIP_DATA_DIR")
     prepare_directory(data_dir)
     async with _one_at_a_time(data_dir):
-        server = None if await _answers(data_dir) else await _start(data_dir)
+        server = None if await _responds(data_dir) else await _start(data_dir)
     try:
         yield
     finally:
@@ -88,7 +88,7 @@ async def _start(data_dir: Path) -> asyncio.subprocess.Process:
     )
     try:
         async with asyncio.timeout(START_WITHIN):
-            started = await _settled(server, data_dir)
+            started = await _wait_started(server, data_dir)
     except TimeoutError:
         started = False
     except asyncio.CancelledError:
@@ -101,10 +101,10 @@ async def _start(data_dir: Path) -> asyncio.subprocess.Process:
     return server
 
 
-async def _settled(server: asyncio.subprocess.Process, data_dir: Path) -> bool:
-    """Return True once the server answers, or False if it has ended."""
+async def _wait_started(server: asyncio.subprocess.Process, data_dir: Path) -> bool:
+    """Return True once the server responds, or False if it has ended."""
     while server.returncode is None:
-        if await _answers(data_dir):
+        if await _responds(data_dir):
             return True
         await asyncio.sleep(POLL)
     return False
@@ -121,7 +121,7 @@ async def _stop(server: asyncio.subprocess.Process) -> None:
         await server.wait()
 
 
-async def _answers(data_dir: Path) -> bool:
+async def _responds(data_dir: Path) -> bool:
     async with open_redis(socket_url(data_dir)) as client:
         try:
             return bool(await client.ping())

@@ -1,7 +1,7 @@
-"""Carries the worker's view of the cluster through the cache `node` to the other processes.
+"""Shares the worker's snapshot of the cluster with the other processes, through the cache `node`.
 
-They ask the worker while it answers, and read the cache only while it does not. Both sides use the
-cache in a thread for which no request waits, so a Redis that hangs holds up nothing.
+They call the worker while it responds, and read the cache only while it does not. Both sides use
+the cache in a thread for which no request waits, so a Redis that hangs holds up nothing.
 """
 
 import asyncio
@@ -23,31 +23,31 @@ from gossip.runtime.tasks import cancel, in_thread, report_failure
 from gossip.utils.log import Outage
 
 KEY: Final = "view"
-"""One key, so that a reader never gets the parts of two views."""
+"""One key, so that a reader never gets the parts of two snapshots."""
 LIFETIME: Final = 86_400
-"""Seconds after which the view of a node that is gone leaves the cache."""
+"""Seconds after which the snapshot of a node that is gone leaves the cache."""
 POLL_INTERVAL: Final = 1.0
-"""Seconds between two looks for a change; all changes between them cost one write."""
+"""Seconds between two polls for a change; all changes between them cost one write."""
 REFRESH: Final = 10.0
-"""Seconds after which the view is written without a change: the cache may have lost it."""
+"""Seconds after which the snapshot is written without a change: the cache may have lost it."""
 REST: Final = 100
-"""The pause after a view is this many times the processor time that it took, within `POLL_INTERVAL` and
-`REFRESH`: a large cluster costs a hundredth of the event loop."""
+"""The pause after a snapshot is this many times the processor time that it took, between
+`POLL_INTERVAL` and `REFRESH`: a large cluster costs a hundredth of the event loop."""
 
 
 @asynccontextmanager
 async def publish_snapshots(
     settings: NodeSettings, engine: Engine, in_doubt: Callable[[], bool] = lambda: False
 ) -> AsyncIterator[None]:
-    """Keep the view of this engine in the cache during the block.
+    """Keep the snapshot of this engine in the cache during the block.
 
-    `in_doubt` says whether another worker may have taken over, whose view must stay.
+    `in_doubt` says whether another worker may have taken over, whose snapshot must stay.
     """
     if settings.embedded and settings.redis_url is None:
         # No other process could read it, and the caches of a site are not ours to fill.
         yield
         return
-    task = asyncio.create_task(_keep(_Cache(settings), engine, in_doubt), name="view")
+    task = asyncio.create_task(_publish(_Cache(settings), engine, in_doubt), name="view")
     task.add_done_callback(report_failure)
     try:
         yield
@@ -55,36 +55,36 @@ async def publish_snapshots(
         await cancel(task)
 
 
-async def _keep(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]) -> None:
+async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]) -> None:
     written: object = None
     due, pause = 0.0, POLL_INTERVAL
     while True:
         await asyncio.sleep(pause)
         pause = POLL_INTERVAL
-        # The last view shows the node as it ran, not as it closed its links.
+        # The last snapshot shows the node as it ran, not as it closed its links.
         if registry.running() is not engine or "stopping" in engine.reasons or in_doubt():
             continue
         began, used = monotonic(), thread_time()
-        marks = _marks(await engine.port.overview())
-        if marks == written and began < due:
+        fingerprint = _fingerprint(await engine.port.overview())
+        if fingerprint == written and began < due:
             continue
         plain = await snapshot.take(engine.port)
         pause = min(max(POLL_INTERVAL, REST * (thread_time() - used)), REFRESH)
         if await cache.write(plain):
-            written, due = marks, began + REFRESH
+            written, due = fingerprint, began + REFRESH
 
 
-def _marks(now: Overview) -> object:
-    """Return what a round or a change of a member alters.
+def _fingerprint(now: Overview) -> object:
+    """Return a value that changes with each gossip round and each change of a member.
 
-    A watch would tell as well, but makes the node record every write.
+    A watch would detect that as well, but makes the node record every write.
     """
     links = now.stats.links_opened, now.stats.links_closed
     return now.stats.gossip_rounds, now.listed, now.active, now.suspected, links, now.reasons
 
 
 async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
-    """Give the node the view from the cache while no worker answers, until cancelled."""
+    """Give the node the snapshot from the cache while no worker responds, until cancelled."""
     cache = _Cache(settings)
     while True:
         if not node.client.connected and (found := await cache.read()) is not None:
@@ -102,11 +102,11 @@ class _Cache:
         self._plain: object = None
 
     async def write(self, plain: object) -> bool:
-        """Store a view, and return whether that worked."""
+        """Store a snapshot, and return whether that worked."""
         return await self._use(lambda backend: backend.set(KEY, plain, LIFETIME))
 
     async def read(self) -> snapshot.ClusterSnapshot | None:
-        """Return the view; None if there is none, or no new one."""
+        """Return the snapshot; None if there is none, or no new one."""
         found: list[snapshot.ClusterSnapshot] = []
 
         def get(backend: BaseCache) -> None:

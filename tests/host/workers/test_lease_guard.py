@@ -35,15 +35,15 @@ class World:
             EPOCH,
             outage=Outage("lease"),
             epoch_holds=self._look,
-            tell=self._tell,
+            announce=self._announce,
             clock=lambda: self.now,
         )
-        self.duty.place = b"place"
+        self.duty.address = b"place"
         self.told: list[bytes | None] = []
         """What the lease said when the other processes were told to look at it."""
         self._redis = redis
 
-    async def _tell(self) -> None:
+    async def _announce(self) -> None:
         self.told.append(await self._redis.get("{p}:place"))
 
     async def _look(self) -> bool:

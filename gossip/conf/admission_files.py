@@ -57,11 +57,11 @@ class AdmissionFiles:
     def poll(self) -> Rules | None:
         """Return new rules if a file has changed. Call it every few seconds, from a thread.
 
-        A changed file counts once two looks in a row find it the same: the first may come in the
+        A changed file applies once two polls in a row find it the same: the first may come in the
         middle of a write.
         """
-        looks = [file.poll() for file in (self._keys, self._members) if file]
-        if not any(looks):
+        changed = [file.poll() for file in (self._keys, self._members) if file]
+        if not any(changed):
             return None
         self.rules = self._combined()
         return self.rules
@@ -89,7 +89,7 @@ def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -
             " cluster and write; docs/admission.md says how to let only members in"
         )
     keys = settings.cluster_keys_file
-    if keys is not None and _is_open(keys):
+    if keys is not None and _is_world_readable(keys):
         yield f"GOSSIP_CLUSTER_KEYS_FILE={keys} can be read by every user here: chmod o= {keys}"
     me = (identity.node_id, identity.key.public)
     if rules.members is not None and me not in rules.members:
@@ -118,7 +118,7 @@ def _opened(name: str, path: Path | None, parse: Callable[[str], T]) -> WatchedF
     return None if path is None else WatchedFile(name, path, parse)
 
 
-def _is_open(path: Path) -> bool:
+def _is_world_readable(path: Path) -> bool:
     """Return whether the mode of the file lets every user read it."""
     try:
         return bool(path.stat().st_mode & S_IROTH)

@@ -26,10 +26,10 @@ from tests.support.waiting import eventually
 APPLICATION = """
 import asyncio, types
 from django.conf import settings
-from gossip.host import daphne_guard
+from gossip.host import daphne_command
 
 settings.configure(GOSSIP=types.SimpleNamespace(admission=None))
-daphne_guard.install()
+daphne_command.install()
 
 async def application(scope, receive, send):
     await receive()

@@ -6,17 +6,17 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load
-from gossip.conf.cluster_key import new_key, read_key, write_key
-from gossip.conf.followed_files import LONGEST
-from gossip.core.errors import ConfigurationError
-from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
-from gossip.stores.admission_files import (
+from gossip.conf.admission_files import (
     KEYS,
     MEMBERS,
     AdmissionFiles,
     member_line,
     startup_warnings,
 )
+from gossip.conf.cluster_key import new_key, read_key, write_key
+from gossip.conf.followed_files import LONGEST
+from gossip.core.errors import ConfigurationError
+from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.stores.identity import resolve
 
 OLD, NEW = (write_key(ClusterKey(letter * 32)) for letter in (b"o", b"n"))

@@ -15,11 +15,11 @@ the same seed gives the same trace.
     errors, stats            exceptions; counters and status snapshots
     abbreviation, bounded, spelling      small helpers
 
-    members/     membership: SWIM failure detection, joining, admission, the overlay
-    replica/     replication: the key-value state, broadcast, anti-entropy
-    posts/       user messages and queries, which are never stored
-    legacy/      interoperation with legacy nodes
-    wire/        message types, encoding, decoding, encryption
+    members/         membership: SWIM failure detection, joining, admission, the overlay
+    replica/         replication: the key-value state, broadcast, anti-entropy
+    user_messages/   messages and queries of programs, which are never stored
+    legacy/          interoperation with legacy nodes
+    wire/            message types, encoding, decoding, encryption
 
 Terms:
 

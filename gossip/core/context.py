@@ -21,9 +21,9 @@ from gossip.core.effects import (
 from gossip.core.events import Instant
 from gossip.core.links import Link, Links
 from gossip.core.members.record import CONFIRMS, NATIVE, PeerRecord
-from gossip.core.posts import CAPABILITY
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
+from gossip.core.user_messages import CAPABILITY
 from gossip.core.wire.encoding import Encoder
 
 

@@ -11,10 +11,10 @@ import msgspec
 
 from gossip.core.members.admission_rules import Rules
 from gossip.core.members.record import PeerRecord
-from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.core.user_messages import Outgoing
 
 LinkId = NewType("LinkId", int)
 """One connection, dialed or accepted. The caller assigns increasing numbers, each only once."""

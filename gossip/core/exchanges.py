@@ -8,10 +8,10 @@ from gossip.core.members.failure_detector import FailureDetector
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.missing import MissingMembers
 from gossip.core.members.overlay import Topology
-from gossip.core.posts.outbound import UserMessages
 from gossip.core.replica.anti_entropy import AntiEntropy
 from gossip.core.replica.copies import CopyRequests, CopyResponder
 from gossip.core.replica.handover import Handover
+from gossip.core.user_messages.outbound import UserMessages
 from gossip.core.wire import messages
 from gossip.core.wire.messages import Body, Envelope, Round
 
@@ -62,7 +62,7 @@ class Exchanges:
             case messages.RootExchange(root, leaving=True):
                 self._handover.on_request(link, root)
             case messages.Pulled():
-                self._handover.pulled(link, body)
+                self._handover.on_response(link, body)
             case messages.RootExchange(root, answer):
                 anti_entropy.on_root(link, root, answer=answer)
             case messages.PageRequest() | messages.SketchRequest():

@@ -51,7 +51,7 @@ class Throughput(msgspec.Struct):
 class LinkTiming(msgspec.Struct, kw_only=True):
     """The timing of one link. Instants are monotonic seconds."""
 
-    pace: Throughput = msgspec.field(default_factory=Throughput)
+    throughput: Throughput = msgspec.field(default_factory=Throughput)
     round_trip: float = 0.0
     """Seconds that the response to a probe takes on average; 0 before the first."""
     relayed_at: float = -inf
@@ -78,4 +78,4 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     acked_at: float = -inf
     """When we last sent an `ack` that the peer had not requested."""
     clocks: deque[int] = msgspec.field(default_factory=lambda: deque(maxlen=CLOCK_READINGS))
-    """The peer's `Member.clock` at the last ticks (`posts.deadlines`)."""
+    """The peer's `Member.clock` at the last ticks (`user_messages.deadlines`)."""

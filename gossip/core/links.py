@@ -95,7 +95,7 @@ class Link(msgspec.Struct, kw_only=True):
     behind: int = 0
     """Bytes of user messages queued on it since it became blocked."""
     congested_at: float = inf
-    """Monotonic seconds when `behind` last came to exceed `posts.router.SLACK`."""
+    """Monotonic seconds when `behind` last came to exceed `user_messages.router.SLACK`."""
     slow_until: float = -inf
     """Monotonic seconds until which messages for other members do not wait for it."""
     sole_way_at: float = -inf
@@ -106,7 +106,7 @@ class Link(msgspec.Struct, kw_only=True):
     """We sent a ping with our heartbeat: the next ack counts as the peer's heartbeat."""
     doubted: float = -inf
     """Monotonic seconds when a probe last timed out."""
-    line: LinkTiming = msgspec.field(default_factory=LinkTiming)
+    timing: LinkTiming = msgspec.field(default_factory=LinkTiming)
     faults: int = 0
     duplicate_of: LinkId | None = None
     """The link that replaces this one as soon as it carries a frame."""

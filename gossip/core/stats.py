@@ -77,6 +77,11 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     """What encrypts our link to it: `keys`, only `tls`, or `none`. None without a link."""
 
     @property
+    def node_id(self) -> str:
+        """The id in its record."""
+        return self.record.node_id
+
+    @property
     def tags(self) -> dict[str, str]:
         """The tags in its record."""
         return self.record.tags

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from gossip.core.members.overlay import ALL, DRAWN
+from gossip.core.members.overlay import FULL_MESH_DEGREE, TOPOLOGY_MAX_LINKS
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import display_name
@@ -91,7 +91,7 @@ class Picture(NamedTuple):
 def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
     """Return the diagram of the links; None if there are no other members, or too many."""
     others = [view for view in all_members if view.status != "inactive"]
-    if not 0 < len(others) < DRAWN:
+    if not 0 < len(others) < TOPOLOGY_MAX_LINKS:
         return None
     # A silent member gets a dot but no lines: its sockets may stay open, and its report is old.
     active = {view.record.node_id: view for view in others if view.status == "active"}
@@ -110,7 +110,7 @@ def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
         linked = other in links.get(one, ()) or one in links.get(other, ())
         # A link can only be missing if both nodes report their links.
         known = one in links and other in links
-        missing = known and not linked and len(others) <= ALL
+        missing = known and not linked and len(others) <= FULL_MESH_DEGREE
         if linked or missing:
             lines.append(TopologyEdge(*dots[one][2:4], *dots[other][2:4], missing))
         if missing:

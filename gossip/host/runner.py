@@ -53,7 +53,7 @@ from gossip.host.workers import connect
 from gossip.host.workers.election import Election, Role, by_lock
 from gossip.layer import publisher
 from gossip.rpc.remote import RemoteNode
-from gossip.rpc.tag_carrier import TagFollower
+from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import config_reload, registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import Unavailable

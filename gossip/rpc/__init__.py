@@ -14,5 +14,5 @@ data directory, or to the address that the lease in Redis names (`gossip.host.wo
 | `forwarding` | the links of peers that reach a client process |
 | `read_cache` | entries that clients on the engine's machine cache; no write waits for them |
 | `database_reads`, `snapshot` | entries and cluster state while no process runs the engine |
-| `tag_carrier` | replication of the node's tags, for the next engine |
+| `tag_follower` | replication of the node's tags, for the next engine |
 """

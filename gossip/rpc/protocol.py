@@ -41,7 +41,7 @@ from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 CALLS: Final = "/calls"
 STREAM: Final = "/stream"
 TAGS: Final = "/tags"
-"""See `gossip.rpc.tag_carrier`."""
+"""See `gossip.rpc.tag_follower`."""
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
 """For a peer that runs on the same machine as the process that forwards it."""

@@ -7,7 +7,7 @@ from typing import Final
 from gossip.core.replica.entries import Entry
 from gossip.runtime.change_counters import CounterReader
 
-BYTES: Final = 8 * 1_048_576
+MAX_BYTES: Final = 8 * 1_048_576
 """Memory at which all entries are dropped: a guess, about 10,000 small ones."""
 _OVERHEAD: Final = 700
 """Bytes that an entry and its place here take without key and value."""
@@ -26,7 +26,7 @@ class ReadCache:
         """Keep a response. The key's `count` and the wall time are from before the request."""
         if (former := self._entries.get(key)) is not None:
             self._size -= _size(key, former[2])
-        if self._size + _size(key, entry) > BYTES:
+        if self._size + _size(key, entry) > MAX_BYTES:
             self._entries, self._size = {}, 0
         self._size += _size(key, entry)
         self._entries[key] = count, entry is not None and entry.lasts(requested_at), entry

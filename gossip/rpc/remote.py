@@ -9,10 +9,10 @@ from time import monotonic, monotonic_ns
 import msgspec
 
 from gossip.core.events import Copies, KeyWrite
-from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
+from gossip.core.user_messages import Outgoing
 from gossip.rpc.client import NO_WORKER, RESPONSE_TIMEOUT, RpcClient
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
@@ -58,7 +58,7 @@ class RemoteNode:
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
 
-    def remember(self, snapshot: ClusterSnapshot) -> None:
+    def keep_snapshot(self, snapshot: ClusterSnapshot) -> None:
         """Keep a snapshot from the cache, even after the cache loses it."""
         now = instant()
         # The worker's clock may be ahead of ours.

@@ -21,7 +21,7 @@ from websockets.http11 import Request, Response
 
 from gossip.core.errors import ConfigurationError, GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.rpc import protocol, tag_carrier
+from gossip.rpc import protocol, tag_follower
 from gossip.rpc.protocol import SendBuffer
 from gossip.runtime.change_counters import ChangeCounters, Location
 from gossip.runtime.listeners import Gap, Message, Topics
@@ -240,13 +240,13 @@ class RpcServer:
 
     async def _serve_tags(self, tags: SharedTags, connection: ServerConnection) -> None:
         hello = msgspec.msgpack.decode(
-            await connection.recv(decode=False), type=tag_carrier.FollowerHello
+            await connection.recv(decode=False), type=tag_follower.FollowerHello
         )
         self._standbys += hello.standby
         try:
             with suppress(Unavailable):
                 await self._check()
-                await tag_carrier.serve_follower(connection, tags, hello)
+                await tag_follower.serve_follower(connection, tags, hello)
         finally:
             self._standbys -= hello.standby
 

@@ -9,7 +9,6 @@ from typing import Any, Final, get_origin
 
 import msgspec
 
-from gossip import __version__
 from gossip.core.limits import Limits
 from gossip.core.members.member import Status
 from gossip.core.members.record import PeerRecord
@@ -18,6 +17,7 @@ from gossip.core.wire.addresses import api_url, gossip_url
 from gossip.runtime.instruments import Distribution, Vitals
 from gossip.runtime.ports import NodePort
 from gossip.runtime.timers import instant
+from gossip.version import __version__
 
 MAX_NUMBER: Final = 2**63
 """No counter gets there, and arithmetic with smaller numbers does not overflow a float."""

@@ -29,8 +29,8 @@ from gossip.core.events import (
     batch_size,
 )
 from gossip.core.limits import Limits
-from gossip.core.posts import Outgoing
 from gossip.core.replica.entries import Entry
+from gossip.core.user_messages import Outgoing
 
 SMALL_KEYS: Final = 50
 """Keys of a batch that skips the lock, unless it is larger than a single value may be."""

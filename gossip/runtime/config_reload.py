@@ -12,7 +12,7 @@ RELOAD_INTERVAL: Final = 2.0
 
 
 class RulesFiles(Protocol):
-    """The files with the admission rules (`gossip.stores.admission_files`)."""
+    """The files with the admission rules (`gossip.conf.admission_files`)."""
 
     @property
     def problems(self) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-MOST: Final = 20_000
+MAX_RECORDS: Final = 20_000
 """Maximum number of records, some 5 MB: the samples of two weeks, or three days in which 25 members
 flap ten times an hour.
 """
@@ -52,7 +52,7 @@ class History:
     def __init__(self, store: Callable[[Record], None]) -> None:
         """`store` hands a record to the journal."""
         self._store = store
-        self._records: deque[Record] = deque(maxlen=MOST)
+        self._records: deque[Record] = deque(maxlen=MAX_RECORDS)
 
     def restore(self, records: Iterable[Record]) -> None:
         """Add the records of earlier runs, oldest first."""

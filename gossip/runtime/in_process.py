@@ -11,13 +11,13 @@ import msgspec
 
 from gossip.core.errors import WriteRefused
 from gossip.core.events import Copies, ForgetRequested, KeyWrite, LinksWanted, TagRequested
-from gossip.core.members.reconnect import STARTS_WITHIN
-from gossip.core.posts import Outgoing
+from gossip.core.members.reconnect import START_TIMEOUT
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
 from gossip.core.replica.steps import BULK_BYTES, STEP_BYTES, in_steps
 from gossip.core.stats import MemberView, Overview
+from gossip.core.user_messages import Outgoing
 from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
@@ -151,7 +151,7 @@ class InProcessPort:
             yield step
 
     async def _wait_for_first_dials(self) -> None:
-        await self._wait_while(lambda: self._node.starting, STARTS_WITHIN + _POLL)
+        await self._wait_while(lambda: self._node.starting, START_TIMEOUT + _POLL)
 
     async def members(self) -> list[MemberView]:
         await self._wait_for_first_dials()

@@ -12,8 +12,8 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from gossip.core import posts
-from gossip.core.posts.items import Position
+from gossip.core import user_messages
+from gossip.core.user_messages.items import Position
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
 from gossip.runtime.watchers import ReaderKind, WatchCounts, Watchers
@@ -181,7 +181,9 @@ class Listeners:
         self._listeners.add(listener)
         return listener
 
-    def deliver(self, items: Iterable[posts.DeliveredMessage | posts.DeliveryGap]) -> None:
+    def deliver(
+        self, items: Iterable[user_messages.DeliveredMessage | user_messages.DeliveryGap]
+    ) -> None:
         """Pass what the core delivers to the listeners whose topics match."""
         if self._listeners:
             for item in items:
@@ -198,9 +200,11 @@ class Listeners:
         self._listeners.remove(listener)
 
 
-def to_listener_item(item: posts.DeliveredMessage | posts.DeliveryGap) -> Message | Gap:
+def to_listener_item(
+    item: user_messages.DeliveredMessage | user_messages.DeliveryGap,
+) -> Message | Gap:
     """Return an item of the core as listeners get it."""
-    if isinstance(item, posts.DeliveryGap):
+    if isinstance(item, user_messages.DeliveryGap):
         return Gap(item.sender)
     to, reply = item.to or None, item.reply or None
     return Message(item.sender, item.topic, item.value, to, reply, item.position, item.deadline)

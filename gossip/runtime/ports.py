@@ -15,11 +15,11 @@ from gossip.core.effects import Dial, Fetch
 from gossip.core.errors import GossipError
 from gossip.core.events import Copies, KeyWrite, RequestId
 from gossip.core.members.record import PeerRecord
-from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView, Overview
+from gossip.core.user_messages import Outgoing
 from gossip.runtime.backpressure import Written
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Histogram, Vitals

@@ -1,7 +1,7 @@
 """Replicates the tags that were set at run time to the node's other processes, for a takeover.
 
 Theory of operation. Nothing is stored. Every process that could outlive the engine is a follower:
-it keeps a replica of the table (`gossip.rpc.tag_carrier`), and a change returns only once all
+it keeps a replica of the table (`gossip.rpc.tag_follower`), and a change returns only once all
 followers have confirmed it. The next engine begins with the replica of its own process. For its
 first seconds it also accepts a newer one that another process offers, except for the names that it
 has changed itself.

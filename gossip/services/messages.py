@@ -13,7 +13,7 @@ from typing import Any, Final, Generic, Self, TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
-from gossip.core import posts
+from gossip.core import user_messages
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.runtime import listeners
 from gossip.runtime.listeners import REPLIES, Gap, Listener, Message, Topics
@@ -80,18 +80,20 @@ def reply(message: Message, value: object) -> None:
     _send("areply", [_reply_to(message, value)])
 
 
-async def asend_checked(messages: list[posts.Outgoing]) -> None:
+async def asend_checked(messages: list[user_messages.Outgoing]) -> None:
     """`asend_many` for messages that `checked_message` has returned."""
     port = serving_port()
     await write(port, port.send(messages))
 
 
-def checked_message(topic: str, value: object, to: str | None, replies: str = "") -> posts.Outgoing:
+def checked_message(
+    topic: str, value: object, to: str | None, replies: str = ""
+) -> user_messages.Outgoing:
     """Return the message for the core; `replies` is the topic for replies. Raises `EntryFault`."""
     # For the core an empty addressee means all, which a caller who names one does not want.
     if to is not None and not (0 < len(to) <= LIMITS.key and _is_unicode(to)):
         raise EntryFault("to", "the addressee is no node id")
-    return posts.Outgoing(checked_topic(topic), value_text(value), to or "", replies)
+    return user_messages.Outgoing(checked_topic(topic), value_text(value), to or "", replies)
 
 
 @asynccontextmanager
@@ -159,7 +161,7 @@ def listener_counts() -> WatchCounts:
 class Query:
     """A query that has not been sent yet: see `aask`."""
 
-    def __init__(self, query: posts.Outgoing, wait: float) -> None:
+    def __init__(self, query: user_messages.Outgoing, wait: float) -> None:
         self._context: AbstractAsyncContextManager[Subscription[Message]] = _replies(query, wait)
 
     async def __aenter__(self) -> Subscription[Message]:
@@ -238,18 +240,18 @@ def _is_unicode(text: str) -> bool:
     return text.encode(errors="replace").decode() == text
 
 
-def _send(instead: str, messages: list[posts.Outgoing]) -> None:
+def _send(instead: str, messages: list[user_messages.Outgoing]) -> None:
     wait(instead, lambda: serving_port().send(messages), WriteUnanswered)
 
 
-def _reply_to(message: Message, value: object) -> posts.Outgoing:
+def _reply_to(message: Message, value: object) -> user_messages.Outgoing:
     if message.reply is None:
         raise EntryFault("reply", "the message is no query: nobody waits for a reply")
     return checked_message(message.reply, value, message.sender)
 
 
-def _checked_batch(messages: Iterable[object], to: str | None) -> list[posts.Outgoing]:
-    checked: list[posts.Outgoing] = []
+def _checked_batch(messages: Iterable[object], to: str | None) -> list[user_messages.Outgoing]:
+    checked: list[user_messages.Outgoing] = []
     size = 0
     for given in islice(messages, LIMITS.batch_keys + 1):
         each = _outgoing(given, to)
@@ -289,7 +291,7 @@ def _check_wait(wait: float) -> None:
         raise EntryFault("wait", f"a wait is more than 0 and at most {LONGEST_WAIT} seconds")
 
 
-def _query(topic: str, value: object, to: str | None, wait: float) -> posts.Outgoing:
+def _query(topic: str, value: object, to: str | None, wait: float) -> user_messages.Outgoing:
     _check_wait(wait)
     query = checked_message(_checked_listenable(topic), value, to, REPLIES + secrets.token_hex(8))
     return replace(query, timeout=ceil(wait * 1000))
@@ -300,7 +302,7 @@ async def _subscribe(topics: Topics) -> Listener:
     return await read(port, port.listen(topics, asyncio.get_running_loop()))
 
 
-async def _send_query(query: posts.Outgoing) -> Subscription[Message]:
+async def _send_query(query: user_messages.Outgoing) -> Subscription[Message]:
     """Listen first, because a reply may come before the sender runs again."""
     replies = await _subscribe(Topics(key=query.reply, sender=query.to or None))
     try:
@@ -313,7 +315,9 @@ async def _send_query(query: posts.Outgoing) -> Subscription[Message]:
 
 
 @asynccontextmanager
-async def _replies(query: posts.Outgoing, wait: float) -> AsyncIterator[Subscription[Message]]:
+async def _replies(
+    query: user_messages.Outgoing, wait: float
+) -> AsyncIterator[Subscription[Message]]:
     with opened(await _send_query(query)) as replies:
         timer = asyncio.get_running_loop().call_later(wait, _finish, replies)
         try:

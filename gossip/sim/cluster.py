@@ -12,8 +12,8 @@ from gossip.core.config import Config
 from gossip.core.effects import NoticeKind
 from gossip.core.events import RequestId, SendRequested
 from gossip.core.node import Node
-from gossip.core.posts import Outgoing
 from gossip.core.replica.entries import Entry
+from gossip.core.user_messages import Outgoing
 from gossip.sim.clients import Clients
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault

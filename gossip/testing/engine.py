@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator, Mapping
 from gossip.core.effects import Dial, Fetch, Notice, NoticeKind
 from gossip.core.events import RequestId, Started
 from gossip.core.members.member import Status
-from gossip.core.posts import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView
+from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessPort
 from gossip.runtime.instruments import Histogram

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeAlias
 
-from gossip.core import posts
+from gossip.core import user_messages
 from gossip.core.members.member import Status
 from gossip.core.stats import MemberView
 from gossip.runtime.listeners import Message
@@ -22,8 +22,8 @@ class MessageRecorder:
         """By member and topic. Replaced but never modified, because another thread reads it."""
 
     def replies(
-        self, messages: Iterable[posts.Outgoing], members: Mapping[str, MemberView]
-    ) -> Iterator[posts.DeliveredMessage]:
+        self, messages: Iterable[user_messages.Outgoing], members: Mapping[str, MemberView]
+    ) -> Iterator[user_messages.DeliveredMessage]:
         """Record these messages, and yield the replies of the active members."""
         active = {node_id for node_id, view in members.items() if view.status == Status.ACTIVE}
         for each in messages:
@@ -32,6 +32,6 @@ class MessageRecorder:
             for (node_id, topic), responder in self.responders.items():
                 asked = each.reply and each.topic == topic and each.to in {"", node_id}
                 if asked and node_id in active:
-                    yield posts.DeliveredMessage(
+                    yield user_messages.DeliveredMessage(
                         node_id, each.reply, value_text(responder(message)), NODE_ID
                     )

@@ -10,7 +10,7 @@ from typing import Any, Self, TypeVar
 
 import msgspec
 
-from gossip.core import posts
+from gossip.core import user_messages
 from gossip.core.members.member import Status
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
@@ -87,13 +87,15 @@ class MemoryNode:
         Replies to a `query` show in `sent`. Raises `EntryFault`.
         """
         reply = REPLIES + secrets.token_hex(8) if query else ""
-        message = posts.DeliveredMessage(sender, checked_topic(topic), value_text(value), "", reply)
+        message = user_messages.DeliveredMessage(
+            sender, checked_topic(topic), value_text(value), "", reply
+        )
         self._ensure_member(sender)
         self._background.run(self._engine.deliver(message))
 
     def deliver_gap(self, sender: str) -> None:
         """Notify listeners that messages of this member were lost."""
-        self._background.run(self._engine.deliver(posts.DeliveryGap(sender)))
+        self._background.run(self._engine.deliver(user_messages.DeliveryGap(sender)))
 
     def answer(self, node_id: str, topic: str, answer: Responder) -> None:
         """Let a member reply to queries with this topic while it is active; list it if it is new.

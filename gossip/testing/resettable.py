@@ -87,7 +87,7 @@ class ResettableNode:
         return self._core.absent()
 
     def overview(self, now: Instant) -> Overview:
-        return counting(self._core.overview(now), self.members())
+        return with_member_counts(self._core.overview(now), self.members())
 
     def unsure(self, key: str | None = None) -> str | None:
         return self._core.unsure(key)
@@ -128,7 +128,7 @@ class ResettableNode:
         return self._core.unready
 
 
-def counting(seen: Overview, members: Iterable[MemberView]) -> Overview:
+def with_member_counts(seen: Overview, members: Iterable[MemberView]) -> Overview:
     """Return the overview with the numbers of these members."""
     of = Counter(view.status for view in members)
     return msgspec.structs.replace(

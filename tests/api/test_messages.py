@@ -8,7 +8,7 @@ from typing import Any
 import httpx
 import pytest
 
-from gossip.core.posts import DeliveredMessage, DeliveryGap, Outgoing
+from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
 from tests.api.conftest import Configure
 from tests.api.test_access import password

@@ -124,7 +124,7 @@ def test_members_and_health(api: Any) -> None:
 def test_pairs_are_sent_to_a_member_that_was_found_by_its_tag(api: Any, key: str) -> None:
     api.node.tag("role", key)
     [me] = eventually(lambda: api.node.members(tag=f"role={key}"))
-    to = me.record.node_id
+    to = me.node_id
     with closing(api.node.listen(key)) as messages:
         api.node.send_many([(key, [1]), (key, [2])], to=to)
         assert [(each.data, each.to) for each in islice(messages, 2)] == [([1], to), ([2], to)]

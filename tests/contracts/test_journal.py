@@ -15,7 +15,7 @@ from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.runtime.history import MOST, Record
+from gossip.runtime.history import MAX_RECORDS, Record
 from gossip.runtime.ports import Committed, EpochOver, Failed, Journal
 from gossip.stores.backlog import RECORDS
 from gossip.stores.journal import DatabaseJournal
@@ -232,7 +232,7 @@ async def test_a_forgotten_member_is_removed(store: Store) -> None:
 
 async def test_the_store_drops_records_that_are_too_old_for_the_history(store: Store) -> None:
     writers = Writers(store)
-    old, last = Record(1, 5, "started"), 1 + MOST
+    old, last = Record(1, 5, "started"), 1 + MAX_RECORDS
     records = [Record(last - 1, 6, "trouble", "clock", "", "2 s"), Record(last, 7, "stopped")]
     for record in (old, *records):
         writers.journal.store_record(record)

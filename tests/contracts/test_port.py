@@ -18,9 +18,9 @@ from gossip.core.effects import Dial
 from gossip.core.errors import WriteRefused
 from gossip.core.events import KeyWrite
 from gossip.core.node import Node
-from gossip.core.posts import Outgoing
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
+from gossip.core.user_messages import Outgoing
 from gossip.host.workers.lease import worker_address
 from gossip.host.workers.lease_election import LeaseElection
 from gossip.host.workers.redis_backends import open_layer

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load
-from gossip.stores.admission_files import AdmissionFiles
+from gossip.conf.admission_files import AdmissionFiles
 from tests.integration.test_archive import gossip
 from tests.support.ports import free_port
 from tests.support.process import ROOT, NodeProcess

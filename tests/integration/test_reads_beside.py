@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from gossip.host.workers.connect import RESTART_WITHIN
-from gossip.rpc.read_cache import BYTES
+from gossip.rpc.read_cache import MAX_BYTES
 from tests.integration.conftest import SETTINGS
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
@@ -189,7 +189,7 @@ len(services.get_many(f"large{number}" for number in range(10))), tracemalloc.ge
 def test_the_memory_of_a_reader_is_bounded(reader: Shell) -> None:
     found, peak = reader(MEMORY)
     assert found == 10
-    assert peak < 1.25 * BYTES
+    assert peak < 1.25 * MAX_BYTES
 
 
 MANY = """

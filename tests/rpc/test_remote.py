@@ -176,11 +176,11 @@ async def test_the_newer_of_the_cached_view_and_the_last_answer_is_served(world:
     await world.stop()
     world.node.know("0xlater")
     plain = await take(world.node)
-    world.remote.remember(parse(plain | {"at": plain["at"] - 3_600_000}))
+    world.remote.keep_snapshot(parse(plain | {"at": plain["at"] - 3_600_000}))
     assert await world.remote.members() == []
     assert world.remote.stale_for < 3_600
     # By a clock that is ahead.
-    world.remote.remember(parse(plain | {"at": plain["at"] + 3_600_000}))
+    world.remote.keep_snapshot(parse(plain | {"at": plain["at"] + 3_600_000}))
     assert await world.remote.members() == world.node.views
     assert world.remote.stale_for >= 0
 

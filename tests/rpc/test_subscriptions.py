@@ -5,7 +5,7 @@ import asyncio
 import msgspec
 import pytest
 
-from gossip.core import posts
+from gossip.core import user_messages
 from gossip.core.replica.entries import Entry
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.timers import instant
@@ -30,7 +30,9 @@ async def test_watchers_share_one_copy_of_a_change(world: World) -> None:
 
 async def test_listeners_share_a_message_and_learn_that_the_worker_is_lost(world: World) -> None:
     first, second = [await world.remote.listen(Topics(), world.remote.loop) for _ in range(2)]
-    world.node.listeners.deliver([posts.DeliveredMessage("b", "a", b"1"), posts.DeliveryGap("b")])
+    world.node.listeners.deliver(
+        [user_messages.DeliveredMessage("b", "a", b"1"), user_messages.DeliveryGap("b")]
+    )
     await until(lambda: first.has_changes and second.has_changes)
     one, other = await first.batch(), await second.batch()
     assert one == [Message("b", "a", b"1"), Gap("b")]
@@ -53,7 +55,7 @@ async def test_a_query_expires_by_the_clock_of_the_worker(world: World, skew: in
     listener = await world.remote.listen(Topics(), world.remote.loop)
     now = tell_time()
     world.node.listeners.deliver(
-        posts.DeliveredMessage("b", topic, b"1", "", "r", deadline=now + left)
+        user_messages.DeliveredMessage("b", topic, b"1", "", "r", deadline=now + left)
         for topic, left in (("first", 60_000), ("abandoned", 300), ("wanted", 60_000))
     )
     assert (await anext(listener)).key == "first"

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from gossip.core.posts import Outgoing
+from gossip.core.user_messages import Outgoing
 from gossip.runtime import backpressure
 from gossip.runtime.backpressure import Senders, SendRefused
 from tests.support.runtime import until

@@ -1,4 +1,4 @@
-from gossip.runtime.history import MOST, SAMPLE, History, Record
+from gossip.runtime.history import MAX_RECORDS, SAMPLE, History, Record
 
 
 def remembered() -> tuple[History, list[Record]]:
@@ -27,7 +27,7 @@ def test_a_page_of_records_has_one_kind_or_all_but_samples() -> None:
 
 def test_a_full_history_drops_its_oldest_record() -> None:
     history, _ = remembered()
-    for _ in range(MOST + 1):
+    for _ in range(MAX_RECORDS + 1):
         history.add(1, "a")
     numbers = [record.number for record in history.page()]
-    assert (len(numbers), numbers[-1]) == (MOST, 2)
+    assert (len(numbers), numbers[-1]) == (MAX_RECORDS, 2)

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
-from gossip.core.posts import DeliveredMessage
+from gossip.core.user_messages import DeliveredMessage
 from gossip.runtime.listeners import QUEUED, Listeners, Topics
 from gossip.runtime.watch import WatchRefused
 from gossip.runtime.watchers import HELD

@@ -6,7 +6,7 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
-from gossip.core.members.overlay import FEW, SLACK
+from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import CALM, crowd, parts, suspected_by_all, tables
 
@@ -20,8 +20,8 @@ def settled() -> Cluster:
 
 def test_a_large_cluster_has_few_links_per_node_and_is_connected(settled: Cluster) -> None:
     held = settled.links_of_each()
-    assert min(held.values()) >= FEW - 1
-    assert max(held.values()) <= FEW + SLACK + 2
+    assert min(held.values()) >= SPARSE_DEGREE - 1
+    assert max(held.values()) <= SPARSE_DEGREE + SLACK + 2
     assert len(parts(settled)) == 1
     assert settled.notices(NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED) == []
 
@@ -71,7 +71,7 @@ def test_a_cluster_recovers_when_half_of_its_nodes_are_killed_at_once() -> None:
     # Some dead nodes had links to dead nodes only. Random dials find them, in about a minute.
     cluster.wait_for(cluster.complete, within=240, every=1.0)
     cluster.run(10)
-    assert min(cluster.links_of_each().values()) >= FEW - 1
+    assert min(cluster.links_of_each().values()) >= SPARSE_DEGREE - 1
 
 
 @pytest.mark.full
@@ -172,7 +172,7 @@ def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage(
     cluster.run(120)
     assert cluster.complete()
     assert min(cluster.links_of_each().values()) >= 4
-    assert max(cluster.links_of_each().values()) <= FEW + SLACK + 2
+    assert max(cluster.links_of_each().values()) <= SPARSE_DEGREE + SLACK + 2
     for name in list(cluster.hosts)[:2]:
         cluster.kill(name)
     cluster.run(30)

@@ -9,8 +9,8 @@ import pytest
 from gossip.core.config import Config
 from gossip.core.members.record import NATIVE
 from gossip.core.node import Node
-from gossip.core.posts import DeliveredMessage, DeliveryGap
-from gossip.core.posts.outbound import signed_text
+from gossip.core.user_messages import DeliveredMessage, DeliveryGap
+from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 from gossip.sim.cluster import Cluster
@@ -193,11 +193,11 @@ class Liar(Node):
         super().__init__(msgspec.structs.replace(config, node_key=key_of("liar")), rng)
         self._kept: list[Post] = []
 
-    def _message(self, link, message, frame) -> None:
+    def _on_message(self, link, message, frame) -> None:
         if b'"items"' in frame:
             for lie in self._lies(message.body, self._context.now.wall):
                 self._context.send(self._context.links, framed(lie))
-        super()._message(link, message, frame)
+        super()._on_message(link, message, frame)
 
     def _lies(self, post: Post, wall: int) -> Iterator[Post]:
         replace, items = msgspec.structs.replace, (msgspec.Raw(b'{"topic":"lie","value":1}'),)

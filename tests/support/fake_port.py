@@ -11,10 +11,10 @@ import msgspec
 from gossip.core.errors import GossipError, WriteRefused
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.core.members.record import PeerRecord
-from gossip.core.posts import DeliveredMessage, Outgoing
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView, Overview
+from gossip.core.user_messages import DeliveredMessage, Outgoing
 from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
@@ -23,7 +23,7 @@ from gossip.runtime.listeners import Listener, Listeners, Topics
 from gossip.runtime.ports import STEP, Unavailable, Unsure
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
-from gossip.testing.resettable import counting
+from gossip.testing.resettable import with_member_counts
 from tests.support.runtime import overview, vitals
 
 NOW = 1_795_327_401_824
@@ -123,7 +123,7 @@ class FakePort:
         live = sum(not entry.deleted for entry in self._entries.values())
         total = len(self._entries)
         seen = msgspec.structs.replace(self._overview, live=live, total=total)
-        return counting(seen, self.views)
+        return with_member_counts(seen, self.views)
 
     async def history(self, kind: str, before: int | None, limit: int | None) -> list[Record]:
         self._answer()

@@ -50,7 +50,7 @@ class Clocks:
         skew = skews[(len(skews) - 1) // 2]
         return self._context.now.wall + (skew if abs(skew) > _TOLERANCE else 0)
 
-    def certain(self) -> int:
+    def confirmed_time(self) -> int:
         """The time that both our clock and the majority have reached; 0 while we are cut off."""
         now, wall = self._context.now
         # Legacy signers report no clock, but a link to one shows that we are not cut off.
@@ -61,7 +61,7 @@ class Clocks:
         peers = (self._table.get(link.peer or "") for link in self._context.links.legacy())
         return (member for member in peers if member is not None and member.heartbeats)
 
-    def of_peers(self) -> int:
+    def peer_median(self) -> int:
         """The median time of the peers; ours if we know none."""
         skews = self._skews()
         return self._context.now.wall + (skews[len(skews) // 2] if skews else 0)
@@ -77,7 +77,7 @@ class Clocks:
 
     def reasons(self) -> list[str]:
         """The health reason about our clock, if any."""
-        skew = self.of_peers() - self._context.now.wall
+        skew = self.peer_median() - self._context.now.wall
         if self.is_skewed():
             return [f"clock: {-skew / 1000:+.1f} s off from most peers, local writes are refused"]
         if abs(skew) >= _TOLERANCE:

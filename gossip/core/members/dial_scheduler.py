@@ -282,7 +282,7 @@ class DialScheduler:
         linked = {addresses.node_place(url) for url in public if url is not None}
         return [url for url in urls if addresses.node_place(url) not in linked]
 
-    def unanswered(self) -> list[tuple[str, str]]:
+    def failing_bootstrap(self) -> list[tuple[str, str]]:
         """The bootstrap URLs whose last dial failed, each with the cause."""
         return [
             (url, target.causes[-1])

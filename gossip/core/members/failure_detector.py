@@ -186,7 +186,7 @@ class FailureDetector:
 
     def _allowance(self, node_id: str) -> float:
         """Seconds that a response may take because of the round-trip time to this member."""
-        trip = max((link.line.round_trip for link in self._links.to(node_id)), default=0.0)
+        trip = max((link.timing.round_trip for link in self._links.to(node_id)), default=0.0)
         return min(ROUND_TRIPS * trip, MAX_LATENCY_PERIODS * self._interval)
 
     # Time
@@ -233,7 +233,7 @@ class FailureDetector:
             # The node that found it silent has already probed it indirectly.
             self._probes[node_id].helpers = ()
             self._probes[node_id].deadline += self.timeout
-        relayed = max((link.line.relayed_at for link in self._links.to(node_id)), default=-inf)
+        relayed = max((link.timing.relayed_at for link in self._links.to(node_id)), default=-inf)
         calm = self.timeout <= self._interval / 2
         if calm and relayed > self._stalled_at and not self._received_since(node_id, relayed):
             # We were one of its helpers, and our ping got no ack either.
@@ -269,8 +269,8 @@ class FailureDetector:
             return
         self._send(ping.target, Ping(asker=link.peer or ""))
         for each in self._links.to(ping.target):
-            if each.line.relayed_at < max(each.received, self._stalled_at):
-                each.line.relayed_at = self._context.now.monotonic
+            if each.timing.relayed_at < max(each.received, self._stalled_at):
+                each.timing.relayed_at = self._context.now.monotonic
         # Our ping may wait behind much else. A frame that came while the asker waited is as good.
         waited = max(self._interval / 2, self._allowance(ping.target))
         if self._received_since(ping.target, self._context.now.monotonic - waited):
@@ -291,8 +291,8 @@ class FailureDetector:
 
     def _measure(self, link: Link, took: float) -> None:
         """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
-        line = link.line
-        line.round_trip += (took - line.round_trip) / 8 if line.round_trip else took
+        timing = link.timing
+        timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
 
     # Results
 

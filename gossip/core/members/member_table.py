@@ -66,7 +66,7 @@ class MemberTable(MemberList):
             "members",
             self._merge_remote,
             slice_entries=_SLICE_ROWS,
-            patience=context.config.news_delay,
+            forward_delay=context.config.news_delay,
             members=self,
         )
         self.own = OwnRecord(context, key, self.broadcaster, self._push)
@@ -411,7 +411,7 @@ class MemberTable(MemberList):
                 dead = member.until + self._verdicts.lost_for
                 self._set_verdict(member, Verdict.DEAD, member.silent_since, dead)
             elif not member.responsive and (
-                member.status is not Status.LOST or member.until <= self.clocks.certain()
+                member.status is not Status.LOST or member.until <= self.clocks.confirmed_time()
             ):
                 self.drop(member)
         for row in [row for row in self._gone.values() if (row.expires_at or 0) <= wall]:

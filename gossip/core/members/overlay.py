@@ -24,10 +24,10 @@ from gossip.core.members.member_list import MemberList
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
 
-ALL = 30
+FULL_MESH_DEGREE = 30
 """The most links that a node wants. With up to so many other members, all nodes are linked to
 all."""
-FEW = 12
+SPARSE_DEGREE = 12
 """Links that a node wants in a larger cluster: it then stays connected even if half of it is
 gone."""
 SLACK = 6
@@ -37,7 +37,7 @@ SHUFFLE_INTERVAL = 30.0
 UNREACHABLE_INTERVAL = 10.0
 """Average seconds between two dials to a member that is alive, but that we cannot reach. If there
 are more than ten, they share one dial a second."""
-DRAWN = 50
+TOPOLOGY_MAX_LINKS = 50
 """Links from which we request no link lists: a graph of so many members shows nothing."""
 TOPOLOGY_INTERVAL = 10.0
 """Seconds between two requests for links, however many users view the graph."""
@@ -47,7 +47,7 @@ TOPOLOGY_TTL = 30.0
 
 def target_degree(others: int) -> int:
     """The number of links that a node wants if there are so many other members."""
-    return others if others <= ALL else FEW
+    return others if others <= FULL_MESH_DEGREE else SPARSE_DEGREE
 
 
 class Overlay:
@@ -119,7 +119,7 @@ class Overlay:
 
     def _prune(self) -> None:
         """Close some links if there are too many."""
-        most = target_degree(max(ALL, len(self._table.native()) - SLACK)) + SLACK
+        most = target_degree(max(FULL_MESH_DEGREE, len(self._table.native()) - SLACK)) + SLACK
         surplus = len(self._links.native()) - most
         links = self._closable()
         # Close half of the surplus: the other ends may close some as well.
@@ -134,7 +134,7 @@ class Overlay:
         # A newer one may not have had time for its `join` yet.
         old = stranger is not None and self._context.now.monotonic - stranger.opened >= 1.0
         members = [link for link in self._links.native() if link.dialed is None]
-        spare = len(members) > FEW
+        spare = len(members) > SPARSE_DEGREE
         if stranger is not None and (strict or old or not spare):
             self._context.refuse("links")
             self._context.close(stranger, CloseCode.TOO_MANY, "too many links")
@@ -150,13 +150,13 @@ class Topology:
         self._context = context
         self._links = context.links
         self._due = 0.0
-        self._neighbours = BoundedDict[str, tuple[float, tuple[str, ...]]](DRAWN)
+        self._neighbours = BoundedDict[str, tuple[float, tuple[str, ...]]](TOPOLOGY_MAX_LINKS)
         """By node id: when it named its links, and the ids of the nodes at their other ends."""
 
     def request_links(self) -> None:
         """Request the link lists of all native peers, because a user views the graph."""
         links, now = self._links.native(), self._context.now.monotonic
-        if now >= self._due and len(links) < DRAWN:
+        if now >= self._due and len(links) < TOPOLOGY_MAX_LINKS:
             self._due = now + TOPOLOGY_INTERVAL
             self._context.send(links, framed(LinkRequest()))
 

@@ -20,7 +20,7 @@ REDIAL_JITTER = 0.05
 """Seconds over which redials are spread. They double each time that a new link breaks soon."""
 RECONNECT_TIMEOUT = 6.0
 """Seconds for a node that nobody can dial to open another link: its first try may take five."""
-STARTS_WITHIN = 2.0
+START_TIMEOUT = 2.0
 """Seconds after a start for which a node waits for its first dials."""
 _START_POLL_INTERVAL = 0.025
 """Seconds between two checks whether they have settled."""
@@ -56,7 +56,7 @@ class Reconnector:
 
     def start(self) -> None:
         """Wait for the first dials. Call it after `DialScheduler.start`."""
-        self._poll_start(self._context.now.monotonic + STARTS_WITHIN)
+        self._poll_start(self._context.now.monotonic + START_TIMEOUT)
 
     def _poll_start(self, deadline: float) -> None:
         settled = not self._dials.untried() and self.knows_members()
@@ -239,7 +239,7 @@ class Reconnector:
 
     def reasons(self) -> Iterator[str]:
         """Health reasons about our links to the other members."""
-        silent = self._dials.unanswered()
+        silent = self._dials.failing_bootstrap()
         unreachable = [
             each for each in self._table.active() if each.unreachable and not each.responsive
         ]

@@ -42,7 +42,7 @@ def send_announced(context: Context, links: list[Link], frame: bytes, periods: f
         context.send([link for link in links if link.native], framed(Ack(follows=len(frame))))
     context.send(links, frame)
     for link in links:
-        link.line.sent_at = context.now.monotonic
+        link.timing.sent_at = context.now.monotonic
 
 
 class SlowLinks:
@@ -58,82 +58,84 @@ class SlowLinks:
 
     def is_busy(self, link: Link, since: float) -> bool:
         """Whether long frames have saturated the network at either end since then."""
-        return max(self._busy_at, link.line.busy_at) >= since - _BUSY_FOR * self._period
+        return max(self._busy_at, link.timing.busy_at) >= since - _BUSY_FOR * self._period
 
     def lags(self, link: Link) -> bool:
         """Whether what the peer sends now has to wait behind what it sent before."""
-        return self._context.now.monotonic - link.line.waited_at < _LAGS_FOR * self._period
+        return self._context.now.monotonic - link.timing.waited_at < _LAGS_FOR * self._period
 
     def explains_silence(self, link: Link) -> bool:
         """Whether a long frame may explain why this link is silent.
 
         It does not once other members find the peer silent too.
         """
-        line, now = link.line, self._context.now.monotonic
-        if now >= max([link.received + line.announced / SLOWEST, *line.response_deadline.values()]):
+        timing, now = link.timing, self._context.now.monotonic
+        if now >= max(
+            [link.received + timing.announced / SLOWEST, *timing.response_deadline.values()]
+        ):
             return False
         member = self._table.get(link.peer or "")
         return member is not None and member.verdict is Verdict.ALIVE
 
     def received(self, link: Link, size: int) -> None:
         """Note a frame of so many bytes, before it is handled."""
-        line, now = link.line, self._context.now.monotonic
-        line.announced = 0
-        line.arrived += size
-        passed = now - line.counted_from
+        timing, now = link.timing, self._context.now.monotonic
+        timing.announced = 0
+        timing.arrived += size
+        passed = now - timing.counted_from
         if passed >= self._period / 2:
-            if line.arrived >= _STREAM * passed and link.native and link.joined:
+            if timing.arrived >= _STREAM * passed and link.native and link.joined:
                 self._on_stream(link)
             else:
-                line.ping_open = False
-            line.arrived, line.counted_from = 0, now
+                timing.ping_open = False
+            timing.arrived, timing.counted_from = 0, now
 
     def _on_stream(self, link: Link) -> None:
         """Ack a stream of frames, and find out by a ping whether it saturates the link."""
-        context, line, now = self._context, link.line, self._context.now.monotonic
-        waited = now - line.pinged_at
-        if waited >= (context.config.suspicion_timeout if line.ping_open else 2 * self._period):
-            line.pinged_at, line.ping_open = now, True
+        context, timing, now = self._context, link.timing, self._context.now.monotonic
+        waited = now - timing.pinged_at
+        if waited >= (context.config.suspicion_timeout if timing.ping_open else 2 * self._period):
+            timing.pinged_at, timing.ping_open = now, True
             context.send([link], framed(Ping()))
-        elif line.ping_open and waited >= self._period:
+        elif timing.ping_open and waited >= self._period:
             self._report_waiting(link)
             self._start_polling()
-        elif now - line.sent_at >= self._period / 2 or now - line.acked_at >= _ACK_WITHIN:
+        elif now - timing.sent_at >= self._period / 2 or now - timing.acked_at >= _ACK_WITHIN:
             self._ack(link, Ack())
 
     def _report_waiting(self, link: Link) -> None:
-        self._busy_at = link.line.waited_at = self._context.now.monotonic
+        self._busy_at = link.timing.waited_at = self._context.now.monotonic
         self._ack(link, Ack(waiting=True))
 
     def on_ack(self, link: Link, ack: Ack) -> None:
         """Update the timing of a link from an ack."""
         now = self._context.now.monotonic
         if ack.follows:
-            link.line.announces = True
-            link.line.announced = min(ack.follows, self._context.config.limits.frame_sent)
+            link.timing.announces = True
+            link.timing.announced = min(ack.follows, self._context.config.limits.frame_sent)
             self._start_polling()
         elif link.blocked_since is not None:
             # The peer reads, as fast as the network allows.
             link.blocked_since = now
         if ack == Ack():
-            link.line.ping_open = False
+            link.timing.ping_open = False
         if ack.busy:
-            link.line.busy_at = now
+            link.timing.busy_at = now
         if ack.waiting:
             self._busy_at = now
             self._start_polling()
 
     def expect(self, link: Link, name: str, size: int) -> None:
         """Note that we requested a response of so many bytes about the set of this name."""
-        if not link.line.announces:
-            by, held = self._context.now.monotonic + size / SLOWEST, link.line.response_deadline
+        if not link.timing.announces:
+            by, held = self._context.now.monotonic + size / SLOWEST, link.timing.response_deadline
             # The response to a request that we gave up may still be under way.
             held[name] = max(by, held.get(name, by))
             self._start_polling()
 
     def on_response(self, link: Link, name: str) -> None:
         """Note that a response about the set of this name has come."""
-        link.line.response_deadline.pop(name, None)
+        link.timing.response_deadline.pop(name, None)
 
     def _start_polling(self) -> None:
         if not self._polling:
@@ -156,6 +158,6 @@ class SlowLinks:
 
     def _ack(self, link: Link, ack: Ack) -> None:
         now = self._context.now.monotonic
-        if now - link.line.acked_at >= self._period / 2:
-            link.line.acked_at = now
+        if now - link.timing.acked_at >= self._period / 2:
+            link.timing.acked_at = now
             self._context.send([link], framed(ack))

@@ -200,7 +200,7 @@ class AntiEntropy:
         ranges.sort()
         start = b""
         while ranges and self._context.now.monotonic < ends:
-            room = link.line.pace.room(PAGE)
+            room = link.timing.throughput.room(PAGE)
             requested, held = self._held(
                 ranges, int.from_bytes(start), _LISTED_ELEMENTS * room // PAGE
             )
@@ -223,7 +223,7 @@ class AntiEntropy:
     def _copy(self, link: Link, ends: float) -> Generator[Request, Any, None]:
         """Request pages in key order, until the last one or one that makes no progress."""
         while (after := self._copied) is not None and self._context.now.monotonic < ends:
-            room = link.line.pace.room(PAGE)
+            room = link.timing.throughput.room(PAGE)
             page: EntryPage = yield PageRequest(*_NO_ELEMENTS, room=room, after=after)
             if not page.next or self._copied == after:
                 self._copied = None
@@ -284,7 +284,7 @@ class AntiEntropy:
         requested_at, size = request
         full = isinstance(response, EntryPage) and bool(response.next)
         took = self._context.now.monotonic - requested_at
-        link.line.pace.note(size + _size_of(response), took, full=full)
+        link.timing.throughput.note(size + _size_of(response), took, full=full)
         self._slow_links.on_response(link, self.broadcaster.name)
         return True
 
@@ -345,7 +345,7 @@ class AntiEntropy:
         """Whether the response takes twice as long as expected, or its sender has failed."""
         link, config = pull.link, self._context.config
         waited = self._context.now.monotonic - pull.requested_at
-        needs = link.line.pace.needs(max(pull.size, link.line.announced))
+        needs = link.timing.throughput.needs(max(pull.size, link.timing.announced))
         timeout = (
             min(2 * needs, config.suspicion_timeout)
             if self.broadcaster.is_responsive(link)
@@ -419,4 +419,4 @@ def _size_of_response(request: Request, link: Link) -> int:
     if isinstance(request, SketchRequest):
         return _width(request.parts) * 4 // 3
     # Earlier releases ignore the room.
-    return request.room if link.line.announces else PAGE
+    return request.room if link.timing.announces else PAGE

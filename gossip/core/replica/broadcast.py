@@ -152,12 +152,12 @@ class Broadcaster:
         merge: MergeEntry,
         *,
         slice_entries: int,
-        patience: float,
+        forward_delay: float,
         members: MemberList,
     ) -> None:
         """`name`: `data` or `members`, as in an exchange.
 
-        `slice_entries`: entries merged before other work may run. `patience`: the longest wait
+        `slice_entries`: entries merged before other work may run. `forward_delay`: the longest wait
         in seconds before a peer's entry is forwarded.
         """
         self.name = name
@@ -165,7 +165,7 @@ class Broadcaster:
         self._context = context
         self._merge = merge
         self._members = members
-        self._forward_delay = patience
+        self._forward_delay = forward_delay
         self._slice = slice_entries
         self._queue = BroadcastQueue(context.config.limits)
         self._flushed_at = float("-inf")

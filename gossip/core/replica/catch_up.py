@@ -131,7 +131,7 @@ class CatchUp:
         self._was_complete = self._was_complete or stage is Stage.COMPLETE
         self._announce()
         if stage is not Stage.SEARCHING:
-            self._replica.absence.begin_contact()
+            self._replica.resurrection.begin_contact()
 
     def _announce(self) -> None:
         """Publish the stage to clients and peers."""
@@ -184,7 +184,7 @@ class CatchUp:
 
     def on_peer_root(self, link: Link, theirs: Root) -> None:
         """Handle the root of a peer's data."""
-        resurrection = self._replica.absence
+        resurrection = self._replica.resurrection
         if resurrection.met(theirs):
             # Before we forward any of this peer's entries.
             self._send_root_to_peers()
@@ -212,12 +212,12 @@ class CatchUp:
         """Note that we have all that a peer had at that time, and that it has our deletes."""
         if theirs.stage is Stage.COMPLETE:
             link.sync("data").agreed = True
-            self._replica.absence.compared(theirs, at)
+            self._replica.resurrection.compared(theirs, at)
             self._replica.tombstones.on_peer_root(theirs.floor)
 
     def _is_far_behind(self, theirs: Root) -> bool:
         """Whether this store is young, and lacks most of what a peer has."""
-        return self._replica.absence.together < ESTABLISHED and theirs.n > 2 * len(self._state)
+        return self._replica.resurrection.together < ESTABLISHED and theirs.n > 2 * len(self._state)
 
     def _begin(self) -> None:
         self._context.remember(complete=False)
@@ -234,7 +234,7 @@ class CatchUp:
         links = self._responsive_links()
         if native := [link for link in links if link.native and link.id in self._sources]:
             self._pull(native)
-        elif not self._replica.absence.checking:
+        elif not self._replica.resurrection.checking:
             self._read([link for link in links if not link.native])
 
     def _responsive_links(self) -> list[Link]:
@@ -284,7 +284,7 @@ class CatchUp:
 
     def _end(self) -> None:
         self._storing = True
-        self._replica.absence.checked()
+        self._replica.resurrection.checked()
         self._context.remember(complete=True)
 
     def stored(self, sync_status: SyncStatus) -> None:
@@ -301,14 +301,14 @@ class CatchUp:
             self._since = max([self._since, *(link.sync("data").gained_at for link in links)])
             waited = context.now.monotonic - self._since
             over = waited >= max(CATCH_UP_TIMEOUT, context.config.found_after)
-            if over and self._was_complete and not self._replica.absence.checking:
+            if over and self._was_complete and not self._replica.resurrection.checking:
                 # All nodes may have waited for one unknown peer, and none could complete the
                 # others.
                 self._found_cluster()
             self._fetch()
         self._announce()
-        expects_others = bool(self._table.silent() or self._dials.unanswered())
-        self._replica.absence.tick(in_touch=self._is_in_touch(), expects_others=expects_others)
+        expects_others = bool(self._table.silent() or self._dials.failing_bootstrap())
+        self._replica.resurrection.tick(in_touch=self._is_in_touch(), expects_others=expects_others)
 
     def _is_in_touch(self) -> bool:
         """Whether a complete peer is responsive."""

@@ -27,7 +27,7 @@ from gossip.core.replica.resurrection import ResurrectionGuard
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
 
-WITHIN = 1.0
+HANDOVER_TIMEOUT = 1.0
 """Seconds for a hand-over, of the five for a whole stop."""
 _FANOUT = 3
 """Peers that are asked at a time: one may be frozen, or busy with another pull."""
@@ -78,7 +78,7 @@ class Handover:
             return
         older = [link for link in self._staying() if not confirms(self._table, link)]
         self._received = any(_root_of(link).equals(ours) for link in older)
-        self._context.set_timer("handover", WITHIN, self._give_up)
+        self._context.set_timer("handover", HANDOVER_TIMEOUT, self._give_up)
         self._request()
 
     def _staying(self) -> list[Link]:
@@ -122,7 +122,7 @@ class Handover:
         root, silent = _root_of(link), not self._broadcaster.is_responsive(link)
         return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
 
-    def pulled(self, link: Link, response: Pulled) -> None:
+    def on_response(self, link: Link, response: Pulled) -> None:
         """Note that a peer has all our entries."""
         if self._pending.pop(link.id, None) is None:
             return

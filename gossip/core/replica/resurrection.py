@@ -120,7 +120,7 @@ class ResurrectionGuard:
         if self._waited_enough or contact >= at - self._margin:
             contact = max(contact, min(at, most))
         # A clock that was fast leaves a contact in the future. No single slow clock proves that.
-        self._state.contact = min(contact, max(wall, self._clocks.of_peers()))
+        self._state.contact = min(contact, max(wall, self._clocks.peer_median()))
 
     def tick(self, *, in_touch: bool, expects_others: bool) -> None:
         """Count a second.
@@ -183,7 +183,7 @@ class ResurrectionGuard:
         # Our own floor may be beyond our contact, and so may that of a peer that has copied us.
         if floor <= max(self.synced_until, self._checked) or floor == self._state.floor:
             return False
-        if floor > max(self._context.now.wall, self._clocks.of_peers()) - self._grace:
+        if floor > max(self._context.now.wall, self._clocks.peer_median()) - self._grace:
             # No sound node has such a floor.
             return False
         self.checking, self._checked = True, floor
@@ -212,7 +212,7 @@ class ResurrectionGuard:
         if self.checking:
             return
         self._next_store = self._context.now.monotonic + _STORE_EVERY
-        certain = self._clocks.certain()
+        certain = self._clocks.confirmed_time()
         for expired in [each for each in self.withheld.values() if not each.lasts(certain)]:
             self._context.emit(ForgetEntry(self.withheld.pop(expired.key)))
         self._context.remember(

@@ -289,7 +289,7 @@ class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 
 
 class Post(Exchange, frozen=True, tag="post"):
-    """Messages of users; without any, a mark (`gossip.core.posts`)."""
+    """Messages of users; without any, a mark (`gossip.core.user_messages`)."""
 
     run: Count
     """`started` in the record of the sender."""

@@ -88,7 +88,7 @@ async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
     cache = _Cache(settings)
     while True:
         if not node.client.connected and (found := await cache.read()) is not None:
-            node.remember(found)
+            node.keep_snapshot(found)
         await asyncio.sleep(POLL_INTERVAL)
 
 

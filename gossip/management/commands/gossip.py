@@ -125,7 +125,7 @@ class Command(BaseCommand):
         return same and not self.stdout.isatty()
 
     def _print_identity(self) -> None:
-        from gossip.stores.admission_files import member_line
+        from gossip.conf.admission_files import member_line
         from gossip.stores.files import prepare_directory
         from gossip.stores.identity import resolve
 

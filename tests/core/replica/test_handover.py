@@ -8,7 +8,7 @@ import pytest
 from gossip.core.effects import Effect, HandedOver, NoticeKind, StoreSyncStatus
 from gossip.core.events import HandOverRequested, SyncStatusStored
 from gossip.core.members.record import CONFIRMS, NATIVE
-from gossip.core.replica.handover import WITHIN
+from gossip.core.replica.handover import HANDOVER_TIMEOUT
 from tests.support.core import Subject, kinds, notices, sent
 from tests.support.frames import WALL, Frame, entry, exchange, record, root, row, rows
 from tests.support.pair import LINK, Pair
@@ -48,14 +48,14 @@ def test_an_equal_root_is_no_confirmation() -> None:
     subject = node(CURRENT)
     begun = subject.handle(HandOverRequested())
     assert (asked(begun), end(begun)) == ([1], None)
-    assert end(subject.wait(WITHIN)) == [WARNING]
+    assert end(subject.wait(HANDOVER_TIMEOUT)) == [WARNING]
 
 
 def test_the_first_peer_that_has_stored_everything_ends_it() -> None:
     subject = node(CURRENT, CURRENT)
     subject.handle(HandOverRequested())
     assert end(subject.receive(2, STORED)) == []
-    assert end(subject.receive(1, STORED) + subject.wait(WITHIN)) is None
+    assert end(subject.receive(1, STORED) + subject.wait(HANDOVER_TIMEOUT)) is None
 
 
 def test_an_older_peer_with_the_same_root_causes_no_wait_and_no_warning() -> None:
@@ -73,7 +73,7 @@ def test_a_peer_that_can_confirm_is_asked_first_and_waited_for(confirms: bool) -
     subject = node(OLDER, OLDER, OLDER, CURRENT, told=root(0, 0))
     assert asked(subject.handle(HandOverRequested())) == [1, 2, 4]
     assert end(subject.receive(1, RECEIVED)) is None
-    effects = subject.receive(4, STORED) if confirms else subject.wait(WITHIN)
+    effects = subject.receive(4, STORED) if confirms else subject.wait(HANDOVER_TIMEOUT)
     assert end(effects) == ([] if confirms else [UNCONFIRMED])
 
 
@@ -153,5 +153,5 @@ def test_a_peer_confirms_a_pull_only_if_it_has_taken_every_entry(
         answers += [effect for flushed in flushes(answers) for effect in theirs.handle(flushed)]
         effects = [effect for frame in sent(answers, LINK) for effect in ours.receive(LINK, frame)]
         everything += effects
-    assert end(everything + ours.wait(WITHIN)) == told
+    assert end(everything + ours.wait(HANDOVER_TIMEOUT)) == told
     assert (theirs.value("only here") is None) == bool(told)

@@ -24,11 +24,11 @@ from gossip.core.members.member import Member, Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import NodeKey, is_signed
-from gossip.core.posts.deadlines import Deadlines
-from gossip.core.posts.inbound import FRESH, InboundStreams, is_borrowed
-from gossip.core.posts.items import CAPABILITY, DeliveredMessage, Outgoing, Position
-from gossip.core.posts.router import MessageRouter
 from gossip.core.replica import canonical_json
+from gossip.core.user_messages.deadlines import Deadlines
+from gossip.core.user_messages.inbound import FRESH, InboundStreams, is_borrowed
+from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, Outgoing, Position
+from gossip.core.user_messages.router import MessageRouter
 from gossip.core.wire import fields
 from gossip.core.wire.ciphers import TAG_SIZE
 from gossip.core.wire.encoding import framed, pages

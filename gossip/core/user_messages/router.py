@@ -25,7 +25,7 @@ from gossip.core.events import LinkId
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow_links import send_announced
-from gossip.core.posts.items import CAPABILITY
+from gossip.core.user_messages.items import CAPABILITY
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 

@@ -12,6 +12,6 @@ frame shows too. On the wire, a frame of messages is a `Post`.
     deadlines   when the sender of a query stops waiting
 """
 
-from gossip.core.posts.items import CAPABILITY, DeliveredMessage, DeliveryGap, Outgoing
+from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, DeliveryGap, Outgoing
 
 __all__ = ["CAPABILITY", "DeliveredMessage", "DeliveryGap", "Outgoing"]

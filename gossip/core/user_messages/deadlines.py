@@ -38,7 +38,7 @@ class Deadlines:
         for link in self._context.links.native():
             member = self._table.get(link.peer or "")
             if member is not None and member.clock is not None:
-                link.line.clocks.append(member.clock)
+                link.timing.clocks.append(member.clock)
 
     def stamp(self) -> int:
         """Return `PostItem.sent` for a query of ours."""
@@ -54,7 +54,7 @@ class Deadlines:
             return None
         wall, links = self._context.now.wall, self._context.links.to(sender.record.node_id)
         if links and sender.clock is not None:
-            ahead = max([sender.clock, *(each for link in links for each in link.line.clocks)])
+            ahead = max([sender.clock, *(each for link in links for each in link.timing.clocks)])
             under_way = self._monotonic + ahead - query.sent
         else:
             # We have no reading of its clock, so two other estimates must agree.

@@ -17,7 +17,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.member import Member
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import bound_id
-from gossip.core.posts.items import CAPABILITY, DeliveredMessage, DeliveryGap
+from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, DeliveryGap
 from gossip.core.wire.messages import Post
 
 _OVERHEAD = 200

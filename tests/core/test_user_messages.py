@@ -12,9 +12,9 @@ from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import NATIVE, NodeKey, bound_id
-from gossip.core.posts import CAPABILITY, DeliveryGap, Outgoing
-from gossip.core.posts.inbound import FRESH
-from gossip.core.posts.outbound import signed_text
+from gossip.core.user_messages import CAPABILITY, DeliveryGap, Outgoing
+from gossip.core.user_messages.inbound import FRESH
+from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_POSTED, Ack, Post, Round
 from tests.support import meeting

@@ -6,7 +6,7 @@ from enum import StrEnum
 from itertools import islice
 from typing import Any, Final
 
-from gossip.core.wire.exported import FIELDS
+from gossip.core.wire.export_lines import FIELDS
 from gossip.formats.export import FORMAT
 from gossip.formats.json_scanner import ArchiveFault, Scanner, refuse
 

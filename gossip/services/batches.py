@@ -12,7 +12,7 @@ from gossip.core.events import Copies, KeyWrite, batch_size
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
-from gossip.core.wire.exported import decode_line
+from gossip.core.wire.export_lines import decode_line
 from gossip.runtime.backpressure import Written
 from gossip.runtime.ports import STEP
 from gossip.services import data, dispatch

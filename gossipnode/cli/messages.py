@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 import typer
 
 from gossipnode.cli.connection import node
+from gossipnode.cli.exec_handler import Program, Report, deliver, follow
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import Json, Token, Url
 from gossipnode.cli.output import (
@@ -20,7 +21,6 @@ from gossipnode.cli.output import (
     read_input,
     tab_line,
 )
-from gossipnode.cli.programs import Program, Report, deliver, follow
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Gap, Message

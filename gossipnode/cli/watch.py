@@ -13,10 +13,10 @@ import typer
 
 from gossipnode.cli.connection import CLIENT_LOG, node
 from gossipnode.cli.data import described, print_entry
+from gossipnode.cli.exec_handler import Program, Report, deliver, follow
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import Json, Key, Token, Url
 from gossipnode.cli.output import as_json, as_text, print_stderr, tab_line, tag_list, waiting
-from gossipnode.cli.programs import Program, Report, deliver, follow
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Member

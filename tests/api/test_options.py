@@ -8,7 +8,7 @@ import pytest
 from gossip import services
 from gossip.api.urls import VIEWS
 from gossip.core.replica.entries import Entry
-from gossip.core.wire.exported import MOST_OTHERS
+from gossip.core.wire.export_lines import MOST_OTHERS
 from tests.support.fake_port import NOW, FakePort
 
 JSON = {"Content-Type": "application/json"}

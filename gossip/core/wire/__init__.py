@@ -6,7 +6,7 @@
     json_split           splits JSON that is long or partly malformed
     ciphers              key agreement and encryption of a link
     addresses            validates URLs and IP addresses
-    exported             reads the lines of an export
+    export_lines         reads the lines of an export
 
 Begin with `messages`. docs/protocol.md has an example of each message.
 """

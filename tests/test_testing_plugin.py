@@ -26,4 +26,4 @@ def test_the_plugin_loads_no_other_module() -> None:
     loaded = subprocess.run(
         [sys.executable, "-c", LOADED], cwd=ROOT, capture_output=True, text=True, check=True
     )
-    assert loaded.stdout == "['gossip', 'gossip.testing_plugin']\n"
+    assert loaded.stdout == "['gossip', 'gossip.testing_plugin', 'gossip.version']\n"

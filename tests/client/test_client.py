@@ -190,4 +190,5 @@ def test_the_client_needs_no_django(node: NodeProcess) -> None:
         text=True,
         timeout=60,
     )
-    assert done.stdout == "1\n['gossip.utils', 'gossip.utils.integrity', 'gossip.utils.loopback']\n"
+    loaded = ["gossip.version", "gossip.utils", "gossip.utils.integrity", "gossip.utils.loopback"]
+    assert done.stdout == f"1\n{loaded}\n"

@@ -163,19 +163,19 @@ class NodeMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.links)
     @rule(
         data=st.data(),
-        notified=st.lists(st.tuples(keys, offsets, small_values), max_size=4),
+        sent=st.lists(st.tuples(keys, offsets, small_values), max_size=4),
         junk=st.lists(garbled, max_size=2),
         hops=st.none() | st.integers(0, 3),
     )
     def entries(
         self,
         data: st.DataObject,
-        told: list[tuple[str, int, bytes | None]],
+        sent: list[tuple[str, int, bytes | None]],
         junk: list[object],
         hops: int | None,
     ) -> None:
         link = self.draw_link(data)
-        entries = [Entry(key, WALL + offset, value) for key, offset, value in told]
+        entries = [Entry(key, WALL + offset, value) for key, offset, value in sent]
         frame = sync(self.links[link] or "x", *entries, hops=hops)
         frame["data"] += junk
         horizon = self.horizon

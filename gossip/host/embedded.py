@@ -142,7 +142,10 @@ class EmbeddedApplication:
 
 
 async def _detect_stop_once_tagged(runner: Runner) -> None:
-    """Watch for stop signals, which recycling lacks. Without tags, leave the handlers alone."""
+    """Watch for stop signals, which recycling lacks. Without tags, leave the handlers alone.
+
+    A signal that came before the tags is missed, so that stop may wait for `REPLACED_WITHIN`.
+    """
     await runner.tagged.wait()
     process.chain_stop_handler(runner.note_stop_signal)
 

@@ -20,11 +20,17 @@ pytestmark = pytest.mark.full
 
 ENDING = '''
 import gc, os, pathlib, threading, time
-from gossip.host import runner
+from gossip.host import process, runner
 from gossip.runtime import shared_tags
 
 # On a loaded machine a worker takes long to start.
 runner.REPLACED_WITHIN = shared_tags.REPLACED_WITHIN = 60
+
+def chain_and_report(stop, chain=process.chain_stop_handler):
+    chain(stop)
+    pathlib.Path({directory!r}, f"{{os.getpid()}}.tagged").touch()
+
+process.chain_stop_handler = chain_and_report
 
 def end_like_the_last_request():
     """Do what a server does after its most requests, once the test names this process."""
@@ -58,10 +64,10 @@ def instance(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Instanc
             made.stop(30)
 
 
-def workers(directory: Path) -> set[int]:
+def workers(directory: Path, state: str = "runs") -> set[int]:
     """Return the processes that serve the site now."""
     running = set()
-    for file in directory.glob("*.runs"):
+    for file in directory.glob(f"*.{state}"):
         with suppress(ProcessLookupError):
             os.kill(int(file.stem), 0)
             running.add(int(file.stem))
@@ -77,6 +83,8 @@ def test_tags_outlast_recycling_and_do_not_delay_a_stop(instance: Instance, tmp_
                 (tmp_path / f"{pid}.end").touch()
             eventually(lambda former=former: not former & workers(tmp_path), within=90)
             eventually(lambda: run("connect() and services.tags()") == {"role": "shop"}, within=60)
+    # A worker that is stopped before it has the tags cannot tell that from recycling, and waits.
+    eventually(lambda: len(workers(tmp_path, "tagged")) == 2, within=60)
     began = time.monotonic()
     instance.stop(60)
     # gunicorn would kill a worker that waits after 30 seconds.

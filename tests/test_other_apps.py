@@ -50,7 +50,7 @@ def warnings(check: str) -> list[str]:
 def config(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     """The values of constance, with the backend of the manual."""
     module = ModuleType("config")
-    exec(*python_files("docs/django.md", "config.py"), vars(module))
+    exec(*python_files("docs/django/constance.md", "config.py"), vars(module))
     monkeypatch.setitem(sys.modules, "config", module)
     settings.CACHES = {"default": LOCAL, "gossip": OURS}
     settings.CONSTANCE_CONFIG = {key: (default, "") for key, (default, _) in VALUES.items()}
@@ -199,7 +199,7 @@ async def test_just_the_layers_with_a_warning_fail_in_silence(settings: Settings
         return bool(warnings("gossip.W008"))
 
     manual: dict[str, Any] = {}
-    exec(python_files("docs/channels.md", "settings.py")[-1], manual)
+    exec(python_files("docs/django/consumers.md", "settings.py")[-1], manual)
     [cured] = manual["CHANNEL_LAYERS"]["default"]["CONFIG"]["hosts"]
     with valkey() as server:
         url = server.tcp_url

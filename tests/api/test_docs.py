@@ -20,6 +20,7 @@ from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
 from tests.api.conftest import Configure
 from tests.support.fake_port import FakePort
+from tests.support.manual import text_of
 
 PROJECT = Path(__file__).parents[2]
 OTHERS = {"/api/docs", "/ws"}
@@ -92,13 +93,14 @@ async def test_the_page_loads_nothing_from_other_sites(client: httpx.AsyncClient
 
 
 def test_the_manual_states_the_limits_of_the_code() -> None:
-    manual = (PROJECT / "docs" / "http-api.md").read_text()
+    manual = text_of("docs/reference/http.md", "docs/reference/limits.md")
     for text in (
-        f"the value is over {LIMITS.value // 1_024} KiB, or the body over {MAX_BODY // 1_024} KiB",
+        f"| a value | {LIMITS.value // 1_024} KiB",
+        f"| the body of a single write | {MAX_BODY // 1_024} KiB",
         f"`?limit=` ({HISTORY_DEFAULT_LIMIT}, at most {HISTORY_MAX_LIMIT:,})",
-        f"`slow` ({QUEUED // 1_048_576} MiB waited for this client)",
+        f"| unread changes of a watcher | {QUEUED // 1_048_576} MiB",
         f"the latest {RING // 1_048_576} MiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",
-        f"A node serves {WATCHERS:,} streams",
+        f"| watchers of a node | {WATCHERS:,},",
     ):
         assert text in manual

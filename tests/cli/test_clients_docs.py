@@ -1,4 +1,4 @@
-"""The commands and programs in docs/clients.md work as shown, and its tables are complete."""
+"""The commands and programs for keys work as shown, and the command's reference is complete."""
 
 import re
 import shlex
@@ -13,12 +13,12 @@ from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import application
 from tests.support.asked_node import url
 from tests.support.command import COMMAND, environment
-from tests.support.manual import ROOT, commands
+from tests.support.manual import commands, text_of
 from tests.support.process import NodeProcess
 
-MANUAL = "docs/clients.md"
-TEXT = (ROOT / MANUAL).read_text()
-PROGRAMS = re.findall(r"^```python\n(.*?)^```$", TEXT, re.MULTILINE | re.DOTALL)
+PAGES = ("docs/clients/keys.md", "docs/clients/watch.md")
+REFERENCE = text_of("docs/reference/cli.md")
+PROGRAMS = re.findall(r"^```python\n(.*?)^```$", text_of(*PAGES), re.MULTILINE | re.DOTALL)
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def installed(node: NodeProcess, tmp_path: Path) -> dict[str, str]:
 
 def first_column(heading: str) -> Iterator[str]:
     """Yield the first cell of each row of the table with this heading."""
-    table = TEXT.split(f"\n| {heading} |")[1].split("\n\n")[0]
+    table = REFERENCE.split(f"\n| {heading} |")[1].split("\n\n")[0]
     for row in table.splitlines()[2:]:
         yield row.split("|")[1].strip()
 
@@ -43,7 +43,7 @@ def test_every_command_of_the_clients_page_prints_what_it_shows(
     installed: dict[str, str], tmp_path: Path
 ) -> None:
     variables = ""
-    for command in commands(MANUAL):
+    for command in commands(*PAGES):
         if command.starts_a_node:
             continue
         # The page assigns a shell variable in one command and uses it in later ones.
@@ -75,10 +75,10 @@ def test_every_program_of_the_clients_page_prints_what_it_shows(installed: dict[
             process.kill()
 
 
-def test_the_clients_page_lists_every_command() -> None:
+def test_the_reference_lists_every_command() -> None:
     listed = {name for cell in first_column("command") for name in re.findall(r"`([a-z]+)", cell)}
     assert listed == {command.name for command in application().registered_commands}
 
 
-def test_the_clients_page_lists_every_exit_code() -> None:
+def test_the_reference_lists_every_exit_code() -> None:
     assert [int(code) for code in first_column("code")] == list(ExitCode)

@@ -1,4 +1,4 @@
-"""The commands and the example in docs/messages.md work as shown, in a cluster with keys."""
+"""The commands and the example for tags and messages work as shown, in a cluster with keys."""
 
 import re
 import shlex
@@ -15,14 +15,14 @@ from gossipnode.client import Client
 from tests.support.asked_node import url
 from tests.support.cluster import Cluster
 from tests.support.command import COMMAND, Script, environment
-from tests.support.manual import ROOT, commands
+from tests.support.manual import commands, text_of
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-MANUAL = "docs/messages.md"
-TEXT = (ROOT / MANUAL).read_text()
+PAGES = ("docs/clients/discovery.md", "docs/clients/messages.md")
+TEXT = text_of(*PAGES)
 PROGRAMS = dict(re.findall(r"^```python\n# (\S+)\n(.*?)^```$", TEXT, re.MULTILINE | re.DOTALL))
 
 
@@ -42,7 +42,7 @@ def test_every_command_of_the_page_prints_what_it_shows(cluster: Cluster, tmp_pa
     installed.chmod(0o700)
     variables = environment(GOSSIP_URL=url(cluster.nodes[0]))
     variables["PATH"] = f"{tmp_path}:{variables['PATH']}"
-    typed = commands(MANUAL)
+    typed = commands(*PAGES)
     lines = [f"{each.text.replace('/tmp/', './')}\necho '<next>'" for each in typed]
     done = subprocess.run(
         ["bash", "-ec", "\n".join(["trap 'kill $(jobs -p) 2>&- || true' EXIT", *lines])],

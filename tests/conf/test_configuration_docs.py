@@ -9,17 +9,18 @@ from gossip.conf import load
 from gossip.conf.variables import VARIABLES
 
 ROOT = Path(__file__).parents[2]
-MANUAL = (ROOT / "docs" / "configuration.md").read_text()
+MANUAL = (ROOT / "docs" / "reference" / "settings.md").read_text()
 EXAMPLE = (ROOT / ".env.example").read_text()
 
 
 def test_the_manual_describes_every_variable_as_the_code_does() -> None:
-    rows = [line for line in MANUAL.splitlines() if line.startswith("| `")]
+    tables = MANUAL.split("| variable | default | meaning |\n|---|---|---|\n")[1:]
+    rows = [row for table in tables for row in table.split("\n\n")[0].splitlines()]
     expected = [
         f"| `{variable.name}` | {variable.shown_default} | {variable.description} |"
         for variable in VARIABLES
     ]
-    assert rows[: len(expected)] == expected
+    assert sorted(rows) == sorted(expected)
 
 
 def test_the_example_file_contains_every_variable_with_its_default() -> None:

@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-MANUAL = (ROOT / "docs/consul.md").read_text().partition("## Requests")[0]
+MANUAL = (ROOT / "docs/reference/consul.md").read_text().partition("## Requests")[0]
 ODD = ("a%20b", "a%2Fb", "%C3%BC%F0%9F%99%82", "a%3Fb%23c%25", "a+b&c=d", "%22%3C%5C")
 
 SAME = [

@@ -1,4 +1,4 @@
-"""The examples of docs/consul.md, with a real Traefik and a real `consul watch`."""
+"""The examples of docs/clients/consul.md, with a real Traefik and a real `consul watch`."""
 
 import re
 import shlex
@@ -25,7 +25,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-PAGE = "docs/consul.md"
+PAGE = "docs/clients/consul.md"
 FIRST, SECOND = "Hello from the shop", "Hello from another"
 
 

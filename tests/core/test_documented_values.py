@@ -1,4 +1,4 @@
-"""The examples and values that docs/protocol.md gives to authors of other implementations."""
+"""The examples and values that docs/internals/protocol.md gives to authors of other implementations."""
 
 import json
 import re
@@ -22,8 +22,9 @@ from gossip.core.wire.ciphers import KeyPair
 from gossip.core.wire.decoding import decode
 from gossip.core.wire.messages import Body, Exchange, Join, Unknown
 from tests.support.frames import packed
+from tests.support.manual import text_of
 
-DOCUMENT = (Path(__file__).parents[2] / "docs" / "protocol.md").read_text()
+DOCUMENT = (Path(__file__).parents[2] / "docs" / "internals" / "protocol.md").read_text()
 _TEXT = "\n".join(re.findall(r"^```json\n(.+?)\n```$", DOCUMENT, re.MULTILINE | re.DOTALL))
 # The document shortens a sketch.
 EXAMPLES = _TEXT.replace("AAAAAAAAAAA…", packed([0] * PARTS)).encode().splitlines()
@@ -116,8 +117,8 @@ def test_the_documented_limits_are_the_defaults() -> None:
         f"five seconds and {limits.frame_of_stranger:,} bytes for each frame",
         f"| {limits.faults} invalid frames, ",
         f"{limits.outbox_entries:,} entries or {limits.outbox_bytes // mib} MiB wait",
-        f"up to {limits.tombstones:,} older ones",
         f"more than {MOST_AHEAD // 86_400_000:,} days ahead",
         f"An answer has {limits.body // mib} MiB at most",
     ):
         assert text in DOCUMENT
+    assert f"they keep up to {limits.tombstones:,};" in text_of("docs/reference/limits.md")

@@ -1,4 +1,4 @@
-"""A real Prometheus finds the nodes from one address, as docs/operations.md configures it."""
+"""A real Prometheus finds the nodes from one address, as the manual configures it."""
 
 import re
 from pathlib import Path
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.full
 
 
 def as_in_the_manual(port: int) -> str:
-    manual = (ROOT / "docs" / "operations.md").read_text()
+    manual = (ROOT / "docs" / "operating" / "monitor.md").read_text()
     [block] = re.findall(r"```yaml\n([^`]*http_sd_configs[^`]*)```", manual)
     block = block.replace("node1.example:3001", f"localhost:{port}").replace("30s", "1s")
     return f"global: {{scrape_interval: 1s}}\n{block}"

@@ -1,4 +1,4 @@
-"""The example project of docs/django.md: an ordinary Django site that embeds a node."""
+"""The example project of docs/django/install.md: an ordinary Django site that embeds a node."""
 
 import re
 import sqlite3
@@ -208,12 +208,12 @@ def test_a_site_without_websockets_uses_a_node_that_runs_beside_it(made: Path) -
         node.stop()
 
 
-@pytest.mark.parametrize("name", ["django.md", "channels.md"])
+@pytest.mark.parametrize("name", ["state.md", "signals.md", "consumers.md", "pages.md"])
 def test_the_guide_quotes_the_code_of_the_example(name: str) -> None:
     """The project contains each block of Python in the guide word for word."""
     site = ROOT / "docs" / "example"
     sources = "\n".join(path.read_text() for path in site.rglob("*.py"))
-    guide = (ROOT / "docs" / name).read_text()
+    guide = (ROOT / "docs" / "django" / name).read_text()
     blocks = re.findall(r"^```python\n(.*?)^```$", guide, re.MULTILINE | re.DOTALL)
     # A block that names its file is for the reader's own project.
     shown = [block for block in blocks if not re.match(r"# \w+\.py\n", block)]

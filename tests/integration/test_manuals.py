@@ -13,15 +13,20 @@ import pytest
 from gossip.conf.variables import VARIABLES
 from tests.support.admin_browser import NAME, PASSWORD, Browser
 from tests.support.command import environment
-from tests.support.manual import ROOT, Command, commands
+from tests.support.manual import PAGES, ROOT, Command, commands, name_of
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
 
-MANUALS = ("docs/admission.md", "docs/operations.md", "docs/state.md", "docs/simulator.md")
-README = (ROOT / "README.md").read_text()
-PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md")])
+MANUALS = (
+    ("README.md",),
+    ("docs/clients/curl.md",),
+    ("docs/operating/cluster-keys.md",),
+    ("docs/operating/start.md", "docs/operating/backup.md"),
+    ("docs/internals/simulator.md",),
+)
+"""The pages of one item go on from each other."""
 OF_THE_COMMAND = {
     *("GOSSIP_URL", "GOSSIP_TOKEN"),
     *("GOSSIP_WATCH_EVENT", "GOSSIP_WATCH_KEY", "GOSSIP_WATCH_VERSION"),
@@ -64,8 +69,8 @@ class Stage:
         text = text.replace("createsuperuser", "createsuperuser --noinput")
         return text.replace(".venv/bin/python", shlex.quote(sys.executable))
 
-    def perform_page(self, manual: str) -> None:
-        for command in commands(manual):
+    def perform_pages(self, *pages: str) -> None:
+        for command in commands(*pages):
             if not ELSEWHERE.search(command.text):
                 self.perform(command)
 
@@ -132,26 +137,20 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("manual", MANUALS)
-def test_every_command_prints_what_the_manual_shows(manual: str, stage: Stage) -> None:
+@pytest.mark.parametrize("pages", MANUALS, ids=lambda pages: pages[0])
+def test_every_command_prints_what_the_manual_shows(pages: tuple[str, ...], stage: Stage) -> None:
     program("curl")
-    stage.perform_page(manual)
+    stage.perform_pages(*pages)
 
 
 @pytest.mark.full
-def test_the_commands_the_program_and_the_admin_of_the_readme_work(stage: Stage) -> None:
+def test_daphne_serves_a_worker_and_the_first_user_opens_the_admin(stage: Stage) -> None:
     program("curl")
-    stage.perform_page("README.md")
-
-    [source] = re.findall(r"^```python\n(.*?)^```$", README, re.MULTILINE | re.DOTALL)
-    expected = re.findall(r"print\(.*\)  # (.*)$", source, re.MULTILINE)
-    command = [sys.executable, "-u", "-c", stage.local(source)]
-    with subprocess.Popen(command, env=environment(), stdout=subprocess.PIPE, text=True) as process:
-        assert process.stdout is not None
-        try:
-            assert [process.stdout.readline().strip() for _ in expected] == expected
-        finally:
-            process.kill()
+    stage.perform(Command("make run", ""))
+    stage.perform_pages("docs/operating/processes.md", "docs/operating/admin.md")
+    gossipnode = ".venv/bin/python -m gossipnode"
+    stage.perform(Command(f"{gossipnode} set flags/dark on --url http://localhost:3004", ""))
+    stage.perform(Command(f"{gossipnode} wait flags/dark --timeout 10", "on"))
 
     with closing(Browser(stage.nodes[0])) as browser:
         browser.log_in()
@@ -168,7 +167,7 @@ def test_the_commands_of_import_and_export_bring_a_deleted_key_back(stage: Stage
         "GOSSIP_DATA_DIR=/var/lib/gossip/one gossipnode backup /var/backups/one",
     ):
         stage.perform(Command(text, ""))
-    for command in commands("docs/import-export.md"):
+    for command in commands("docs/operating/import-export.md"):
         restores = "--prefix config/" in command.text
         if restores:
             stage.perform(Command("gossipnode delete config/limit", ""))
@@ -178,7 +177,7 @@ def test_the_commands_of_import_and_export_bring_a_deleted_key_back(stage: Stage
     assert stage.nodes[1].client.read("config/limit").json["data"] == "10"
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_the_manuals_name_only_existing_variables(page: Path) -> None:
     named = set(re.findall(r"\b(?:GOSSIP|P2P|NODE)_[A-Z0-9_]+\b", page.read_text()))
     assert named - {variable.name for variable in VARIABLES} - OF_THE_COMMAND == set()
@@ -188,17 +187,3 @@ def test_the_manuals_name_only_existing_make_targets() -> None:
     targets = re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE)
     text = "".join(page.read_text() for page in PAGES if page.name != "CHANGELOG.md")
     assert set(re.findall(r"(?:`|\$ )make ([a-z-]*[a-z])[` \n]", text)) - set(targets) == set()
-
-
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_every_link_of_the_manuals_leads_to_an_existing_heading(page: Path) -> None:
-    for target, heading in re.findall(r"\]\(([^)#:]*)(?:#([^)]*))?\)", page.read_text()):
-        linked = page.parent / target if target else page
-        assert linked.exists(), target
-        assert not heading or heading in headings(linked), f"{target}#{heading}"
-
-
-def headings(page: Path) -> set[str]:
-    """The anchors that GitHub gives to the headings of a page."""
-    lines = re.findall(r"^#+ (.*)$", page.read_text(), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", line.lower()).replace(" ", "-") for line in lines}

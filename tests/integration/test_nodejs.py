@@ -1,4 +1,4 @@
-"""The code of `docs/nodejs.md`, with the packages that it names and real nodes."""
+"""The code of `docs/clients/nodejs.md`, with the packages that it names and real nodes."""
 
 import json
 import os
@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-PAGE = (ROOT / "docs" / "nodejs.md").read_text()
+PAGE = (ROOT / "docs" / "clients" / "nodejs.md").read_text()
 TOKEN = "a-token-that-nobody-guesses"
 MISTAKES = """
 // @ts-expect-error: a delete has no value

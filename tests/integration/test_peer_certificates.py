@@ -1,6 +1,7 @@
-"""The recipe of docs/deployment.md by which nginx admits only peers with a certificate."""
+"""The recipe of docs/operating/tls.md by which nginx admits only peers with a certificate."""
 
 import re
+import shlex
 import ssl
 import subprocess
 from collections.abc import Iterator
@@ -20,8 +21,8 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-MANUAL = (ROOT / "docs" / "deployment.md").read_text()
-RECIPE = MANUAL.split("\n### Admit peers by certificate\n")[1].split("\n## ")[0]
+MANUAL = (ROOT / "docs" / "operating" / "tls.md").read_text()
+RECIPE = MANUAL.split("\n## Admit peers by certificate\n")[1].split("\n## ")[0]
 
 
 def blocks(language: str) -> list[str]:
@@ -49,6 +50,7 @@ class Site(NamedTuple):
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     files = tmp_path_factory.mktemp("certificates")
     [script] = blocks("shell")
+    script = script.replace("docs/deployment/", shlex.quote(f"{ROOT}/docs/deployment/"))
     subprocess.run(["sh", "-ec", script], check=True, cwd=files, capture_output=True)
     of_the_site = certified("localhost", files)
 

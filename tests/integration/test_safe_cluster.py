@@ -1,4 +1,4 @@
-"""Five machines, set up as docs/admission.md says, on a network that a stranger controls."""
+"""Five machines, set up as docs/operating/cluster-keys.md says, on a network that a stranger controls."""
 
 import re
 import socket
@@ -47,7 +47,9 @@ def url(address: str) -> str:
 
 def variables(keys: Path, own: str, first: str) -> dict[str, str]:
     """The variables of the manual, with the addresses and the file of this test."""
-    block = re.search(r"```ini\n(.*?)```", (ROOT / "docs/admission.md").read_text(), re.DOTALL)
+    block = re.search(
+        r"```ini\n(.*?)```", (ROOT / "docs/operating/cluster-keys.md").read_text(), re.DOTALL
+    )
     shown = dict(line.split("=") for line in block[1].splitlines())
     ours = {
         "GOSSIP_PUBLIC_URL": url(own),

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/migration.md in their order, on a cluster like the manual's."""
+"""Runs the commands of docs/operating/migration.md in their order, on a cluster like the manual's."""
 
 import re
 import subprocess
@@ -16,7 +16,7 @@ from tests.support.process import NodeProcess
 
 pytestmark = pytest.mark.full
 
-MANUAL = "docs/migration.md"
+MANUAL = "docs/operating/migration.md"
 TEXT = (ROOT / MANUAL).read_text()
 PLAIN = ("node1", "node2", "node3")
 NODES = (*PLAIN, "node4")

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).parent.parent.parent
+PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
 
 
 class Command(NamedTuple):
@@ -28,9 +29,18 @@ class Command(NamedTuple):
         return re.fullmatch(expected, output.strip(), re.DOTALL) is not None
 
 
-def commands(manual: str) -> list[Command]:
-    """All commands in the console blocks of a manual such as `docs/migration.md`."""
-    text = (ROOT / manual).read_text()
+def name_of(page: Path) -> str:
+    return str(page.relative_to(ROOT))
+
+
+def text_of(*pages: str) -> str:
+    """The text of these pages, each given by its path in the checkout."""
+    return "\n".join((ROOT / page).read_text() for page in pages)
+
+
+def commands(*pages: str) -> list[Command]:
+    """All commands in the console blocks of these pages, in their order."""
+    text = text_of(*pages)
     blocks = re.findall(r"^```console\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
     joined = "".join(blocks).replace("\\\n", "")
     typed = re.split(r"^\$ ", joined, flags=re.MULTILINE)[1:]

@@ -1,4 +1,4 @@
-"""The examples of docs/testing.md, run as a reader would run them."""
+"""The examples of docs/django/testing.md, run as a reader would run them."""
 
 import os
 import re
@@ -12,7 +12,7 @@ FILES = re.compile(r"^```python\n# (\S+\.py)\n(.*?)^```$", re.MULTILINE | re.DOT
 
 
 def test_the_examples_of_the_testing_page_pass(tmp_path: Path) -> None:
-    for name, text in FILES.findall((ROOT / "docs/testing.md").read_text()):
+    for name, text in FILES.findall((ROOT / "docs/django/testing.md").read_text()):
         (tmp_path / name).write_text(text)
     # Otherwise pytest may find our own settings in a directory above.
     (tmp_path / "pytest.ini").touch()

@@ -1,0 +1,74 @@
+#!/bin/sh
+# A private certificate authority in the current directory.
+#
+#   certificate.sh authority                      peers-ca.pem, and its key peers-ca.key
+#   certificate.sh server node.example 10.0.0.5   node.example.pem and node.example.key, valid for
+#                                                 all these names and addresses
+#   certificate.sh client node1                   node1.pem, which also holds its key
+#
+# The authority lasts ten years, the others one. To renew one of those, run its command again.
+# From Python 3.13 on, a node refuses a chain without `keyUsage` or the key identifiers.
+set -eu
+umask 077
+
+fail() {
+    echo "$*" >&2
+    exit 1
+}
+
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+
+# issue NAME EXTENSIONS OPTION…: a new key and its certificate, in $work.
+issue() {
+    printf '%s\n' subjectKeyIdentifier=hash "$2" > "$work/extensions"
+    # A common name has at most 64 characters. Clients check `subjectAltName` instead.
+    openssl req -new -newkey rsa:3072 -nodes -subj "/CN=$(printf %.64s "$1")" \
+        -keyout "$work/key" -out "$work/request"
+    shift 2
+    openssl x509 -req -in "$work/request" -extfile "$work/extensions" -out "$work/certificate" "$@"
+}
+
+# sign NAME EXTENSIONS: the same, signed by the authority.
+sign() {
+    [ -e peers-ca.key ] || fail "No peers-ca.key here: first run $0 authority"
+    [ "$1" != peers-ca ] || fail "peers-ca is the name of the authority"
+    issue "$1" "authorityKeyIdentifier=keyid
+        basicConstraints=critical,CA:FALSE
+        keyUsage=critical,digitalSignature,keyEncipherment
+        $2" -days 365 -CA peers-ca.pem -CAkey peers-ca.key -CAcreateserial
+}
+
+case "${1-} $#" in
+"authority 1")
+    [ ! -e peers-ca.key ] || fail "peers-ca.key exists: make a new authority in another directory"
+    issue "gossip peers" "basicConstraints=critical,CA:TRUE
+        keyUsage=critical,keyCertSign,cRLSign" -days 3650 -signkey "$work/key"
+    install -m 0600 "$work/key" peers-ca.key
+    install -m 0644 "$work/certificate" peers-ca.pem
+    ;;
+"server "[2-9] | "server "??)
+    shift
+    names=
+    for name; do
+        case $name in
+        *:*) names="$names,IP:$name" ;;
+        *[!0-9.]*) names="$names,DNS:$name" ;;
+        *) names="$names,IP:$name" ;;
+        esac
+    done
+    sign "$1" "extendedKeyUsage=serverAuth
+        subjectAltName=${names#,}"
+    install -m 0600 "$work/key" "$1.key"
+    install -m 0644 "$work/certificate" "$1.pem"
+    ;;
+"client 2")
+    [ ! -e "$2.key" ] || fail "$2.pem belongs to a server: choose another name"
+    sign "$2" extendedKeyUsage=clientAuth
+    cat "$work/key" "$work/certificate" > "$work/both"
+    install -m 0600 "$work/both" "$2.pem"
+    ;;
+*)
+    fail "Usage: $0 authority | server NAME [NAME…] | client NAME"
+    ;;
+esac

@@ -1,4 +1,4 @@
-"""The examples and values that docs/internals/protocol.md gives to authors of other implementations."""
+"""The examples and values of docs/internals/protocol.md, for authors of other implementations."""
 
 import json
 import re

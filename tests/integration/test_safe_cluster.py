@@ -1,4 +1,4 @@
-"""Five machines, set up as docs/operating/cluster-keys.md says, on a network that a stranger controls."""
+"""Five machines, set up as the manual says, on a network that a stranger controls."""
 
 import re
 import socket

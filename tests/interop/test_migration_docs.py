@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operating/migration.md in their order, on a cluster like the manual's."""
+"""Runs the commands of docs/operating/migration.md in their order, on a cluster like its own."""
 
 import re
 import subprocess

@@ -32,6 +32,16 @@ async def test_a_target_has_the_scheme_and_the_path_of_its_member(
     assert f"{labels['__scheme__']} {target} {labels['__metrics_path__']}" == scraped
 
 
+async def test_the_instance_is_the_target_and_the_path(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    for number, path in enumerate(["/", "/node1", "/node2/"]):
+        port.know(f"0x{number}", api_endpoint=f"https://a.example{path}")
+    found = await groups(client)
+    instances = [found[f"0x{number}"]["labels"]["instance"] for number in range(3)]
+    assert instances == ["a.example:443", "a.example:443/node1", "a.example:443/node2"]
+
+
 async def test_silent_members_stay_targets_and_those_without_metrics_are_none(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:

@@ -219,6 +219,7 @@ def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
 def _group(member: MemberView, endpoint: str) -> dict[str, object]:
     record, url = member.record, urlsplit(endpoint)
     host = f"[{url.hostname}]" if ":" in (url.hostname or "") else url.hostname
+    target, path = f"{host}:{url.port or _PORTS[url.scheme]}", url.path.rstrip("/")
     labels = {
         "node_id": record.node_id,
         "name": record.called,
@@ -233,11 +234,13 @@ def _group(member: MemberView, endpoint: str) -> dict[str, object]:
         # Prometheus takes an empty label for a missing one.
         labels[f"tagpresent_{label}"] = "true"
     return {
-        "targets": [f"{host}:{url.port or _PORTS[url.scheme]}"],
+        "targets": [target],
         "labels": {
             "__scheme__": url.scheme,
             # Prometheus encodes the path itself.
-            "__metrics_path__": f"{unquote(url.path).rstrip('/')}/metrics",
+            "__metrics_path__": f"{unquote(path)}/metrics",
+            # The default is the target alone, which nodes below paths of one host share.
+            "instance": target + path,
             **{_META + name: value for name, value in labels.items()},
         },
     }

@@ -1,0 +1,38 @@
+"""A real Prometheus tells apart the nodes below paths of one host."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import Cluster
+from tests.support.nginx import nginx
+from tests.support.ports import free_port
+from tests.support.prometheus import configured
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+CONFIGURATION = """
+global: {{scrape_interval: 1s, evaluation_interval: 1s}}
+rule_files: [alerts.yml]
+scrape_configs:
+  - job_name: gossipnode
+    http_sd_configs:
+      - url: "http://localhost:{port}/node0/gossip/peers?format=prometheus"
+        refresh_interval: 1s
+"""
+
+
+def test_each_node_has_its_own_series_and_a_dead_one_fires_an_alert(tmp_path: Path) -> None:
+    cluster, port = Cluster(tmp_path, 2), free_port()
+    locations = ""
+    for number, node in enumerate(cluster):
+        node.settings["PUBLIC_URL"] = f"http://localhost:{port}/node{number}"
+        locations += f"location /node{number} {{ proxy_pass http://127.0.0.1:{node.port}; }}"
+    site = f"server {{ listen 127.0.0.1:{port}; {locations} }}"
+    with cluster, nginx([], lambda _: site), configured(CONFIGURATION.format(port=port)) as server:
+        instances = {f"localhost:{port}/node0", f"localhost:{port}/node1"}
+        eventually(lambda: {labels["instance"] for labels in server.query("up == 1")} == instances)
+        cluster.nodes[1].kill()
+        summary = f"localhost:{port}/node1 cannot be scraped"
+        eventually(lambda: server.firing().get("GossipNodeDown") == summary)

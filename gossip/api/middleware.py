@@ -33,10 +33,10 @@ NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOS
 CORS_HEADERS = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, DELETE",
     "Access-Control-Allow-Headers": (
-        "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID"
+        "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, X-Consul-Token"
     ),
     "Access-Control-Expose-Headers": (
-        f"Age, ETag, Expires-At, {STALE}, Gossip-Warnings, Retry-After"
+        f"Age, ETag, Expires-At, {STALE}, Gossip-Warnings, Retry-After, X-Consul-Index"
     ),
     # Seconds for which a browser may remember a preflight. Chrome's upper bound is 7200.
     "Access-Control-Max-Age": "600",

@@ -103,7 +103,9 @@ async def test_a_page_of_a_named_origin_may_read(
     answer = await client.get(path, headers={"Origin": APP})
     assert answer.headers["Access-Control-Allow-Origin"] == APP
     exposed = answer.headers["Access-Control-Expose-Headers"]
-    assert exposed == "Age, ETag, Expires-At, Gossip-Stale, Gossip-Warnings, Retry-After"
+    assert exposed == (
+        "Age, ETag, Expires-At, Gossip-Stale, Gossip-Warnings, Retry-After, X-Consul-Index"
+    )
     assert answer.headers["Vary"] == "Origin"
 
 
@@ -126,7 +128,8 @@ async def test_a_preflight_request_allows_put_with_a_token(
     assert (answer.status_code, answer.content) == (204, b"")
     assert answer.headers["Access-Control-Allow-Origin"] == APP
     assert "PUT" in answer.headers["Access-Control-Allow-Methods"]
-    assert "Authorization" in answer.headers["Access-Control-Allow-Headers"]
+    allowed = answer.headers["Access-Control-Allow-Headers"].split(", ")
+    assert {"Authorization", "X-Consul-Token"} <= set(allowed)
 
 
 async def refusals(port: FakePort, client: httpx.AsyncClient) -> dict[int, httpx.Response]:

@@ -1,5 +1,6 @@
 # A cluster of three nodes, each one process with a volume of its own. It needs your image and the
-# Secret `gossip`: docs/deployment.md has the commands.
+# Secret `gossip`: docs/deployment.md has the commands. A first start needs all replicas: no pod is
+# ready until they have met.
 
 # For clients: http://gossip:3001 leads to a node that is ready.
 apiVersion: v1
@@ -45,11 +46,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: gossip-peers
-  # A pod that is not ready does not hold back the start of others. Updates still go one by one.
+  # With OrderedReady the first pod would wait for the others, and they for it. Updates still go one
+  # by one.
   podManagementPolicy: Parallel
-  # A new pod has a new address, and DNS may give the old one for 30 seconds. In a faster update the
-  # last pod would find nobody.
-  minReadySeconds: 30
   selector:
     matchLabels:
       app.kubernetes.io/name: gossipnode
@@ -105,7 +104,10 @@ spec:
               value: ws://$(POD).gossip-peers.$(NAMESPACE).svc:3001/ws
             - name: GOSSIP_MAX_STATE_BYTES
               value: "480000000"
-            # These three serve for any greater number of replicas too.
+            # A pod with an empty volume must not take silent peers for a new cluster.
+            - name: GOSSIP_FOUND_AFTER
+              value: never
+            # Every pod: change this list with `replicas`.
             - name: GOSSIP_BOOTSTRAP_PEERS
               value: >-
                 ws://gossip-0.gossip-peers.$(NAMESPACE).svc:3001/ws,
@@ -127,6 +129,7 @@ spec:
               value: /data/node
             - name: GOSSIP_CLUSTER_KEYS_FILE
               value: /etc/gossipnode/cluster.keys
+            # Not GOSSIP_HTTP_ACCESS=local in their place: it would refuse the Service's clients.
             - name: GOSSIP_API_TOKENS
               valueFrom:
                 secretKeyRef:
@@ -155,6 +158,10 @@ spec:
             httpGet:
               path: /readyz
               port: http
+            # A new pod has a new address, and DNS may give the old one for 30 seconds. In a faster
+            # update the last pod would find nobody. `minReadySeconds` would not do: before
+            # Kubernetes 1.34, Parallel ignores it.
+            initialDelaySeconds: 30
             periodSeconds: 2
             timeoutSeconds: 2
           resources:

@@ -47,6 +47,8 @@ def test_every_process_requires_the_keys_of_a_mounted_directory(name: str) -> No
     assert node.cluster_keys_file is not None
     assert f"./keys:{node.cluster_keys_file.parent}:ro" in service["volumes"]
     assert "ports" not in service
+    # nginx is a proxy in another container, so `local` would refuse all its requests.
+    assert (node.api_tokens, node.local_http) == ({"a-secret-of-the-operator"}, False)
 
 
 @pytest.mark.full

@@ -14,6 +14,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.host.runner import STOP_WITHIN
 from tests.support import system
 from tests.support.kubernetes import (
+    CONTAINER,
     DNS_CACHE,
     DOMAIN,
     NAMESPACE,
@@ -54,6 +55,19 @@ def test_the_services_lead_to_the_pods_and_only_that_of_peers_to_unready_ones() 
         assert service["ports"][0]["port"] == PORT == SETTINGS.port
         of_peers = name == STATEFUL_SET["serviceName"]
         assert service.get("publishNotReadyAddresses", False) == of_peers
+
+
+def test_no_pod_founds_a_cluster_before_it_has_met_all_others() -> None:
+    pods = [environment(f"gossip-{n}", {"tokens": TOKEN}) for n in range(STATEFUL_SET["replicas"])]
+    for pod in pods:
+        assert pod["GOSSIP_FOUND_AFTER"] == "never"
+        named = [url.strip() for url in pod["GOSSIP_BOOTSTRAP_PEERS"].split(",")]
+        assert named == [each["GOSSIP_PUBLIC_URL"] for each in pods]
+    assert STATEFUL_SET["podManagementPolicy"] == "Parallel"
+
+
+def test_clients_in_other_pods_may_write_with_the_token() -> None:
+    assert (SETTINGS.api_tokens, SETTINGS.local_http) == ({TOKEN}, False)
 
 
 def test_the_image_and_the_pod_name_the_same_user_by_number() -> None:
@@ -103,13 +117,16 @@ class Story:
         self.write()
 
     def start(self) -> None:
-        """All pods start at once, and become ready before DNS knows them."""
+        """All pods start at once, and none is ready before DNS knows them."""
         for pod in self.pods:
             self.cluster.create(pod)
         for pod in self.pods:
+            eventually(partial(pod.passes, "startupProbe"), within=90)
+        assert not any(pod.passes("readinessProbe") for pod in self.pods)
+        self.cluster.expire_dns_cache()
+        for pod in self.pods:
             self.cluster.wait_ready(pod)
         self.write()
-        self.cluster.expire_dns_cache()
         self.wait_whole()
 
     def update(self) -> None:
@@ -121,7 +138,8 @@ class Story:
             self.cluster.wait_ready(pod)
             self.write()
             eventually(partial(self.has_everything, pod))
-            if STATEFUL_SET.get("minReadySeconds", 0) >= DNS_CACHE:
+            # Not `minReadySeconds`, which Parallel ignores before Kubernetes 1.34.
+            if CONTAINER["readinessProbe"].get("initialDelaySeconds", 0) >= DNS_CACHE:
                 self.cluster.expire_dns_cache()
         self.wait_whole()
         assert self.ids() == before

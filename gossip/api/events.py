@@ -19,12 +19,11 @@ from gossip.api.responses import PIECE, iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.services import Change, ChangeKind, Entry, Watch
 from gossip.services.cluster import mark
+from gossip.utils.sse import end, event
 
 HEARTBEAT: Final = 15.0
 """Seconds of silence after which a comment shows client and proxies that the stream is alive.
 Common timeouts are 30 and 60."""
-RETRY: Final = 3_000
-"""Milliseconds after which a refused browser connects again, as after a lost connection."""
 KEPT: Final = 2 * 1_048_576
 """Bytes of changes whose encoded events are cached: more than the largest batch of writes."""
 BACKLOG: Final = 524_288
@@ -34,8 +33,6 @@ RENEW_AFTER: Final = 10.0
 which misses its pings while the client reads nothing."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
 """Values of `Gossip-Stale` under which a listing must not replace what a client has."""
-
-_encode = msgspec.json.Encoder().encode
 
 
 class _EventCache:
@@ -112,23 +109,6 @@ def comment(*, beats: bool = False) -> bytes:
     stale = mark()
     text = b": %b\n\n" % stale.encode() if stale else b":\n\n"
     return text + event("heartbeat", {"stale": stale or None}) if beats else text
-
-
-def retry_stream(refusal: Exception) -> bytes:
-    """Return a stream that ends at once: an `EventSource` gives up after any status but 200."""
-    return b"retry: %d\n%b" % (RETRY, end("refused", str(refusal)))
-
-
-def end(reason: str, message: str) -> bytes:
-    """Return the last event of a stream."""
-    return event("end", {"reason": reason, "message": message})
-
-
-def event(kind: str, payload: object, event_id: str | None = None) -> bytes:
-    """Return the lines of one event."""
-    # JSON text has no line breaks, so it fits into one line of `data`.
-    named = b"" if event_id is None else b"id: %b\n" % event_id.encode()
-    return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _encode(payload))
 
 
 async def _opening_events(watch: Watch, after: str | None, *, lists: bool) -> bytes:

@@ -20,7 +20,7 @@ from django.conf import settings
 from django.core.exceptions import MiddlewareNotUsed
 from django.core.handlers.asgi import ASGIHandler, get_script_prefix
 from django.core.handlers.exception import convert_exception_to_response
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 from django.urls import resolve, set_script_prefix, set_urlconf
 
@@ -30,7 +30,7 @@ from gossip.api.middleware import Cors, HostCheck, LocalCheck, add_cors_headers
 from gossip.api.parsers import MAX_BODY
 from gossip.api.permissions import View, guard_of
 from gossip.api.requests import ApiRequest
-from gossip.api.responses import failure
+from gossip.api.responses import failure, retry_response
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.utils.asgi import Receive, Scope
 
@@ -79,7 +79,7 @@ class ApiHandler(ASGIHandler):
                 response = await self._respond(scope, upload, receive)
             except asyncio.CancelledError:
                 # A server that ends cancels its last requests, and would respond with 500.
-                await self.send_response(self._with_cors(scope, _stopping(scope)), send)
+                await self.send_response(_stopping(_bare_request(scope)), send)
                 raise
             if upload.aborted:
                 return
@@ -90,7 +90,8 @@ class ApiHandler(ASGIHandler):
     async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
         request, _refusal = self.create_request(scope, upload.body)
         if request is None:
-            return self._with_cors(scope, failure(400, "The query string is not valid UTF-8"))
+            refused = failure(400, "The query string is not valid UTF-8")
+            return add_cors_headers(_bare_request(scope), refused)
         # Each request is a task, which begins with Django's defaults for both.
         if prefix := request.META["SCRIPT_NAME"]:
             set_script_prefix(prefix)
@@ -128,17 +129,17 @@ class ApiHandler(ASGIHandler):
         found = self._resolve(path)
         return found.func, found.kwargs
 
-    def _with_cors(self, scope: Scope, response: HttpResponse) -> HttpResponseBase:
-        """Add the CORS headers to a refusal that never reaches the middleware."""
-        return add_cors_headers(
-            self.request_class({**scope, "query_string": b""}, BytesIO()), response
-        )
+
+def _bare_request(scope: Scope) -> HttpRequest:
+    """Return a request without query and body, for a refusal that never reaches the middleware."""
+    return ApiRequest({**scope, "query_string": b""}, BytesIO())
 
 
-def _stopping(scope: Scope) -> HttpResponse:
-    reads = scope["method"] in {"GET", "HEAD"}
+def _stopping(request: HttpRequest) -> HttpResponseBase:
+    reads = request.method in {"GET", "HEAD"}
     message = "The node is stopping" + ("" if reads else ": the write may still happen")
-    return failure(503, message, headers=RETRY_AFTER)
+    response = retry_response(request, message) or failure(503, message, headers=RETRY_AFTER)
+    return add_cors_headers(request, response)
 
 
 def _is_batch_request(scope: Scope) -> bool:

@@ -16,6 +16,7 @@ from gossip.api.batches import MAX_BATCH
 from gossip.api.responses import iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.services import Gap, Message, Outgoing
+from gossip.utils import sse
 
 
 class _Message(msgspec.Struct, forbid_unknown_fields=True):
@@ -76,7 +77,7 @@ async def stream(
         node = await services.aoverview()
         now = time.time_ns() // 1_000_000
         hello = {"nodeId": node.me.node_id, "startedAt": iso(node.started), "now": now}
-        yield events.event("hello", hello)
+        yield sse.event("hello", hello)
         with permissions.while_valid(rights, listener):
             next_batch = partial(permissions.batch, rights, "listen", listener)
             async for text in _events(next_batch, "message", heartbeat, beats):
@@ -108,7 +109,7 @@ async def _events(
         except TimeoutError:
             yield events.comment(beats=beats)
         except services.WatchEnded as ended:
-            yield events.end(ended.reason, str(ended))
+            yield sse.end(ended.reason, str(ended))
             return
         else:
             for piece in pieces(_event(kind, item) for item in items):
@@ -119,7 +120,7 @@ async def _events(
 
 def _event(kind: str, item: Message | Gap) -> bytes:
     if isinstance(item, Gap):
-        return events.event("gap", {"from": item.sender})
+        return sse.event("gap", {"from": item.sender})
     return _message_event(kind, item, item.position, item.deadline)
 
 
@@ -138,7 +139,7 @@ def _message_event(
         payload["deadline"] = deadline
     if position:
         payload["position"] = position
-    return events.event(kind, payload)
+    return sse.event(kind, payload)
 
 
 def _outgoing(message: _Message) -> Outgoing:

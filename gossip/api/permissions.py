@@ -32,7 +32,7 @@ from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 from gossip import services
 from gossip.api.exceptions import RETRY_AFTER, OutOfScope
 from gossip.api.middleware import NOT_LOCAL, is_allowed_host, is_local
-from gossip.api.responses import empty, failure
+from gossip.api.responses import empty, failure, retry_response
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
@@ -121,7 +121,8 @@ class RouteGuard:
             return self._refuse(request, 403, str(error))
         except ConfigurationError:
             # Only in a site, which goes on without its node. The log of the node has the reason.
-            return self._refuse(request, 503, "GOSSIP_TOKENS_FILE cannot be used", RETRY_AFTER)
+            why = "GOSSIP_TOKENS_FILE cannot be used"
+            return retry_response(request, why) or self._refuse(request, 503, why, RETRY_AFTER)
         request.META[_ADMITTED] = self, node
         return None
 

@@ -9,13 +9,14 @@ from urllib.parse import urlsplit
 
 import msgspec
 from django.conf import settings
-from django.http import HttpResponse, StreamingHttpResponse
+from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from rest_framework.negotiation import BaseContentNegotiation
 from rest_framework.renderers import BaseRenderer
 from rest_framework.request import Request
 
 from gossip.core.replica.entries import Entry
 from gossip.services import Written
+from gossip.utils import sse
 
 CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
@@ -66,6 +67,14 @@ def failure(
 ) -> HttpResponse:
     """Return `{"success":false,"message":…}` and further fields: the form of all errors."""
     return json_text(_encode({"success": False, "message": message, **fields}), status, headers)
+
+
+def retry_response(request: HttpRequest, message: str) -> HttpResponse | None:
+    """Return what replaces a 503 for an `EventSource`; None for any other client."""
+    if not sse.is_event_source(request.method, request.path, request.headers.get("Accept", "")):
+        return None
+    body = sse.retry_stream(message)
+    return HttpResponse(body, headers=sse.HEADERS | {"Content-Length": str(len(body))})
 
 
 def json_text(

@@ -15,17 +15,15 @@ from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
 from gossip.runtime import registry
 from gossip.runtime.tasks import cancel
+from gossip.utils import sse
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
 
-_NOT_STARTED: Final = json.dumps(
-    {
-        "success": False,
-        "message": "This server does not start the node: use `manage.py rungossip`, the `daphne`"
-        " command, or a server with ASGI lifespan, such as uvicorn",
-    }
-).encode()
+_NOT_STARTED: Final = (
+    "This server does not start the node: use `manage.py rungossip`, the `daphne` command, or a"
+    " server with ASGI lifespan, such as uvicorn"
+)
 
 _log = get_logger()
 
@@ -55,7 +53,7 @@ class NodeApplication:
         elif registry.has_own_node() or registry.running() is not None:
             await self._http(scope, receive, _closing(scope, send) if registry.draining() else send)
         else:
-            await _send_not_started(send)
+            await _send_not_started(scope, send)
 
     async def run_until(self, ending: asyncio.Event) -> int:
         """Run the node under Daphne, which has no lifespan. Returns the exit code."""
@@ -169,10 +167,16 @@ def _closing(scope: Scope, send: Send) -> Send:
     return closing
 
 
-async def _send_not_started(send: Send) -> None:
-    headers = [
-        (b"content-type", b"application/json"),
-        (b"content-length", b"%d" % len(_NOT_STARTED)),
-    ]
-    await send({"type": "http.response.start", "status": 503, "headers": headers})
-    await send({"type": "http.response.body", "body": _NOT_STARTED})
+async def _send_not_started(scope: Scope, send: Send) -> None:
+    given = {name: value.decode("latin-1") for name, value in scope["headers"]}
+    if sse.is_event_source(scope["method"], scope["path"], given.get(b"accept", "")):
+        status, headers, body = 200, dict(sse.HEADERS), sse.retry_stream(_NOT_STARTED)
+    else:
+        status, headers = 503, {"Content-Type": "application/json"}
+        body = json.dumps({"success": False, "message": _NOT_STARTED}).encode()
+    headers["Content-Length"] = str(len(body))
+    if (origin := given.get(b"origin", "")) in settings.GOSSIP.cors_origins:
+        headers |= {"Access-Control-Allow-Origin": origin, "Vary": "Origin"}
+    encoded = [(name.lower().encode(), value.encode("latin-1")) for name, value in headers.items()]
+    await send({"type": "http.response.start", "status": status, "headers": encoded})
+    await send({"type": "http.response.body", "body": body})

@@ -2,17 +2,17 @@
 
 import json
 from collections.abc import AsyncIterator
-from typing import Any, ClassVar, Final, cast
+from typing import Any, ClassVar, cast
 
 import msgspec
-from django.http import HttpResponse, StreamingHttpResponse
+from django.http import StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from gossip import services
 from gossip.api import events, messages, warnings
 from gossip.api.permissions import AccessLevel, require_right, rights_of
-from gossip.api.responses import Prefetched, empty, failure, success
+from gossip.api.responses import Prefetched, empty, failure, retry_response, success
 from gossip.api.serializers import (
     EventsQuerySerializer,
     MessagesQuerySerializer,
@@ -20,15 +20,7 @@ from gossip.api.serializers import (
 )
 from gossip.api.views.base import NodeView
 from gossip.services.messages import is_reply
-
-EVENT_STREAM: Final = "text/event-stream"
-HEADERS: Final = {
-    "Content-Type": EVENT_STREAM,
-    # A proxy that compresses would hold events back until its own buffer is full.
-    "Cache-Control": "no-store, no-transform",
-    # nginx would hold events back until its buffer is full.
-    "X-Accel-Buffering": "no",
-}
+from gossip.utils.sse import HEADERS
 
 
 class EventsView(NodeView):
@@ -105,10 +97,9 @@ async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpRe
     try:
         first = await anext(stream)
     except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:
-        if request.method != "GET" or EVENT_STREAM not in request.headers.get("Accept", ""):
+        if (retry := retry_response(request, str(refusal))) is None:
             raise
-        body = events.retry_stream(refusal)
-        return HttpResponse(body, headers=HEADERS | {"Content-Length": str(len(body))})
+        return retry
     return StreamingHttpResponse(Prefetched(first, stream), headers=HEADERS)
 
 

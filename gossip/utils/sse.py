@@ -1,0 +1,43 @@
+"""The format of server-sent events, and how to refuse an `EventSource` without losing it."""
+
+from typing import Final
+
+import msgspec
+
+EVENT_STREAM: Final = "text/event-stream"
+HEADERS: Final = {
+    "Content-Type": EVENT_STREAM,
+    # A proxy that compresses would hold events back until its own buffer is full.
+    "Cache-Control": "no-store, no-transform",
+    # nginx would hold events back until its buffer is full.
+    "X-Accel-Buffering": "no",
+}
+RETRY: Final = 3_000
+"""Milliseconds after which a refused browser connects again, as after a lost connection."""
+
+# The ends of paths: a node may be served below a prefix.
+_STREAMS: Final = ("/gossip/events", "/gossip/messages")
+
+_encode = msgspec.json.Encoder().encode
+
+
+def event(kind: str, payload: object, event_id: str | None = None) -> bytes:
+    """Return the lines of one event."""
+    # JSON text has no line breaks, so it fits into one line of `data`.
+    named = b"" if event_id is None else b"id: %b\n" % event_id.encode()
+    return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _encode(payload))
+
+
+def end(reason: str, message: str) -> bytes:
+    """Return the last event of a stream."""
+    return event("end", {"reason": reason, "message": message})
+
+
+def is_event_source(method: str | None, path: str, accept: str) -> bool:
+    """Whether an `EventSource` opens a stream. It gives up for good after any status but 200."""
+    return method == "GET" and EVENT_STREAM in accept and path.removesuffix("/").endswith(_STREAMS)
+
+
+def retry_stream(message: str) -> bytes:
+    """Return what an `EventSource` gets in place of a 503: a stream that ends at once."""
+    return b"retry: %d\n%b" % (RETRY, end("refused", message))

@@ -20,7 +20,9 @@ ENV PYTHONDONTWRITEBYTECODE=1 HOST=0.0.0.0 PORT=3001 GOSSIP_DATA_DIR=/data
 VOLUME /data
 EXPOSE 3001
 STOPSIGNAL SIGTERM
+# Not `urlopen`, which would ask the proxy that Docker may put into the environment. The node's
+# certificate does not name 127.0.0.1, so it is not verified.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s \
-    CMD ["python", "-c", "import os; from urllib.request import urlopen; urlopen('http://127.0.0.1:' + os.environ['PORT'] + '/healthz', timeout=4)"]
+    CMD ["python", "-c", "import http.client as http, os, ssl; tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT); tls.check_hostname = False; tls.verify_mode = ssl.CERT_NONE; at = '127.0.0.1', int(os.environ['PORT']); node = http.HTTPSConnection(*at, timeout=4, context=tls) if os.getenv('GOSSIP_TLS_CERT_FILE', '').strip() else http.HTTPConnection(*at, timeout=4); node.request('GET', '/healthz'); raise SystemExit(node.getresponse().status != 200)"]
 ENTRYPOINT ["python", "manage.py"]
 CMD ["rungossip"]

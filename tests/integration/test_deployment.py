@@ -1,11 +1,11 @@
 """The files of docs/deployment: nginx runs in front of a scaled node, the rest is read as text."""
 
 import json
-import os
 import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import ExitStack
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -13,9 +13,11 @@ import pytest
 
 from gossip.conf.variables import VARIABLES
 from tests.integration.test_proxies import log_in
-from tests.support.nginx import NAME, Nginx, nginx
+from tests.support.certificate import certified
+from tests.support.nginx import NAME, Nginx, below_a_path, nginx
 from tests.support.nowhere import CLOSED
-from tests.support.process import ROOT
+from tests.support.ports import free_port
+from tests.support.process import ROOT, NodeProcess
 from tests.support.scaled import ScaledNode
 from tests.support.tls_client import TlsClient, dialed_by_tls
 from tests.support.trap import Trap
@@ -26,6 +28,7 @@ TOKEN = "a-token-of-the-test"
 OTHERS = {
     *("POSTGRES_DB", "POSTGRES_PASSWORD", "POSTGRES_USER"),  # of the database's own image
     "PYTHONDONTWRITEBYTECODE",
+    *("CERT_NONE", "PROTOCOL_TLS_CLIENT"),  # constants in the health check
 }
 """Variables that a node does not read."""
 
@@ -127,21 +130,63 @@ def test_a_login_at_one_web_process_is_valid_at_the_other(node: ScaledNode) -> N
     assert other.request("GET", "/admin/", Host=NAME, Cookie=session).status == 200
 
 
-@pytest.mark.full
-def test_the_health_check_of_the_image_fails_where_no_node_answers(node: ScaledNode) -> None:
+def health_check(port: int, **variables: str) -> int:
+    """Run the command of the image's HEALTHCHECK, and return its exit code."""
     text = (FILES / "Dockerfile").read_text()
-    check = json.loads(re.findall(r"^    CMD (\[.*\])$", text, re.MULTILINE)[0])
-    assert check[0] == "python"
+    program, *arguments = json.loads(re.findall(r"^    CMD (\[.*\])$", text, re.MULTILINE)[0])
+    assert program == "python"
+    environment = {"PORT": str(port), **variables}
+    command = [sys.executable, *arguments]
+    return subprocess.run(command, check=False, env=environment, capture_output=True).returncode
 
-    def run(port: int) -> int:
-        environment = os.environ | {"PORT": str(port)}
-        done = subprocess.run(
-            [sys.executable, *check[1:]], check=False, env=environment, capture_output=True
-        )
-        return done.returncode
 
-    assert run(node.web[1].port) == 0
-    assert run(CLOSED) != 0
+@pytest.mark.full
+def test_the_health_check_of_the_image_fails_without_a_node(proxy: Nginx) -> None:
+    assert health_check(CLOSED) == 1
+    # It responds, but not with 200.
+    assert health_check(proxy.plain_port) == 1
+
+
+@pytest.mark.parametrize("tls", [False, True])
+@pytest.mark.full
+def test_the_health_check_of_the_image_asks_the_node_and_no_proxy(
+    tmp_path: Path, tls: bool
+) -> None:
+    certificate = str(certified(NAME, tmp_path)) if tls else ""
+    settings = {"GOSSIP_TLS_CERT_FILE": certificate}
+    node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
+    with ExitStack() as ending, Trap() as trap:
+        node.start()
+        ending.callback(node.kill)
+        eventually(lambda: health_check(node.port, **settings) == 0, within=60)
+        proxies = dict.fromkeys(("http_proxy", "https_proxy"), f"http://127.0.0.1:{trap.port}")
+        assert health_check(node.port, **settings, **proxies) == 0
+        assert trap.requests == []
+
+
+@pytest.mark.parametrize("path", ["/gossip/events", "/gossip/messages"])
+@pytest.mark.parametrize("prefix", ["", "/node1"])
+@pytest.mark.full
+def test_without_a_node_only_an_event_source_gets_a_stream(path: str, prefix: str) -> None:
+    with nginx([free_port()], below_a_path if prefix else str) as proxy:
+        ask, url = TlsClient(proxy).request, prefix + path
+        stream = ask("GET", url, Accept="text/event-stream", Origin="https://app.example")
+        assert (stream.status, stream.headers["Content-Type"]) == (200, "text/event-stream")
+        assert stream.headers["Access-Control-Allow-Origin"] == "*"
+        preflight = ask("OPTIONS", url, None, **{"Access-Control-Request-Method": "GET"})
+        assert preflight.status == 200
+        assert "Last-Event-ID" in preflight.headers["Access-Control-Allow-Headers"]
+        assert ask("GET", url).status == 502
+        assert ask("POST", url, b"{}", Accept="text/event-stream").status == 502
+        assert ask("OPTIONS", url, None, **{"Access-Control-Request-Method": "POST"}).status == 502
+
+
+@pytest.mark.parametrize("path", ["/gossip/events", "/gossip/messages"])
+@pytest.mark.full
+def test_the_proxy_passes_on_the_stream_of_an_event_source(client: TlsClient, path: str) -> None:
+    with client.asked("GET", path, Accept="text/event-stream") as response:
+        assert b"event: hello" in response.read1()
+        assert "Access-Control-Allow-Origin" not in response.headers
 
 
 def test_the_dockerfile_copies_existing_files_that_its_ignore_file_admits() -> None:

@@ -118,7 +118,7 @@ def admission(**_: Any) -> list[CheckMessage]:
     if not settings.GOSSIP.admits_strangers:
         return []
     text = "Whoever reaches this node can take part in the cluster and write."
-    hint = "Set GOSSIP_CLUSTER_KEYS_FILE, and see docs/admission.md."
+    hint = "Set GOSSIP_CLUSTER_KEYS_FILE, and see docs/operating/cluster-keys.md."
     return [CheckWarning(text, hint=hint, id="gossip.W004")]
 
 
@@ -180,7 +180,7 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
     ):
         hints["django-constance"] = (
             "Set CONSTANCE_DATABASE_CACHE_BACKEND to a cache with another backend, or use the"
-            " CONSTANCE_BACKEND of docs/django.md."
+            " CONSTANCE_BACKEND of docs/django/constance.md."
         )
     text = "{} caches Python objects, and GossipCache stores only JSON."
     return [

@@ -37,7 +37,7 @@ x-node: &node
     PUBLIC_URL: https://node.example
     GOSSIP_PUBLIC_URL: wss://node.example/ws
     GOSSIP_CLUSTER_KEYS_FILE: /etc/gossipnode/cluster.keys
-    # `accept` while other nodes have no keys: docs/admission.md
+    # `accept` while other nodes have no keys: docs/operating/cluster-keys.md
     GOSSIP_ADMISSION: ${GOSSIP_ADMISSION:-require}
     GOSSIP_API_TOKENS: ${GOSSIP_API_TOKENS:?set it in .env beside this file}
     GOSSIP_READ_ACCESS: ${GOSSIP_READ_ACCESS:-open}

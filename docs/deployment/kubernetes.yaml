@@ -1,5 +1,5 @@
 # A cluster of three nodes, each one process with a volume of its own. It needs your image and the
-# Secret `gossip`: docs/deployment.md has the commands. A first start needs all replicas: no pod is
+# Secret `gossip`: docs/operating/containers.md has the commands. A first start needs all replicas: no pod is
 # ready until they have met.
 
 # For clients: http://gossip:3001 leads to a node that is ready.

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus, for nodes that are scraped as `job: gossipnode`.
-# What to do about each is in docs/operations.md, "When something is wrong".
+# What to do about each is in docs/operating/troubleshooting.md.
 groups:
   - name: gossipnode
     rules:
@@ -90,7 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Whoever reaches {{ $labels.instance }} can take part in the cluster"
-          action: Give the nodes keys (docs/admission.md), or keep the port to a network that you trust.
+          action: Give the nodes keys (docs/operating/cluster-keys.md), or keep the port to a network that you trust.
 
       - alert: GossipTrouble
         expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping|withheld"} == 1

@@ -86,7 +86,7 @@ def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -
     if settings.admits_strangers:
         yield (
             f"GOSSIP_ADMISSION={settings.admission}: whoever reaches this node can take part in the"
-            " cluster and write; docs/admission.md says how to let only members in"
+            " cluster and write; docs/operating/cluster-keys.md says how to let only members in"
         )
     keys = settings.cluster_keys_file
     if keys is not None and _is_world_readable(keys):

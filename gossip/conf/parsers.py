@@ -281,7 +281,7 @@ def redis_url() -> Parser[str]:
         parse,
         "redis://host:port/db (rediss for TLS), unix:///path?db=0 or"
         " redis+sentinel://host:port,host:port/service/db (rediss+sentinel for TLS),"
-        " with no options but those of docs/configuration.md",
+        " with no options but those of docs/reference/settings.md",
     )
 
 

@@ -149,7 +149,7 @@ class NodeSettings:
     tombstone_grace: int = variable(
         "GOSSIP_TOMBSTONE_GRACE",
         parsers.integer(60_000, 3_650 * _DAY),
-        "Time for which all deletes are remembered; of older ones the latest 100,000 are.",
+        "Time for which all deletes are remembered; of older ones, the latest 90,000 to 100,000.",
         default="86400000",
         unit="ms",
     )
@@ -237,7 +237,7 @@ class NodeSettings:
         "GOSSIP_REDIS_URL",
         parsers.optional(parsers.redis_url()),
         "Redis that connects the processes of this node.",
-        unset="none: the node is one process",
+        unset="none: processes meet in the data directory",
         secret=True,
     )
     redis_prefix: str = variable(

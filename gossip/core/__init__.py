@@ -38,5 +38,5 @@ is missing. `members.failure_detector` and `members.reconnect` detect failed mem
 An incoming entry passes through `frames`, `wire.decoding` and `replica.broadcast`, which has
 `replica.replica` merge it into `replica.state`, and then forwards it with `wire.encoding`.
 
-docs/protocol.md shows each message.
+docs/internals/protocol.md shows each message.
 """

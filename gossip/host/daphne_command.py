@@ -1,4 +1,4 @@
-"""The stock `daphne` command as a full node.
+"""The `daphne` command as a full node, with our subclass of its server.
 
 The command parses its arguments, imports the application, and then creates its server. During the
 import we put its address into the settings, install the server of `daphne_server`, and schedule the

@@ -1,7 +1,7 @@
 """A node within a host project: a Django project that has a purpose of its own.
 
 The project has `"gossip"` in `INSTALLED_APPS`. A dict `GOSSIP` in its settings may set variables
-of `docs/configuration.md`; the others come from the environment. The node's tables are in a
+of `docs/reference/settings.md`; the others come from the environment. The node's tables are in a
 separate database: a file in its data directory, or the one called `gossip` in `DATABASES`.
 """
 
@@ -94,7 +94,9 @@ def _apply_override(*, setting: str, value: Any, **_: Any) -> None:
 def _node_settings(settings: Any) -> NodeSettings:
     given = getattr(settings, "GOSSIP", {})
     if not isinstance(given, Mapping):
-        raise ImproperlyConfigured("GOSSIP must be a dict of variables: see docs/configuration.md")
+        raise ImproperlyConfigured(
+            "GOSSIP must be a dict of variables: see docs/reference/settings.md"
+        )
     if standalone_only := STANDALONE_ONLY & given.keys():
         raise ImproperlyConfigured(f"GOSSIP: {min(standalone_only)} is for a node of its own")
     environ = _without(os.environ, STANDALONE_ONLY)

@@ -4,7 +4,7 @@ from enum import IntEnum
 
 
 class ExitCode(IntEnum):
-    """How a command ended. `docs/clients.md` has the same table."""
+    """How a command ended. `docs/reference/cli.md` has the same table."""
 
     DONE = 0
     FAILED = 1

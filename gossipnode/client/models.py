@@ -158,7 +158,7 @@ class Health:
     status: str
     """`healthy`, `degraded` or `isolated`."""
     reasons: tuple[str, ...]
-    """The problems that the node knows of; `docs/operations.md` explains each."""
+    """The problems that the node knows of; `docs/operating/troubleshooting.md` explains each."""
     total: int
     """Other members."""
     active: int

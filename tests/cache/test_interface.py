@@ -1,4 +1,4 @@
-"""Django's cache interface, method by method, and the differences that docs/django.md lists."""
+"""Django's cache interface, method by method, and the differences in docs/reference/cache.md."""
 
 import math
 from collections import OrderedDict

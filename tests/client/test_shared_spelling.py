@@ -1,4 +1,4 @@
-"""What docs/python.md calls the same in `gossip.services` and in both clients."""
+"""What docs/reference/python.md calls the same in `gossip.services` and in both clients."""
 
 import asyncio
 from collections.abc import Iterator

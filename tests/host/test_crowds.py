@@ -19,7 +19,7 @@ pytestmark = pytest.mark.full
 CLIENTS = 1_000
 QUOTA = 20_000_000
 ALLOWED = 1.75 * QUOTA + 200_000_000
-"""What docs/state.md tells an operator to allow."""
+"""What docs/reference/limits.md tells an operator to allow."""
 TOKEN = "t" * 24
 VALUE = b'"%b"' % (b"v" * 130_000)
 HEADERS = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}

@@ -136,7 +136,7 @@ def change(nodes: list[NodeProcess], old: str, new: str) -> None:
 
 @pytest.mark.full
 def test_a_running_cluster_adds_keys_rotates_them_and_expels_a_member(tmp_path: Path) -> None:
-    """Follows the steps of docs/admission.md while clients write."""
+    """Follows the steps of docs/operating/cluster-keys.md while clients write."""
     first, second, third = (write_key(new_key()) for _ in range(3))
     with Cluster(tmp_path, 5, settings=SETTINGS) as cluster:
         *staying, expelled = nodes = cluster.nodes

@@ -1,4 +1,4 @@
-"""The double sends and reads frames as docs/legacy-nodes.md says."""
+"""The double sends and reads frames as docs/internals/legacy-nodes.md says."""
 
 import asyncio
 import re

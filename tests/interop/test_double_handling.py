@@ -1,4 +1,4 @@
-"""The double handles messages as docs/legacy-nodes.md says."""
+"""The double handles messages as docs/internals/legacy-nodes.md says."""
 
 from contextlib import AsyncExitStack
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The double answers HTTP requests as docs/legacy-nodes.md says."""
+"""The double answers HTTP requests as docs/internals/legacy-nodes.md says."""
 
 from collections.abc import AsyncIterator
 from typing import Any

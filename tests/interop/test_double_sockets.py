@@ -1,4 +1,4 @@
-"""The double dials, uses and forgets connections as docs/legacy-nodes.md says."""
+"""The double dials, uses and forgets connections as docs/internals/legacy-nodes.md says."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""A legacy cluster is replaced node by node during writes, as docs/migration.md says."""
+"""A legacy cluster is replaced node by node during writes, as docs/operating/migration.md says."""
 
 import asyncio
 import json

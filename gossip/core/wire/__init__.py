@@ -8,5 +8,5 @@
     addresses            validates URLs and IP addresses
     export_lines         reads the lines of an export
 
-Begin with `messages`. docs/protocol.md has an example of each message.
+Begin with `messages`. docs/internals/protocol.md has an example of each message.
 """

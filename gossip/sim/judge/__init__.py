@@ -11,8 +11,8 @@ if it knew all that any running node knows.
                                      copies      dropped, copies
                                      agreement   apart, healthy, unmarked, unready, withheld
 
-Each tolerated anomaly is a limit that `docs/state.md` names, and needs an injected fault that
-explains it.
+Each tolerated anomaly is a limit that `docs/reference/guarantees.md` names, and needs an injected
+fault that explains it.
 """
 
 from gossip.sim.history import ClientHistory

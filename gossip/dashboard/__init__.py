@@ -1,5 +1,6 @@
 """The status page at `/`: the server renders it, and a small script keeps it current.
 
-`views` builds its context from `queries` (filters and paging), `rows` (formatting), `summaries`
-(headline and history), `charts` and `texts`.
+`views` builds each view from `queries` (addresses, filters and paging), `rows` (formatting),
+`summaries` (headline and history), `facts` (this node), `tags` (services), `folders` (keys),
+`charts` and `texts`.
 """

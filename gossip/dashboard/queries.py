@@ -1,22 +1,14 @@
-"""The query of the status page, and the members and the data that match it."""
+"""The query of the status page, and the members that match it."""
 
-from collections.abc import Callable
-from typing import Final, NamedTuple
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Final, Generic, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
 from django.http import QueryDict
 
-from gossip import services
-from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import (
-    EntryTableRow,
-    MemberTableRow,
-    display_name,
-    entry_row,
-    member_row,
-    tag_texts,
-)
+from gossip.dashboard.rows import MemberTableRow, display_name, member_row, tag_texts
 from gossip.utils.escaping import literal
 
 ROWS: Final = 25
@@ -25,10 +17,18 @@ TEXT: Final = 512
 """Characters of a filter that are used: no key and no id is longer."""
 PREFIX: Final = 6 * TEXT
 """Characters of a prefix that are used: it may be a key of nothing but escapes."""
+VIEWS: Final = ("overview", "members", "services", "keys", "history", "counters")
+"""A parameter selects the view: a path might belong to the site that includes the page."""
+_IMPLIED: Final = {
+    "prefix": "keys", "after": "keys",
+    "member": "members", "status": "members", "sort": "members", "page": "members",
+    "tag": "services", "before": "history",
+}  # fmt: skip
+"""The view that a parameter opens if the query names none, as those of version 0.2 do not."""
 STATUSES: Final = ("all", "active", "suspected", "lost", "inactive")
-_WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "active": 3}
+WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "active": 3}
 _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
-    "trouble": lambda view: (_WORST_FIRST[view.status], -(view.silent_since or 0)),
+    "trouble": lambda view: (WORST_FIRST[view.status], -(view.silent_since or 0)),
     "name": lambda _: 0,
     "seen": lambda view: view.record.last_seen,
     "software": lambda view: (view.record.software, view.record.version),
@@ -37,12 +37,19 @@ _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
 """The orders of members; equal ones are in order of names."""
 SORTS: Final = tuple(_ORDERS)
 
+Item = TypeVar("Item")
+Row = TypeVar("Row")
+
 
 class PageParams(NamedTuple):
     """The query parameters of the page; invalid ones count as not given."""
 
+    view: str = "overview"
     prefix: str = ""
     after: str = ""
+    flat: bool = False
+    """Whether all keys with the prefix are listed, and no folders."""
+    tag: str = ""
     member: str = ""
     status: str = "all"
     sort: str = "trouble"
@@ -54,59 +61,66 @@ class PageParams(NamedTuple):
         """Return the query string of this page with these changes."""
         wanted = self._asdict() | changes
         default = PageParams()._asdict()
-        return "?" + urlencode({name: v for name, v in wanted.items() if v != default[name]})
+        given = {name: 1 if v is True else v for name, v in wanted.items() if v != default[name]}
+        return f"?{urlencode(given)}"
 
 
-class MembersPage(NamedTuple):
-    rows: list[MemberTableRow]
+@dataclass(frozen=True)
+class Page(Generic[Row]):
+    """One page of a list."""
+
+    rows: list[Row]
     found: int
     first: int
     last: int
-    pages: int
-
-
-class DataPage(NamedTuple):
-    rows: list[EntryTableRow]
-    next_after: str
-    """The key after which the next page begins; empty on the last page."""
-    refusal: str = ""
-    """Why the node lists nothing now."""
+    previous: str
+    """A link; empty on the first page."""
+    next: str
 
 
 def parse(given: QueryDict) -> PageParams:
     status, sort = given.get("status", "all"), given.get("sort", "trouble")
-    return PageParams(
+    query = PageParams(
         prefix=given.get("prefix", "")[:PREFIX],
         after=given.get("after", "")[:TEXT],
+        flat=given.get("flat") == "1",
+        tag=given.get("tag", "")[:TEXT],
         member=given.get("member", "")[:TEXT],
         status=status if status in STATUSES else "all",
         sort=sort if sort in _ORDERS else "trouble",
         page=_number(given.get("page", ""), 7) or 1,
         before=_number(given.get("before", ""), 16),
     )
+    if (view := given.get("view", "")) in VIEWS:
+        return query._replace(view=view)
+    for name, view in _IMPLIED.items():
+        if getattr(query, name) != getattr(PageParams(), name):
+            return query._replace(view=view, flat=view == "keys")
+    return query
 
 
-def members(query: PageParams, all_members: list[MemberView], now: int) -> MembersPage:
+def paged(query: PageParams, found: Sequence[Item], row: Callable[[Item], Row]) -> Page[Row]:
+    """Return the page that the query names, or the last one."""
+    pages = max(1, -(-len(found) // ROWS))
+    number = min(query.page, pages)
+    first = ROWS * (number - 1)
+    rows = [row(item) for item in found[first : first + ROWS]]
+    return Page(
+        rows=rows,
+        found=len(found),
+        first=min(first + 1, len(found)),
+        last=first + len(rows),
+        previous=query.link(page=number - 1) if number > 1 else "",
+        next=query.link(page=number + 1) if number < pages else "",
+    )
+
+
+def members(query: PageParams, all_members: list[MemberView], now: int) -> Page[MemberTableRow]:
     """Return one page of the members whose name, id, address or one tag contains the text."""
     found = [view for view in all_members if _matches(view, query)]
     found.sort(key=lambda view: display_name(view.record).lower())
     found.sort(key=_ORDERS[query.sort])  # type: ignore[arg-type]  # each order compares with itself
-    pages = max(1, -(-len(found) // ROWS))
-    first = ROWS * (min(query.page, pages) - 1)
-    rows = [member_row(view, now) for view in found[first : first + ROWS]]
-    return MembersPage(rows, len(found), min(first + 1, len(found)), first + len(rows), pages)
-
-
-async def data(query: PageParams, now: int) -> DataPage:
-    """Return one page of the data; other tasks run meanwhile."""
-    prefix = literal(query.prefix)[:TEXT]
-    steps = services.aslices(prefix=prefix, after=query.after, limit=ROWS + 1)
-    found: list[Entry] = []
-    async for step in steps:
-        found += step
-    more = len(found) > ROWS
-    rows = [entry_row(entry, now) for entry in found[:ROWS]]
-    return DataPage(rows, found[ROWS - 1].key if more else "")
+    return paged(query, found, lambda view: member_row(view, now))
 
 
 def _matches(view: MemberView, query: PageParams) -> bool:

@@ -1,6 +1,7 @@
 """Sentences for the status page: the headline about health, and the lines of the history."""
 
-from collections.abc import Callable, Mapping
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from django.template.defaultfilters import pluralize
@@ -27,14 +28,14 @@ MAX_NAMED = 2
 
 MEMBER_EVENTS: Final = {
     "peer_joined": "joined",
-    "peer_suspected": "stopped answering",
-    "peer_refuted": "answers again",
+    "peer_suspected": "is suspected",
+    "peer_refuted": "is active again",
     "peer_left": "left",
     "peer_removed": "is lost",
     "peer_updated": "changed its tags",
-    "not_admitted": "and this node stay apart",
-    "link_faulted": "sent what is not taken, and was cut off",
-    "fetch_failed": "does not show its state",
+    "not_admitted": "was not admitted, or did not admit this node",
+    "link_faulted": "sent invalid input and was disconnected",
+    "fetch_failed": "did not return its state",
     "id_taken": "has this node's id",
 }
 """What follows the name or the address of a member in a line."""
@@ -45,10 +46,10 @@ PROBLEM_KINDS: Final = {
 _NODE_EVENTS: Final[dict[str, Callable[[Record], tuple[str, str]]]] = {
     "started": lambda it: (f"This node started, with gossipnode {it.subject}", it.detail),
     "stopped": lambda _: ("This node stopped", ""),
-    "paused": lambda it: (f"This process stood still for {duration(int(it.detail))}", ""),
+    "paused": lambda it: (f"This process was paused for {duration(int(it.detail))}", ""),
     "met": lambda it: (f"This node met {_counted(it, 'other')}", ""),
     "trouble": lambda it: (explain_reason(it.subject).title, it.detail),
-    "trouble_over": lambda it: (f"Over: {explain_reason(it.subject).title}", ""),
+    "trouble_over": lambda it: (f"Resolved: {explain_reason(it.subject).title}", ""),
     "writes_refused": lambda it: (f"Refused: {_counted(it, 'write')}", it.subject),
 }
 
@@ -91,7 +92,8 @@ def headline(health: Health, members: list[MemberView], began: Mapping[str, int]
     if health.status == "isolated":
         return Headline("No other node is connected", None, status, "alone")
     active = health.peers.active
-    text = "The other node answers" if active == 1 else f"All {active:,} other nodes answer"
+    few = {1: "The other member is active", 2: "Both other members are active"}
+    text = few.get(active, f"All {active:,} other members are active")
     return Headline(text, None, status, "good")
 
 
@@ -104,10 +106,18 @@ def _silence_headline(silent: list[MemberView]) -> Headline:
     silent = sorted(silent, key=lambda view: view.silent_since or 0)
     word = LOST if any(view.status == "lost" for view in silent) else SUSPECTED
     since, names = silent[0].silent_since, [display_name(view.record) for view in silent]
+    status = " or ".join(dict.fromkeys(sorted((view.status for view in silent), reverse=True)))
     if len(names) == 1:
-        return Headline(f"{names[0]} has not answered", since, word, "warn")
+        return Headline(f"{names[0]} is {status}, silent", since, word, "warn")
     who = " and ".join(names) if len(names) <= MAX_NAMED else f"{len(names):,} members"
-    return Headline(f"{who} have not answered, the first", since, word, "warn")
+    return Headline(f"{who} are {status}, the first silent", since, word, "warn")
+
+
+def by_status(statuses: Iterable[str]) -> str:
+    """Count members, as in `2 active, 1 suspected`. Empty without any."""
+    counts = Counter(statuses)
+    words = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
+    return ", ".join(f"{counts[name]:,} {word}" for name, word in words.items() if counts[name])
 
 
 def line(record: Record) -> HistoryLine:

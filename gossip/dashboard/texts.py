@@ -51,8 +51,8 @@ STATUSES = (
 
 SUSPECTED = Explanation(
     "suspected",
-    "Members do not answer",
-    "A member fell silent. It has a minute to say that it lives; then it counts as lost.",
+    "Members are suspected",
+    "A suspected member has stopped responding. It is lost unless it refutes that in time.",
     "If you did not restart it, look at its machine, its process and its network.",
 )
 LOST = Explanation(
@@ -72,25 +72,25 @@ OTHER = Explanation(
 REASONS = (
     Explanation(
         "admission",
-        "Some members prove nothing",
+        "Some members are not authenticated",
         "With GOSSIP_ADMISSION=accept, nodes take part that have not proved that they belong here.",
         "Give each of them the cluster's keys. Once nobody is named here any more, leave"
         " GOSSIP_ADMISSION out, and only members get in.",
     ),
     Explanation(
         "admission-files",
-        "Who may take part cannot be read",
+        "An admission file cannot be read",
         "The file of the cluster's keys or of its members has changed and cannot be used. What it"
         " held before stays in force until the next start, which would fail.",
-        "Mend the file that is named here. This node reads it again by itself.",
+        "Fix the file that is named here. This node reads it again by itself.",
     ),
     Explanation(
         "behind",
         "This node could not catch up",
         "This node could not fetch all of the cluster's data. It serves what it has and keeps"
         " trying. A key that is missing here may exist on other nodes.",
-        "Bring back or mend the peer that has the data. If that peer is gone for good, restart this"
-        " node.",
+        "Bring back or repair the peer that has the data. If that peer is gone for good, restart"
+        " this node.",
     ),
     Explanation(
         "bootstrap",
@@ -224,7 +224,7 @@ REASONS = (
     Explanation(
         "stopping",
         "The node is stopping",
-        "It says goodbye to the others and takes no more writes.",
+        "It notifies the other members and takes no more writes.",
         "Nothing to do, if somebody meant it to stop.",
     ),
     Explanation(
@@ -232,7 +232,7 @@ REASONS = (
         "The file of tokens cannot be read",
         "The file of tokens has changed and cannot be used. What it held before stays in force"
         " until the next start, which would fail.",
-        "Mend the line that is named here. This node reads the file again by itself.",
+        "Fix the line that is named here. This node reads the file again by itself.",
     ),
     Explanation(
         "unencrypted",
@@ -266,15 +266,29 @@ REASONS = (
     OTHER,
 )
 
+STALE = {
+    "worker": "No worker responds, so this process shows its database or its last view.",
+    "provisional": "This node is new and has met no node that has the cluster's data.",
+    "behind": "This node does not have all of the cluster's data yet.",
+    "minority": "At least half of the cluster is silent, or this node has no peer left.",
+    "partial": "Listings may omit keys, because some are damaged or withheld.",
+}
+"""The values of `Gossip-Stale`."""
+
+ADMISSION = {
+    "off": "any node",
+    "accept": "any node, with or without a key",
+    "require": "members only",
+}
 
 COUNTERS = (
     Group(
         "Data",
         (
-            Counter("writes", "Writes taken here"),
+            Counter("writes", "Writes accepted here"),
             Counter("writesRefused", "Writes refused here"),
-            Counter("entriesApplied", "Updates learned from others"),
-            Counter("entriesStale", "Updates that were known already"),
+            Counter("entriesApplied", "Updates from peers"),
+            Counter("entriesStale", "Updates already known"),
         ),
     ),
     Group(
@@ -282,8 +296,8 @@ COUNTERS = (
         (
             Counter("messagesSent", "Sent"),
             Counter("messagesReceived", "Received"),
-            Counter("forwarded", "Updates passed on"),
-            Counter("duplicates", "Seen before, ignored"),
+            Counter("forwarded", "Updates forwarded"),
+            Counter("duplicates", "Duplicates"),
         ),
     ),
     Group(
@@ -292,7 +306,7 @@ COUNTERS = (
             Counter("gossipRounds", "Repair rounds"),
             Counter("pulls", "Repairs begun"),
             Counter("pagesServed", "Pages served to others"),
-            Counter("tombstonesDropped", "Old deletions forgotten"),
+            Counter("tombstonesDropped", "Tombstones dropped"),
         ),
     ),
     Group(
@@ -301,12 +315,12 @@ COUNTERS = (
             Counter("links", "Sockets open now", gauge=True),
             Counter("linksOpened", "Opened"),
             Counter("linksClosed", "Closed"),
-            Counter("dials", "Attempts"),
-            Counter("dialsFailed", "Failed"),
-            Counter("probesFailed", "Peers that did not answer"),
-            Counter("refutations", "Wrong suspicions of this node, refuted"),
+            Counter("dials", "Dials"),
+            Counter("dialsFailed", "Failed dials"),
+            Counter("probesFailed", "Failed probes"),
+            Counter("refutations", "Suspicions refuted"),
             Counter("selfDoubt", "Local health, 0 (good) to 8", gauge=True),
-            Counter("answerTimeout", "Time that a peer has to answer, ms", gauge=True),
+            Counter("answerTimeout", "Probe timeout, ms", gauge=True),
             Counter("watchers", "Watchers of events now", gauge=True),
         ),
     ),

@@ -1,6 +1,7 @@
 """The status page at `/`, and the help that explains its messages."""
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -14,11 +15,11 @@ import gossip
 from gossip import services
 from gossip.api.responses import own_sources
 from gossip.core.stats import MemberView, Overview
-from gossip.dashboard import charts, queries, summaries, texts
-from gossip.dashboard.charts import picture
-from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags, size
-from gossip.dashboard.summaries import headline
+from gossip.dashboard import charts, facts, folders, queries, summaries, tags, texts
+from gossip.dashboard.queries import PageParams
+from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags
 from gossip.services import SAMPLE, Health, Record
+from gossip.services.cluster import mark
 
 _OURS: Final = own_sources()
 HEADERS: Final = {
@@ -42,6 +43,13 @@ TROUBLES: Final = 100
 """Latest records of problems that the page searches for the start of the current one."""
 PIPS: Final = 120
 """Members drawn as dots: as many as a phone shows without scrolling."""
+RECENT: Final = 5
+"""Events in the overview."""
+REASONS_IN_VIEW: Final = {
+    "members": {"admission", "differs", "legacy-state", "slow", "unencrypted", "unreachable"},
+    "keys": {"behind", "damaged", "future", "journal", "provisional", "quota", "withheld"},
+}
+"""The health reasons that a view repeats. The overview has all."""
 AT_ONCE: Final = 8
 """Pages that are built at once. A request that waits holds no data yet."""
 
@@ -60,9 +68,8 @@ async def status(request: HttpRequest) -> HttpResponseBase:
             cause = {"cause": str(error) if isinstance(error, services.Unavailable) else ""}
             return _page(request, "gossip/no_node.html", cause, 503, {"Retry-After": "1"})
         # In a thread: rendering takes too long for the event loop.
-        return await asyncio.to_thread(
-            lambda: _page(request, "gossip/status.html", _context(*snapshot))
-        )
+        template = f"gossip/status/{snapshot.query.view}.html"
+        return await asyncio.to_thread(lambda: _page(request, template, _context(snapshot)))
 
 
 async def help_page(request: HttpRequest) -> HttpResponseBase:
@@ -114,135 +121,151 @@ class HistoryPage(NamedTuple):
         return {trouble.subject: trouble.at for trouble in lasting}
 
 
-_Snapshot = tuple[
-    queries.PageParams, Health, list[MemberView], queries.DataPage, HistoryPage | None, int
-]
+class Snapshot(NamedTuple):
+    """What one view needs from the node."""
+
+    query: PageParams
+    health: Health
+    members: list[MemberView]
+    keys: folders.KeysPage
+    history: HistoryPage | None
+    stale: str | None
+    watching: int
+
+    @property
+    def node(self) -> Overview:
+        return self.health.overview
+
+    @property
+    def now(self) -> int:
+        """The node's wall clock in milliseconds."""
+        return self.node.me.last_seen
 
 
-async def _read(query: queries.PageParams) -> _Snapshot:
-    health, all_members = await services.ahealth(), await services.amembers("all")
-    data, history = await _data(query, health.overview), None
+async def _read(query: PageParams) -> Snapshot:
+    health, members = await services.ahealth(), await services.amembers("all")
+    keys = await _read_keys(query, health.overview) if query.view == "keys" else folders.KeysPage()
+    stale = mark(listing=query.view in {"overview", "keys"})
+    history = await _read_history(query)
+    return Snapshot(query, health, members, keys, history, stale, services.watch_counts().watching)
+
+
+async def _read_history(query: PageParams) -> HistoryPage | None:
     # Only the process that runs the node knows the history. The page shows the rest without it.
     with suppress(TimeoutError, services.NoEngine, services.Unavailable):
         async with asyncio.timeout(WITHIN):
-            await services.ask_for_links()
-            history = HistoryPage(
+            if query.view == "overview":
+                await services.ask_for_links()
+            charted = query.view == "history"
+            return HistoryPage(
                 await services.ahistory(before=query.before or None, limit=queries.ROWS + 1),
-                await services.ahistory(SAMPLE, limit=charts.MINUTES),
+                await services.ahistory(SAMPLE, limit=charts.MINUTES) if charted else [],
                 await services.ahistory("trouble", limit=TROUBLES),
                 await services.ahistory("trouble_over", limit=TROUBLES),
             )
-    return query, health, all_members, data, history, services.watch_counts().watching
+    return None
 
 
-async def _data(query: queries.PageParams, now: Overview) -> queries.DataPage:
-    """Return one page of the data, or why there is none: the rest of the page matters more."""
+async def _read_keys(query: PageParams, now: Overview) -> folders.KeysPage:
+    """Return one page of keys, or why there is none: the rest of the page matters more."""
     # The listing would wait for seconds before it says the same.
     if any(reason.startswith(("catching-up", "refused")) for reason in now.reasons):
-        return queries.DataPage([], "", "this node is catching up")
+        return folders.KeysPage(refusal="this node is catching up")
     try:
-        return await queries.data(query, now.me.last_seen)
+        return await folders.page(query, now.me.last_seen)
     except services.Unavailable as refusal:
-        return queries.DataPage([], "", str(refusal))
+        return folders.KeysPage(refusal=str(refusal))
 
 
-def _context(
-    query: queries.PageParams,
-    health: Health,
-    all_members: list[MemberView],
-    data: queries.DataPage,
-    history: HistoryPage | None,
-    watching: int,
-) -> dict[str, Any]:
-    now = health.overview.me.last_seen
-    members = queries.members(query, all_members, now)
-    records, samples = (history.records, history.samples) if history else ([], [])
-    head = headline(health, all_members, history.began() if history else {})
-    listed = [view.status for view in all_members if view.status != "inactive"]
-    listed.sort(key=("lost", "suspected", "active").index)
-    more = len(records) > queries.ROWS
+def _context(seen: Snapshot) -> dict[str, Any]:
+    view = seen.query.view
+    began = seen.history.began() if seen.history else {}
+    head = summaries.headline(seen.health, seen.members, began)
+    reasons = [(reason, texts.explain_reason(reason)) for reason in seen.node.reasons]
+    if view != "overview":
+        reasons = [each for each in reasons if each[1].name in REASONS_IN_VIEW.get(view, ())]
     return {
-        "query": query,
-        "statuses": queries.STATUSES,
-        "node": _node(health, now),
-        "health": health,
+        "query": seen.query,
+        "views": queries.VIEWS,
+        "called": display_name(seen.node.me),
+        "me": seen.node.me,
+        "clock": clock(seen.now),
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
-        "reasons": [(reason, texts.explain_reason(reason)) for reason in health.overview.reasons],
-        "silent": sum(view.silent_since is not None for view in all_members),
-        "picture": picture(health.overview.me, all_members),
-        "members": members,
-        "sorts": {name: query.link(sort=name, page=1) for name in queries.SORTS},
-        "members_before": query.link(page=query.page - 1) if members.first > 1 else "",
-        "members_behind": query.link(page=query.page + 1) if members.last < members.found else "",
+        "reasons": reasons,
+        "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),
+        "counts": summaries.by_status(member.status for member in seen.members),
+        "live": f"{seen.node.live:,}",
+        "history_known": seen.history is not None,
+    } | _VIEWS[view](seen)
+
+
+def _overview(seen: Snapshot) -> dict[str, Any]:
+    listed = [member.status for member in seen.members if member.status != "inactive"]
+    listed.sort(key=queries.WORST_FIRST.__getitem__)
+    records = seen.history.records if seen.history else []
+    return {
         "pips": listed[:PIPS],
-        "pips_left_out": max(0, len(listed) - PIPS),
-        "data": data,
-        "lacking": _lacks_keys(health.overview),
-        "data_behind": query.link(after=data.next_after) if data.next_after else "",
-        "data_first": query.link(after="") if query.after else "",
+        "pips_left_out": len(listed[PIPS:]),
+        "picture": charts.picture(seen.node.me, seen.members),
+        "completeness": facts.completeness(seen.node),
+        "quota": facts.quota(seen.node),
+        "encryption": facts.encryption(seen.members),
+        "configuration": facts.configuration(),
+        "tags": shown_tags(seen.node.me),
+        "started": iso(seen.node.started),
+        "uptime": duration(max(0, seen.now - seen.node.started) // 1000),
+        "lines": [summaries.line(record) for record in records[:RECENT]],
+    }
+
+
+def _members(seen: Snapshot) -> dict[str, Any]:
+    return {
+        "page": queries.members(seen.query, seen.members, seen.now),
+        "statuses": queries.STATUSES,
+        "sorts": {name: seen.query.link(sort=name, page=1) for name in queries.SORTS},
+    }
+
+
+def _services(seen: Snapshot) -> dict[str, Any]:
+    return {"page": tags.services(seen.query, seen.node.me, seen.members)}
+
+
+def _keys(seen: Snapshot) -> dict[str, Any]:
+    query, node = seen.query, seen.node
+    provisional = seen.stale == "provisional"
+    return {
+        "page": seen.keys,
+        "breadcrumbs": folders.breadcrumbs(query),
+        "lacking": provisional or not node.complete or node.damaged > 0 or node.withheld > 0,
+        "as_folders": query.link(flat=False, after=""),
+        "as_list": query.link(flat=True, after=""),
+        "first": query.link(after="") if query.after else "",
+        "next": query.link(after=seen.keys.next_after) if seen.keys.next_after else "",
+    }
+
+
+def _history(seen: Snapshot) -> dict[str, Any]:
+    records, samples = (seen.history.records, seen.history.samples) if seen.history else ([], [])
+    more = len(records) > queries.ROWS
+    return {
         "lines": [summaries.line(record) for record in records[: queries.ROWS]],
-        "history_behind": query.link(before=records[queries.ROWS - 1].number) if more else "",
-        "history_first": query.link(before=0) if query.before else "",
-        "history_known": history is not None,
+        "first": seen.query.link(before=0) if seen.query.before else "",
+        "next": seen.query.link(before=records[queries.ROWS - 1].number) if more else "",
         "figures": charts.figures(samples),
         "minutes": len(samples),
-        "groups": _groups(health, watching),
-        "refused": _refused(health),
     }
 
 
-def _node(health: Health, now: int) -> dict[str, Any]:
-    overview = health.overview
-    return {
-        "me": overview.me,
-        "called": display_name(overview.me),
-        "tags": shown_tags(overview.me),
-        "clock": clock(now),
-        "started": iso(overview.started),
-        "uptime": duration(max(0, now - overview.started) // 1000),
-        "size": size(overview.state_bytes),
-        "quota": size(overview.max_state_bytes),
-        "percent": int(100 * overview.quota_used),
-    }
+def _counters(seen: Snapshot) -> dict[str, Any]:
+    return {"groups": facts.counters(seen.node, seen.watching), "refused": facts.refused(seen.node)}
 
 
-def _lacks_keys(now: Overview) -> bool:
-    return not now.complete or now.damaged > 0 or now.withheld > 0
-
-
-def _groups(health: Health, watching: int) -> list[dict[str, Any]]:
-    now = health.overview
-    seconds = max(1.0, (now.me.last_seen - now.started) / 1000)
-    gauges = {
-        "links": now.links,
-        "selfDoubt": now.self_doubt,
-        "answerTimeout": round(now.answer_timeout * 1000),
-        "watchers": watching,
-    }
-
-    def row(counter: texts.Counter) -> dict[str, Any]:
-        if counter.gauge:
-            return {"counter": counter, "value": f"{gauges[counter.name]:,}"}
-        value = getattr(now.stats, _snake(counter.name))
-        rate = value / seconds
-        shown = f"{rate:,.1f}/s" if rate >= 0.05 else ""
-        return {"counter": counter, "value": f"{value:,}", "rate": shown}
-
-    return [
-        {"title": group.title, "rows": [row(counter) for counter in group.counters]}
-        for group in texts.COUNTERS
-    ]
-
-
-def _refused(health: Health) -> list[dict[str, Any]]:
-    """Return the refused input by reason, the most frequent first."""
-    counted = health.overview.stats.refused
-    return [
-        {"reason": reason, "words": texts.REFUSED.get(reason, reason), "count": f"{count:,}"}
-        for reason, count in sorted(counted.items(), key=lambda item: (-item[1], item[0]))
-    ]
-
-
-def _snake(name: str) -> str:
-    return "".join(f"_{letter.lower()}" if letter.isupper() else letter for letter in name)
+_VIEWS: Final[dict[str, Callable[[Snapshot], dict[str, Any]]]] = {
+    "overview": _overview,
+    "members": _members,
+    "services": _services,
+    "keys": _keys,
+    "history": _history,
+    "counters": _counters,
+}

@@ -63,10 +63,12 @@ def visit(browser: Browser, proxy: Nginx, node: NodeProcess) -> Iterator[Visit]:
 
 def test_the_status_page_updates_itself_behind_a_proxy(visit: Visit, node: NodeProcess) -> None:
     page = visit.open("node1/")
+    page.get_by_label("Views").get_by_role("link", name="Keys").click()
     node.client.set("by/path", 1)
+    page.get_by_role("link", name="by/").click()
     entry = page.locator("#entries .entry", has_text="by/path")
     entry.locator("summary").click()
-    link = entry.get_by_role("link", name="Open by itself")
+    link = entry.get_by_role("link", name="Open as JSON")
     expect(link).to_have_attribute("href", "/node1/gossip/data/by%2Fpath")
 
 

@@ -32,7 +32,7 @@ def write(node: NodeProcess, key: str) -> None:
 def test_the_token_as_password_opens_the_live_pages(browser: Browser, node: NodeProcess) -> None:
     login = {"username": "anybody", "password": TOKEN}
     visit = Visit(browser, node.port, http_credentials=login)
-    page = visit.open()
+    page = visit.open("?view=keys")
     write(node, "with-a-login")
     expect(page.locator("#entries .entry", has_text="with-a-login")).to_be_visible()
     page = visit.open("api/docs", live=False)
@@ -44,6 +44,9 @@ def test_a_token_in_the_url_opens_the_live_status_page(browser: Browser, node: N
     visit = Visit(browser, node.port)
     visit.page.goto(f"http://anybody:{TOKEN}@localhost:{node.port}/")
     visit.page.wait_for_selector("#live[data-state=live]")
+    go_to_keys = visit.page.get_by_label("Views").get_by_role("link", name="Keys")
+    go_to_keys.click()
+    visit.page.wait_for_selector("#prefix")
     write(node, "with-a-url")
     expect(visit.page.locator("#entries .entry", has_text="with-a-url")).to_be_visible()
     visit.close()

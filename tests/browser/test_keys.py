@@ -59,7 +59,7 @@ def test_the_status_page_finds_changes_and_deletes(
     visit: Visit, node: NodeProcess, key: str
 ) -> None:
     node.client.set(key, 1)
-    page = visit.open()
+    page = visit.open("?view=keys&flat=1")
     page.get_by_label("Keys that begin with").fill(visible(key))
     page.wait_for_url("**prefix=*")
     row = page.locator("#entries > li")

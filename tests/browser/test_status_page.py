@@ -9,6 +9,7 @@ import pytest
 from django.template.loader import render_to_string
 from playwright.sync_api import Browser, Page, Route, expect
 
+from gossip.dashboard.queries import VIEWS
 from tests.support.browser import DESKTOP, PHONE, Visit
 from tests.support.client import dialed
 from tests.support.cluster import Cluster
@@ -62,27 +63,30 @@ def test_the_page_shows_without_a_reload_that_a_peer_fails_and_returns(
     cluster: Cluster, visit: Open
 ) -> None:
     visited = visit()
-    page = visited.open()
+    page, overview = visited.open("?view=members"), visit().open()
     other = cluster.nodes[1]
     other_id = other.client.node_id()
-    headline, happened = page.get_by_role("heading", level=1), page.locator("#happened")
+    headline, happened = overview.get_by_role("heading", level=1), overview.locator("#happened")
     status = member(page, other_id).locator(".badge")
     expect(status).to_have_text("active")
-    expect(headline).to_have_text("All 2 other nodes answer")
+    expect(headline).to_have_text("Both other members are active")
 
+    page.locator("#member").focus()
     other.kill()
     expect(status).to_have_text("suspected")
-    expect(headline).to_contain_text("has not answered since")
-    expect(page.locator("#count-silent")).to_have_text("1")
+    expect(headline).to_contain_text("is suspected, silent since")
+    expect(overview.locator("#counts")).to_have_text("1 active, 1 suspected")
+    expect(page.locator("#verdict")).to_contain_text("is suspected")
+    expect(page.locator("#member")).to_be_focused()
     # It comes first, even if its name is the last.
     expect(page.locator("#members tr").first).to_have_attribute("data-name", other_id)
-    expect(happened).to_contain_text("stopped answering")
+    expect(happened).to_contain_text("is suspected")
     other.start()
     expect(status).to_have_text("active")
-    expect(happened).to_contain_text("answers again")
+    expect(happened).to_contain_text("is active again")
     other.stop()
     expect(status).to_have_text("left")
-    expect(headline).to_have_text("The other node answers")
+    expect(headline).to_have_text("The other member is active")
     other.start()
     expect(status).to_have_text("active")
     assert visited.stayed()
@@ -99,7 +103,7 @@ def node(tmp_path: Path) -> Iterator[NodeProcess]:
 def test_a_new_peer_appears_even_with_a_hostile_name(browser: Browser, node: NodeProcess) -> None:
     node.wait_ready()
     visited = Visit(browser, node.port)
-    page = visited.open()
+    page = visited.open("?view=members")
     name = HOSTILE.replace("\0", "")
     with dialed(node.port, name) as peer:
         peer.join(region=name, version=name)
@@ -109,7 +113,7 @@ def test_a_new_peer_appears_even_with_a_hostile_name(browser: Browser, node: Nod
         assert page.locator("#members img, #members script").count() == 0
         assert visited.stayed()
         page.get_by_label("Name, id, address or tag").fill("nobody")
-        expect(page.get_by_text("No member is like that.")).to_be_visible()
+        expect(page.get_by_text("No member matches.")).to_be_visible()
         page.get_by_label("Name, id, address or tag").fill("onerror")
         expect(page.locator("#members tr")).to_have_count(1)
         assert "member=onerror" in page.url
@@ -117,20 +121,37 @@ def test_a_new_peer_appears_even_with_a_hostile_name(browser: Browser, node: Nod
 
 
 def test_members_can_be_sorted_by_name(cluster: Cluster, visit: Open) -> None:
-    visited = visit()
-    page = visited.open()
-    names = page.locator("#members tr .id")
-    page.get_by_role("link", name="Member").click()
-    expect(page.get_by_role("link", name="Member")).to_have_attribute("aria-current", "true")
+    page = visit().open("?view=members")
+    names, link = (
+        page.locator("#members tr .id"),
+        page.get_by_role("link", name="Member", exact=True),
+    )
+    link.click()
+    expect(link).to_have_attribute("aria-current", "true")
     assert names.all_inner_texts() == sorted(names.all_inner_texts(), key=str.lower)
-    assert visited.stayed()
+
+
+@pytest.mark.parametrize("scripted", [True, False])
+def test_folders_can_be_opened_and_left(cluster: Cluster, visit: Open, scripted: bool) -> None:
+    for key in ("tree/a/1", "tree/a/2", "tree/leaf"):
+        cluster.nodes[0].client.set(key, 1)
+    page = visit(java_script_enabled=scripted).open("?view=keys&prefix=tr", live=scripted)
+    keys = page.locator("#entries .key")
+    page.get_by_role("link", name="tree/").click()
+    expect(keys).to_have_text(["tree/leaf"])
+    page.get_by_role("link", name="tree/a/", exact=True).click()
+    expect(keys).to_have_text(["tree/a/1", "tree/a/2"])
+    page.go_back()
+    expect(keys).to_have_text(["tree/leaf"])
+    page.get_by_role("link", name="List").click()
+    expect(keys).to_have_text(["tree/a/1", "tree/a/2", "tree/leaf"])
 
 
 def test_writes_at_other_nodes_appear_without_a_reload(cluster: Cluster, visit: Open) -> None:
     visited = visit()
     page = visited.open("?prefix=shown/")
     writer = cluster.nodes[2].client
-    expect(page.get_by_text("No key begins like that.")).to_be_visible()
+    expect(page.get_by_text("No key has this prefix.")).to_be_visible()
     writer.set("shown/k", {"n": [1, 2.5, None]})
     row = entry(page, "shown/k")
     expect(row.locator(".preview")).to_have_text('{"n":[1,2.5,null]}')
@@ -170,10 +191,10 @@ def test_data_can_be_paged_and_searched_by_prefix(cluster: Cluster, visit: Open)
     in_order = sorted(str(number) for number in range(60))
     for scripted in (True, False):
         visited = visit(java_script_enabled=scripted)
-        page = visited.open(live=scripted)
+        page = visited.open("?view=keys&flat=1", live=scripted)
         keys = page.locator("#entries .key")
         expect(keys).to_have_text(in_order[:25])
-        page.get_by_label("Pages of data").get_by_role("link", name="More").click()
+        page.get_by_label("Pages of keys").get_by_role("link", name="Next").click()
         expect(keys).to_have_text(in_order[25:50])
         page.get_by_role("link", name="First page").click()
         expect(keys).to_have_text(in_order[:25])
@@ -181,7 +202,6 @@ def test_data_can_be_paged_and_searched_by_prefix(cluster: Cluster, visit: Open)
         page.get_by_label("Keys that begin with").press("Enter")
         expect(keys).to_have_text([key for key in in_order if key.startswith("3")])
         assert "prefix=3" in page.url
-        assert not scripted or visited.stayed()
 
 
 # Writing
@@ -232,7 +252,7 @@ def test_the_token_is_asked_for_once_in_a_tab(browser: Browser, tmp_path: Path) 
     with NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_API_TOKENS": TOKEN}) as node:
         visited = Visit(browser, node.port)
         visited.silence_expected = True
-        page = visited.open()
+        page = visited.open("?view=keys")
         page.get_by_text("Write a key").click()
         for key in ("first", "second"):
             page.get_by_label("Key", exact=True).fill(key)
@@ -254,6 +274,7 @@ def test_a_write_beyond_the_quota_shows_the_refusal(browser: Browser, tmp_path: 
         page = visited.open()
         expect(page.get_by_role("heading", level=1)).to_contain_text("near or at its quota")
         expect(page.locator("#size")).to_contain_text("of 9.8 KiB")
+        visited.open("?view=keys")
         page.get_by_text("Write a key").click()
         page.get_by_label("Key", exact=True).fill("more")
         page.get_by_label("Value, as JSON", exact=True).fill(f'"{"v" * 2_000}"')
@@ -263,14 +284,15 @@ def test_a_write_beyond_the_quota_shows_the_refusal(browser: Browser, tmp_path: 
 
 
 def test_the_page_claims_nothing_about_a_frozen_member(cluster: Cluster, visit: Open) -> None:
-    page, other = visit().open(), cluster.nodes[1]
+    page, overview, other = visit().open("?view=members"), visit().open(), cluster.nodes[1]
     row = member(page, other.client.node_id())
     expect(row).to_contain_text("same as here")
     other.pause()
     try:
         expect(row.locator(".badge")).to_have_text("suspected")
         expect(row).not_to_contain_text("same as here", timeout=1_000)
-        assert page.locator(".picture line").count() <= 1
+        expect(overview.locator(".picture [data-status=suspected]")).to_have_count(1)
+        assert overview.locator(".picture line").count() <= 1
     finally:
         other.resume()
 
@@ -286,7 +308,7 @@ def test_the_page_reports_a_stopped_node_and_reconnects_to_it(
     page = visited.open("?prefix=back/")
     node = cluster.nodes[0]
     node.stop()
-    expect(page.get_by_role("alert")).to_contain_text("has not answered since")
+    expect(page.get_by_role("alert")).to_contain_text("has not responded since")
     expect(page.locator("#live")).to_have_text("Not reachable")
     node.start()
     expect(page.locator("#live")).to_have_text("Live")
@@ -301,7 +323,7 @@ def test_health_reasons_come_with_an_explanation(cluster: Cluster, visit: Open) 
     for node in cluster.nodes[1:]:
         node.kill()
     expect(page.get_by_role("heading", level=1)).to_contain_text(
-        "have not answered, the first since"
+        "are suspected, the first silent since"
     )
     expect(page.get_by_role("heading", name="Nobody to join")).to_be_visible()
     expect(page.locator("#reasons")).to_contain_text("bootstrap: nobody to join at")
@@ -346,7 +368,7 @@ def test_the_page_waits_until_a_node_runs(visit: Open) -> None:
     visited.page.route(f"http://localhost:{visited.port}/", first_in_vain)
     page = visited.open()
     assert len(asked) >= 2
-    expect(page.get_by_role("heading", level=1)).to_have_text("All 2 other nodes answer")
+    expect(page.get_by_role("heading", level=1)).to_have_text("Both other members are active")
 
 
 @pytest.mark.parametrize(
@@ -358,6 +380,14 @@ def test_the_page_fits_desktops_and_phones(
     cluster.nodes[1].client.set("long/" + "k" * 500, "v" * 5_000)
     page = visit(viewport=size).open("?prefix=long/")
     page.locator("#entries summary").click()
+    for view in VIEWS:
+        assert page.evaluate("document.documentElement.scrollWidth") == size["width"], page.url
+        page.get_by_role("contentinfo").scroll_into_view_if_needed()
+        expect(page.locator("#node-name")).to_be_in_viewport(ratio=1)
+        link = page.get_by_label("Views").get_by_role("link", name=view)
+        link.click()
+        expect(link).to_have_attribute("aria-current", "page")
+        page.wait_for_load_state()
     assert page.evaluate("document.documentElement.scrollWidth") == size["width"]
 
 
@@ -367,5 +397,5 @@ def test_the_page_supports_keyboards_and_screen_readers(visit: Open) -> None:
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
     for role in ("banner", "main", "contentinfo"):
         expect(page.get_by_role(role)).to_have_count(1)
-    for name in ("Members", "What happened", "Data", "Counters", "This node", "Refused input"):
+    for name in ("Other members", "Keys", "Quota", "Recent events", "This node", "Settings"):
         expect(page.get_by_role("region", name=name)).to_have_count(1)

@@ -1,19 +1,18 @@
 import pytest
 from django.http import QueryDict
 
-from gossip.core.replica.entries import Entry
 from gossip.dashboard import queries
 from gossip.dashboard.queries import ROWS, TEXT, PageParams
 from tests.support.fake_port import NOW, FakePort
 
 
 def test_a_parsed_query_gives_the_same_link_again() -> None:
-    given = "prefix=a%2F&after=a%2F1&member=B&status=suspected&sort=name&page=3&before=9"
+    given = "view=keys&prefix=a%2F&after=a%2F1&flat=1&tag=t&member=B&status=lost&sort=name&page=3"
     query = queries.parse(QueryDict(given))
-    assert query == PageParams("a/", "a/1", "B", "suspected", "name", 3, 9)
+    assert query == PageParams("keys", "a/", "a/1", True, "t", "B", "lost", "name", 3)
     assert query.link(page=4) == f"?{given.replace('page=3', 'page=4')}"
-    cleared = query.link(after="", status="all", sort="trouble", page=1, before=0)
-    assert cleared == "?prefix=a%2F&member=B"
+    cleared = query.link(after="", flat=False, tag="", status="all", sort="trouble", page=1)
+    assert cleared == "?view=keys&prefix=a%2F&member=B"
     assert PageParams().link() == "?"
 
 
@@ -29,10 +28,28 @@ def test_a_parsed_query_gives_the_same_link_again() -> None:
         "page=%C2%B2",
         "page=12345678",
         "x=1",
+        "view=../base",
     ],
 )
 def test_an_invalid_parameter_counts_as_not_given(given: str) -> None:
     assert queries.parse(QueryDict(given)) == PageParams()
+
+
+@pytest.mark.parametrize(
+    ("given", "view"),
+    [
+        ("prefix=a", "keys"),
+        ("after=a", "keys"),
+        ("member=a&prefix=", "members"),
+        ("status=lost", "members"),
+        ("sort=name", "members"),
+        ("page=2", "members"),
+        ("before=9", "history"),
+    ],
+)
+def test_a_query_without_a_view_opens_the_one_that_it_filters(given: str, view: str) -> None:
+    query = queries.parse(QueryDict(given))
+    assert (query.view, query.flat) == (view, view == "keys")
 
 
 def test_texts_in_a_query_are_cut_to_their_bound() -> None:
@@ -53,8 +70,8 @@ async def test_members_are_selected_by_status_text_and_page(port: FakePort) -> N
     assert ids(PageParams(status="suspected")) == ids(PageParams(member="HOST-7.")) == ["0xA007"]
     assert ids(PageParams(member="0xa00", sort="name")) == [f"0xA00{digit}" for digit in range(10)]
     first, last = (queries.members(PageParams(page=page), everybody, NOW) for page in (1, 99))
-    assert (first.first, first.last, first.found, first.pages) == (1, ROWS, 51, 3)
-    assert (last.first, last.last) == (51, 51)
+    assert (first.first, first.last, first.found, first.next) == (1, ROWS, 51, "?page=2")
+    assert (last.first, last.last, last.previous, last.next) == (51, 51, "?page=2", "")
     nobody = queries.members(PageParams(member="?"), everybody, NOW)
     assert (nobody.first, nobody.last, nobody.found) == (0, 0, 0)
 
@@ -69,14 +86,3 @@ async def test_members_in_trouble_come_first_unless_another_order_is_chosen(port
         return "".join(row.node_id for row in rows)
 
     assert (ids("trouble"), ids("name"), ids("seen")) == ("dcab", "abcd", "dcba")
-
-
-async def test_data_is_selected_by_prefix_and_page(port: FakePort) -> None:
-    port.hold(*(Entry(f"k{number:02}", 1, b"1") for number in range(ROWS + 2)))
-    port.hold(Entry("k00", 2, None), Entry("a", 1, b"1"))
-    first = await queries.data(PageParams(prefix="k"), 1)
-    assert [row.key for row in first.rows] == [f"k{number:02}" for number in range(1, ROWS + 1)]
-    assert first.next_after == "k25"
-    second = await queries.data(PageParams(prefix="k", after=first.next_after), 1)
-    assert [row.key for row in second.rows] == ["k26"]
-    assert second.next_after == ""

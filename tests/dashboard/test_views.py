@@ -1,5 +1,6 @@
 """The status page as the server renders it, for browsers without scripts."""
 
+import logging
 import re
 from collections import Counter
 from collections.abc import Callable
@@ -13,7 +14,8 @@ from pytest_django import Settings
 from gossip import apps
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import Stats
-from gossip.dashboard.texts import OTHER, REASONS, REFUSED, STATUSES
+from gossip.dashboard.queries import VIEWS
+from gossip.dashboard.texts import OTHER, REASONS, REFUSED, STALE, STATUSES
 from gossip.dashboard.views import PIPS
 from gossip.runtime.history import SAMPLE, Sample
 from gossip.runtime.ports import Unavailable
@@ -27,6 +29,14 @@ async def page(client: httpx.AsyncClient, query: str = "") -> str:
     answer = await client.get(f"/{query}")
     assert answer.status_code == 200
     return answer.text
+
+
+async def all_views(client: httpx.AsyncClient) -> str:
+    return "".join([await page(client, f"?view={view}") for view in VIEWS])
+
+
+def plain(html: str) -> str:
+    return " ".join(re.sub(r"<[^>]*>", " ", html).split())
 
 
 async def headline(client: httpx.AsyncClient) -> str:
@@ -45,7 +55,7 @@ async def test_the_page_shows_the_nodes_problems_members_and_counters(
         reasons=("journal: disk full", "never heard of"),
         stats=Stats(messages_sent=12_345, refused=Counter({"json": 2, "new": 3})),
     )
-    text = await page(client)
+    text = await all_views(client)
     for shown in (
         ">The store takes no writes</h1>",
         "journal: disk full",
@@ -68,16 +78,17 @@ SILENT = NOW - 60_000  # 06:02 UTC
     ("members", "reasons", "said"),
     [
         ("", (), "No other node is connected"),
-        ("active", (), "The other node answers"),
-        ("active active", (), "All 2 other nodes answer"),
-        ("active inactive", (), "The other node answers"),
-        ("active suspected", (), "n1 has not answered since 2026-11-22 06:02:21 UTC"),
-        ("lost", ("bootstrap: …",), "n0 has not answered since 2026-11-22 06:02:21 UTC"),
-        ("lost lost", (), "n0 and n1 have not answered, the first since 2026-11-22 06:02:21 UTC"),
+        ("active", (), "The other member is active"),
+        ("active active", (), "Both other members are active"),
+        ("active active active", (), "All 3 other members are active"),
+        ("active inactive", (), "The other member is active"),
+        ("active suspected", (), "n1 is suspected, silent since 2026-11-22 06:02:21 UTC"),
+        ("lost", ("bootstrap: …",), "n0 is lost, silent since 2026-11-22 06:02:21 UTC"),
+        ("lost lost", (), "n0 and n1 are lost, the first silent since 2026-11-22 06:02:21 UTC"),
         (
-            "lost lost lost",
+            "lost suspected lost",
             (),
-            "3 members have not answered, the first since 2026-11-22 06:02:21 UTC",
+            "3 members are suspected or lost, the first silent since 2026-11-22 06:02:21 UTC",
         ),
         ("active", ("clock: …",), "Clocks differ"),
         ("lost", ("clock: …", "journal: full"), "The store takes no writes"),
@@ -116,14 +127,14 @@ async def test_past_events_are_described_in_words(
         ("of a later version", "0xb", "", ""),
     ):
         port.past.add(NOW, kind, subject, name, detail)
-    text = re.sub(r"<[^>]*>", "", await page(client))
+    text = re.sub(r"<[^>]*>", "", await page(client, "?view=history"))
     for said in (
         "This node started, with gossipnode 0.2.0",
         "This node met 999 others",
         "node3 is lost it does not answer",
         "The store takes no writes journal: disk full",
-        "Over: The store takes no writes",
-        "This process stood still for 1 min 15 s",
+        "Resolved: The store takes no writes",
+        "This process was paused for 1 min 15 s",
         "Refused: 1,234 writes",
         "0xb of a later version",
     ):
@@ -136,7 +147,7 @@ async def test_the_numbers_of_a_chart_stand_beside_it(
     for writes, commit in ((1.5, None), (1_234.5, 2.5)):
         sample = Sample(writes=writes, frames=0, commit=commit, lag=1, members=2, keys=3)
         port.past.add(NOW, SAMPLE, detail=msgspec.json.encode(sample).decode())
-    row = (await page(client)).split('data-series="writes"')[1].split("</tr>")[0]
+    row = (await page(client, "?view=history")).split('data-series="writes"')[1].split("</tr>")[0]
     assert re.findall(r"number\">([^<]*)<", row) == ["1,234.5", "1.5", "1,234.5"]
 
 
@@ -155,19 +166,24 @@ def test_every_status_and_reason_is_explained_exactly_once() -> None:
     assert all(word.title and word.meaning for word in (*STATUSES, *REASONS))
 
 
+@pytest.mark.parametrize("view", VIEWS)
 async def test_text_from_peers_and_clients_is_escaped(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, port: FakePort, view: str
 ) -> None:
     said = dict.fromkeys(("name", "region", "version", "software"), HOSTILE)
-    port.know(HOSTILE, "suspected", api_endpoint=f"javascript:{HOSTILE}", **said)
+    tags = {"note": HOSTILE, HOSTILE: ""}
+    port.know(HOSTILE, "suspected", api_endpoint=f"javascript:{HOSTILE}", tags=tags, **said)
     port.past.add(NOW, "peer_joined", HOSTILE, HOSTILE, HOSTILE)
-    port.hold(Entry(HOSTILE, 1, msgspec.json.encode(HOSTILE)))
+    port.hold(
+        Entry(HOSTILE, 1, msgspec.json.encode(HOSTILE)), Entry(f"{HOSTILE}/{HOSTILE}/k", 1, b"1")
+    )
     port.tell(
         me=msgspec.structs.replace(ME, node_id=HOSTILE, region=HOSTILE),
         reasons=(HOSTILE,),
         stats=Stats(refused=Counter({HOSTILE: 1})),
     )
-    answer = await client.get("/", params={"prefix": HOSTILE[:3], "member": HOSTILE})
+    filters = dict.fromkeys(("prefix", "member", "tag"), HOSTILE)
+    answer = await client.get("/", params={"view": view, **filters})
     assert "<script>alert" not in answer.text
     assert "<img src=x" not in answer.text
     assert "&lt;img src=x" in answer.text
@@ -179,11 +195,14 @@ async def test_a_project_that_groups_digits_changes_no_expiry(
 ) -> None:
     settings.USE_THOUSAND_SEPARATOR = True
     port.hold(Entry("k", 1, b"1", NOW + 10**12))
-    assert 'data-href="gossip/data/k?ttl=1000000000"' in await page(client)
+    assert 'data-href="gossip/data/k?ttl=1000000000"' in await page(client, "?view=keys")
 
 
-async def test_only_the_nodes_own_scripts_and_styles_may_run(client: httpx.AsyncClient) -> None:
-    answer = await client.get("/")
+@pytest.mark.parametrize("view", VIEWS)
+async def test_only_the_nodes_own_scripts_and_styles_may_run(
+    client: httpx.AsyncClient, view: str
+) -> None:
+    answer = await client.get(f"/?view={view}")
     policy = dict(
         part.strip().partition(" ")[::2]
         for part in answer.headers["Content-Security-Policy"].split(";")
@@ -209,14 +228,14 @@ async def test_links_to_other_pages_keep_the_rest_of_the_query(
     for number in range(60):
         port.know(f"0x{number:02}")
     port.hold(*(Entry(f"k&{number:02}", 1, b"1") for number in range(60)))
-    text = await page(client, "?prefix=k%26&page=2&status=active")
+    text = await page(client, "?page=2&status=active")
     assert "26–50 of 60" in text
-    assert 'href="?prefix=k%26&amp;status=active#members-title"' in text
-    assert 'href="?prefix=k%26&amp;status=active&amp;page=3#members-title"' in text
-    behind = 'href="?prefix=k%26&amp;after=k%2624&amp;status=active&amp;page=2#data-title"'
-    assert behind in text
-    assert text.count('class="member"') == text.count('class="entry"') == 25
-    assert '<input type="hidden" name="prefix" value="k&amp;">' in text
+    assert 'href="?view=members&amp;status=active"' in text
+    assert 'href="?view=members&amp;status=active&amp;page=3"' in text
+    assert text.count('class="member"') == 25
+    text = await page(client, "?prefix=k%26")
+    assert 'href="?view=keys&amp;prefix=k%26&amp;after=k%2624&amp;flat=1"' in text
+    assert text.count('class="entry"') == 25
 
 
 async def test_a_large_cluster_shows_a_bounded_number_of_dots(
@@ -230,18 +249,19 @@ async def test_a_large_cluster_shows_a_bounded_number_of_dots(
 
 
 async def test_a_node_without_members_and_data_says_so(client: httpx.AsyncClient) -> None:
-    text = await page(client)
+    text = await all_views(client)
+    assert "No member has a tag." in text
     assert "No other node has joined yet." in text
-    assert "Nothing has been written yet." in text
+    assert "There are no keys." in text
     assert "Nothing has been refused." in text
-    assert "No key begins like that." in await page(client, "?prefix=x")
+    assert "No key has this prefix." in await page(client, "?prefix=x")
 
 
 async def test_the_page_shows_the_size_of_the_state_and_its_quota(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.tell(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
-    assert "768.0 MiB of 2.0 GiB (37&nbsp;%)" in await page(client)
+    assert "1.2 GiB free 768.0 MiB of 2.0 GiB (37&nbsp;%)" in plain(await page(client))
 
 
 @pytest.mark.parametrize("reasons", [("catching-up: 1 of 9 entries",), ()])
@@ -251,21 +271,21 @@ async def test_the_page_opens_without_its_data_while_the_node_catches_up(
     port.know("0xa", name="node2")
     port.fall_behind()
     port.tell(reasons=reasons)
-    text = await page(client)
+    text = await all_views(client)
     assert "The keys cannot be listed now: this node is catching up." in text
     assert "node2" in text
-    assert "Nothing has been written" not in text
+    assert "There are no keys" not in text
 
 
 @pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}, {"withheld": 1}])
 async def test_a_node_that_lacks_keys_does_not_claim_that_there_are_none(
     client: httpx.AsyncClient, port: FakePort, lack: dict[str, object]
 ) -> None:
-    assert "Keys may be missing" not in await page(client)
+    assert "Keys may be missing" not in await page(client, "?view=keys")
     port.tell(**lack)
-    text = await page(client)
+    text = await page(client, "?view=keys")
     assert "Keys may be missing" in text
-    assert "Nothing has been written" not in text
+    assert "There are no keys" not in text
 
 
 async def test_the_page_allows_only_get_and_head(client: httpx.AsyncClient) -> None:
@@ -313,6 +333,122 @@ async def test_the_page_shows_tags_as_text_and_finds_members_by_them(
     text = await page(client, "?member=Role%3Dsigner")
     assert re.findall(r'class="member" data-name="(\w+)"', text) == ["0xa"]
     assert "<code>role=signer</code>" in text
-    assert "<code>own=yes</code>" in text
+    assert "<code>own=yes</code>" in await page(client)
     assert "<script>alert" not in text
     assert "\\u202e</code>" in text
+
+
+@pytest.mark.parametrize("view", VIEWS)
+async def test_every_view_names_the_node_and_warns_of_problems(
+    client: httpx.AsyncClient, port: FakePort, view: str
+) -> None:
+    port.tell(me=msgspec.structs.replace(ME, name="node1"))
+    text = await page(client, f"?view={view}")
+    assert '<span id="node-name">node1</span>' in text
+    assert re.findall(r'aria-current="page">(\w+)', text) == [view.title()]
+    assert "Gossip-Stale" not in text
+    port.stale = "minority"
+    port.tell(reasons=("journal: full",))
+    text = plain((await page(client, f"?view={view}")).partition("<main")[2])
+    assert f"{STALE['minority']} Clients get Gossip-Stale: minority" in text
+    assert "The store takes no writes" in text
+
+
+async def test_a_view_repeats_the_health_reasons_that_concern_it(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.tell(reasons=("slow: node2", "withheld: k"), withheld=1)
+    port.partial = True
+    members, keys = await page(client, "?view=members"), await page(client, "?view=keys")
+    assert ("slow: node2" in members, "withheld: k" in members) == (True, False)
+    assert ("slow: node2" in keys, "withheld: k" in keys) == (False, True)
+    assert ("Stale: partial" in members, "Stale: partial" in keys) == (False, True)
+    assert "1 withheld" in await page(client)
+
+
+async def test_the_overview_counts_members_and_encrypted_links(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    for status, link in (("active", "keys"), ("active", "none"), ("suspected", None)):
+        port.know(f"0x{len(port.views)}", status)
+        port.views[-1] = msgspec.structs.replace(port.views[-1], encryption=link)
+    port.tell(reasons=("provisional: node2 is silent",))
+    text = plain(await page(client))
+    for said in ("2 active, 1 suspected", "Encrypted links 1 of 2", "Keys 0 provisional"):
+        assert said in text, said
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        ({"copies": 2}, "Copies of a write 2 nodes"),
+        ({"copies": "all"}, "Copies of a write all nodes"),
+        ({"bootstrap_peers": ()}, "Founds a cluster at once"),
+        ({"bootstrap_peers": ("ws://b/ws",), "found_after": 5_000}, "a cluster after 5 s"),
+        ({"bootstrap_peers": ("ws://b/ws",), "found_after": None}, "only with all bootstrap"),
+        ({"local_http": True}, "HTTP access this machine only"),
+        ({"local_http": True}, "Writing this machine only"),
+        ({"public_url": "https://b.example"}, "Writing off"),
+        ({"api_tokens": frozenset({"a-secret"})}, "Reading open Writing needs a token"),
+    ],
+)
+async def test_the_overview_shows_the_settings_and_no_token(
+    configure: Callable[..., httpx.AsyncClient],
+    port: FakePort,
+    changes: dict[str, object],
+    said: str,
+) -> None:
+    text = await page(configure(**changes))
+    assert said in plain(text)
+    assert "a-secret" not in text
+
+
+@pytest.mark.parametrize("view", VIEWS)
+async def test_every_view_needs_the_token_for_reading(
+    configure: Callable[..., httpx.AsyncClient], port: FakePort, view: str
+) -> None:
+    client = configure(reads_need_token=True, api_tokens=frozenset({"a-secret"}))
+    assert (await client.get(f"/?view={view}")).status_code == 401
+    assert (await client.get(f"/?view={view}", auth=("", "a-secret"))).status_code == 200
+
+
+async def test_services_are_members_grouped_by_their_tags(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.tell(me=msgspec.structs.replace(ME, name="me", tags={"role": "signer"}))
+    for number, status in enumerate(["active"] * 7 + ["suspected", "inactive"]):
+        tags = {"role": "signer", "api": f"h:{number}"}
+        port.know(f"0x{number}", status, name=f"n{number}", tags=tags)
+    text = plain(await page(client, "?view=services"))
+    assert "api 7 active, 1 suspected h:7 n7 (suspected) h:0 n0" in text
+    assert "h:4 n4 2 more values" in text
+    assert "role 8 active, 1 suspected signer n7 (suspected) me n0 n1 n2 n3 3 more" in text
+    assert "api 1 active h:5 n5 1–1 of 1" in plain(await page(client, "?view=services&tag=H:5"))
+
+
+async def test_no_page_logs_a_traceback_at_the_level_debug(
+    client: httpx.AsyncClient, port: FakePort, caplog: pytest.LogCaptureFixture
+) -> None:
+    # Django logs one for each variable that a template misses.
+    logger = logging.getLogger("django.template")
+    caplog.set_level(logging.DEBUG, logger.name)
+    logger.addHandler(caplog.handler)
+    try:
+        await all_views(client)
+        for number in range(30):
+            port.know(f"0x{number}", ("active", "lost")[number % 2], tags={"a": str(number % 7)})
+            port.hold(Entry(f"k{number}", 1, b"1", NOW * 2), Entry(f"f/{number}", 1, b"1"))
+            port.past.add(NOW, "trouble", "slow", "", "slow: a")
+        sample = Sample(writes=1, frames=0, commit=None, lag=1, members=2, keys=3)
+        port.past.add(NOW, SAMPLE, detail=msgspec.json.encode(sample).decode())
+        port.tell(reasons=("slow: a", "quota: b", "new"), stats=Stats(refused=Counter(json=1)))
+        port.stale = "minority"
+        await all_views(client)
+        port.fall_behind()
+        await all_views(client)
+        await page(client, "help")
+        port.unavailable = Unavailable("no response")
+        assert (await client.get("/")).status_code == 503
+    finally:
+        logger.removeHandler(caplog.handler)
+    assert [record.getMessage() for record in caplog.records if record.exc_info] == []

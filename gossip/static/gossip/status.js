@@ -6,6 +6,7 @@ const PAUSE = 2_000; // ms between two requests
 const WITHIN = 8_000; // ms for one answer
 const TYPING = 200; // ms from the last key to the search
 const HOURS = 6; // that the charts show
+const HEIGHT = 120; // px, of a chart
 const REDRAW = 60_000; // ms: samples come once a minute
 
 const at = (id) => document.getElementById(id);
@@ -30,7 +31,7 @@ function read(url) {
 function prepare(root) {
   for (const time of root.querySelectorAll("time:not([data-ago])")) {
     const moment = new Date(time.dateTime);
-    const seconds = time.closest("h1") ? {} : { second: "2-digit" };
+    const seconds = time.closest("#verdict") ? {} : { second: "2-digit" };
     const options = { hour: "2-digit", minute: "2-digit", ...seconds };
     const day = moment.toDateString() === new Date().toDateString() ? {} : { weekday: "short", day: "numeric", month: "short" };
     time.textContent = moment.toLocaleString(undefined, { ...day, ...options });
@@ -89,11 +90,6 @@ async function look() {
   }
 }
 
-function show(query) {
-  history.replaceState(null, "", `${location.pathname}${query}`);
-  look();
-}
-
 let silent = null;
 
 function reach(answers) {
@@ -103,7 +99,7 @@ function reach(answers) {
   at("live").textContent = silent ? "Not reachable" : "Live";
   document.body.toggleAttribute("data-gone", silent);
   at("banner").hidden = !silent;
-  if (silent) at("banner").textContent = `This node has not answered since ${new Date().toLocaleTimeString()}. What you see is from then. Trying again…`;
+  if (silent) at("banner").textContent = `This node has not responded since ${new Date().toLocaleTimeString()}. What you see is from then. Trying again…`;
 }
 
 async function keepLooking() {
@@ -111,7 +107,7 @@ async function keepLooking() {
   setTimeout(keepLooking, PAUSE);
 }
 
-// Searching, sorting, turning pages
+// Searching
 
 let typing = 0;
 
@@ -121,20 +117,14 @@ function search(form) {
   for (const [name, text] of new FormData(form)) {
     if (text && !(name === "status" && text === "all")) wanted.set(name, text); else wanted.delete(name);
   }
-  show(`?${wanted}`);
+  history.replaceState(null, "", `${location.pathname}?${wanted}`);
+  look();
 }
 
 document.addEventListener("input", ({ target }) => {
   if (target.form?.role !== "search" && target.form?.getAttribute("role") !== "search") return;
   clearTimeout(typing);
   typing = setTimeout(search, target.type === "text" ? TYPING : 0, target.form);
-});
-
-document.addEventListener("click", (event) => {
-  const link = event.target.closest("a[href^='?']");
-  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
-  event.preventDefault();
-  show(link.getAttribute("href").split("#")[0]);
 });
 
 // Writing. The page asks for the token once, and forgets it when the tab closes.
@@ -184,7 +174,7 @@ async function save(form, removes) {
       ? "Nothing was saved: somebody else changed this key. Its value now is above; save again to replace that."
       : "Nothing was saved: this key has a value already. Find it in the list to change it.";
   } else {
-    said.textContent = told?.message ?? "The node does not answer. Whether it was saved shows once it does.";
+    said.textContent = told?.message ?? "The node does not respond. Whether it was saved shows once it does.";
   }
   look();
 }
@@ -218,6 +208,7 @@ document.addEventListener("submit", (event) => {
 const drawn = new Map();
 
 async function draw() {
+  if (!at("charts")) return;
   const answer = await fetch(address(`gossip/history?kind=sample&limit=${60 * HOURS}`)).catch(() => null);
   const records = answer?.ok ? (await answer.json()).history.reverse() : [];
   if (records.length < 2) return;
@@ -237,7 +228,7 @@ async function draw() {
     const options = {
       title: row.querySelector("th").textContent,
       width: figure.clientWidth,
-      height: 150,
+      height: HEIGHT,
       legend: { show: false },
       cursor: { y: false },
       scales: { y: { range: (chart, least, most) => [0, most || 1] } },
@@ -249,7 +240,7 @@ async function draw() {
 }
 
 window.addEventListener("resize", () => {
-  for (const chart of drawn.values()) chart.setSize({ width: chart.root.parentElement.clientWidth, height: 150 });
+  for (const chart of drawn.values()) chart.setSize({ width: chart.root.parentElement.clientWidth, height: HEIGHT });
 });
 
 prepare(document);

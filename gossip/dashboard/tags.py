@@ -1,0 +1,69 @@
+"""The view of services: members grouped by the names and the values of their tags."""
+
+from collections import defaultdict
+from typing import Final, NamedTuple
+
+from gossip.core.members.record import PeerRecord
+from gossip.core.stats import MemberView
+from gossip.dashboard.queries import WORST_FIRST, Page, PageParams, paged
+from gossip.dashboard.rows import display_name
+from gossip.dashboard.summaries import by_status
+from gossip.utils.escaping import literal, visible
+
+SHOWN: Final = 6
+"""Values of a tag, and members with a value, that are shown. The view of members has the rest."""
+
+
+class Holder(NamedTuple):
+    name: str
+    status: str
+
+
+class TagValue(NamedTuple):
+    value: str
+    holders: list[Holder]
+    left_out: int
+
+
+class Service(NamedTuple):
+    name: str
+    counts: str
+    """Such as `2 active, 1 suspected`."""
+    status: str
+    """The worst of its members."""
+    values: list[TagValue]
+    left_out: int
+    href: str
+    """The other members that have the tag."""
+
+
+def services(query: PageParams, me: PeerRecord, others: list[MemberView]) -> Page[Service]:
+    """Return one page of the tags whose `name=value` contains the text, ordered by name."""
+    text = literal(query.tag).casefold()
+    members = [(view.record, view.status) for view in others if view.status != "inactive"]
+    found = defaultdict[str, dict[str, list[Holder]]](dict)
+    for record, status in ((me, "active"), *members):
+        holder = Holder(display_name(record), status)
+        for name, value in record.tags.items():
+            if text in f"{name}={value}".casefold():
+                found[name].setdefault(value, []).append(holder)
+    return paged(query, sorted(found), lambda name: _service(name, found[name]))
+
+
+def _service(name: str, values: dict[str, list[Holder]]) -> Service:
+    # What is cut off must not hide a failure, so the worst come first.
+    for holders in values.values():
+        holders.sort(key=lambda holder: (WORST_FIRST[holder.status], holder.name.lower()))
+    ordered = sorted(values.items(), key=lambda item: (WORST_FIRST[item[1][0].status], item[0]))
+    shown = [
+        TagValue(visible(value), holders[:SHOWN], len(holders[SHOWN:]))
+        for value, holders in ordered[:SHOWN]
+    ]
+    return Service(
+        name=visible(name),
+        counts=by_status(holder.status for holders in values.values() for holder in holders),
+        status=shown[0].holders[0].status,
+        values=shown,
+        left_out=len(ordered[SHOWN:]),
+        href=PageParams(view="members", member=visible(f"{name}=")).link(),
+    )

@@ -1,0 +1,85 @@
+"""Keys as folders."""
+
+import random
+from collections.abc import AsyncIterator
+
+import pytest
+from django.http import QueryDict
+
+from gossip.core.replica.entries import Entry
+from gossip.dashboard import folders, queries
+from gossip.dashboard.queries import ROWS, PageParams
+from gossip.runtime.ports import STEP
+from tests.support.fake_port import NOW, FakePort
+
+
+async def all_pages(query: PageParams) -> list[str]:
+    """Follow the links to the next page, and return the names on all pages."""
+    page = await folders.page(query, NOW)
+    names = [*(link.text for link in page.folders), *(row.key for row in page.rows)]
+    assert len(names) <= ROWS
+    if not page.next_after:
+        return names
+    return names + await all_pages(queries.parse(QueryDict(query.link(after=page.next_after)[1:])))
+
+
+@pytest.mark.parametrize("flat", [False, True])
+@pytest.mark.parametrize("prefix", ["", "a", "a/", "/", "a//"])
+async def test_the_pages_show_each_folder_and_each_key_once(
+    port: FakePort, prefix: str, flat: bool
+) -> None:
+    rng = random.Random(1)
+    keys = sorted({"".join(rng.choices("aa//.0é😀", k=rng.randint(1, 5))) for _ in range(1_500)})
+    live = keys[::2]
+    port.hold(*(Entry(key, 1, b"1") for key in live))
+    port.hold(*(Entry(key, 1, None) for key in keys[1::4]))
+    port.hold(*(Entry(key, 1, b"1", NOW - 1) for key in keys[3::4]))
+    expected = set()
+    for key in (key for key in live if key.startswith(prefix)):
+        name, slash, _ = key[len(prefix) :].partition("/")
+        expected.add(prefix + name + slash if slash and not flat else key)
+    assert sorted(await all_pages(PageParams("keys", prefix, flat=flat))) == sorted(expected)
+
+
+class CountingPort:
+    """Counts the entries that a port yields."""
+
+    def __init__(self, port: FakePort, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.count, self._entries = 0, port.entries
+        monkeypatch.setattr(port, "entries", self.entries)
+
+    async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
+        async for step in self._entries(prefix, after):
+            self.count += len(step)
+            yield step
+
+
+@pytest.mark.parametrize("name", ["k", "\U0010ffff\U0010ffff"])
+async def test_a_large_folder_is_skipped(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    port.hold(*(Entry(f"{it}/{name}{n}", 1, b"1") for it in "ab" for n in range(10 * STEP)))
+    port.hold(Entry("c", 1, b"1"))
+    read = CountingPort(port, monkeypatch)
+    assert await all_pages(PageParams("keys")) == ["a/", "b/", "c"]
+    assert read.count == 2 * STEP + 1
+
+
+async def test_a_page_ends_among_too_many_deleted_keys_and_the_next_goes_on(port: FakePort) -> None:
+    port.hold(*(Entry(f"a/{n}", 1, None) for n in range(folders.MAX_SCANNED + 1)))
+    port.hold(Entry("a/z", 1, b"1"))
+    first = await folders.page(PageParams("keys"), NOW)
+    assert (first.folders, first.cut_short) == ((), True)
+    assert await all_pages(PageParams("keys")) == ["a/"]
+
+
+async def test_links_lead_into_and_out_of_a_folder_with_any_name(port: FakePort) -> None:
+    port.hold(Entry("\n\\u0041&#/b/k", 1, b"1"))
+    query = PageParams("keys")
+    for _ in range(2):
+        (folder,) = (await folders.page(query, NOW)).folders
+        query = queries.parse(QueryDict(folder.href[1:]))
+    assert len((await folders.page(query, NOW)).rows) == 1
+    root, parent, here = folders.breadcrumbs(query)
+    assert (root.href, here.href) == ("?view=keys", query.link())
+    assert await all_pages(queries.parse(QueryDict(parent.href[1:]))) == [folder.text]

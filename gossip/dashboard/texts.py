@@ -176,7 +176,7 @@ REASONS = (
     ),
     Explanation(
         "provisional",
-        "This node waits for its cluster",
+        "This node is provisional",
         "This node is new, and a bootstrap peer that may have the data is silent. It serves reads"
         " and plain writes, but a key that is missing here may exist. Conditions and /readyz get"
         " 503. It founds a cluster after GOSSIP_FOUND_AFTER.",

@@ -1,5 +1,6 @@
 """The status page in a browser, on real nodes."""
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -398,4 +399,4 @@ def test_the_page_supports_keyboards_and_screen_readers(visit: Open) -> None:
     for role in ("banner", "main", "contentinfo"):
         expect(page.get_by_role(role)).to_have_count(1)
     for name in ("Other members", "Keys", "Quota", "Recent events", "This node", "Settings"):
-        expect(page.get_by_role("region", name=name)).to_have_count(1)
+        expect(page.get_by_role("region", name=re.compile(f"^{name}"))).to_have_count(1)

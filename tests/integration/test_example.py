@@ -87,7 +87,7 @@ def test_instances_of_a_site_share_flags_under_every_server(instances: list[Inst
     eventually(lambda: all("Lamp: 3900" in page(each) for each in instances))
     assert instances[0].client.request("POST", "/flags/sale", b"on=").status == 403
     assert "flags/sale" in browser.get("/admin/gossip/entryrow/")
-    assert 'href="/cluster/gossip/data/flags%2Fsale"' in browser.get("/cluster/")
+    assert 'href="/cluster/gossip/data/flags%2Fsale"' in browser.get("/cluster/?prefix=flags/")
     assert '"status":"healthy"' in browser.get("/cluster/gossip/health")
     browser.close()
 

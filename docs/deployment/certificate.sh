@@ -49,6 +49,7 @@ case "${1-} $#" in
     ;;
 "server "[2-9] | "server "??)
     shift
+    ! grep -qs "PRIVATE KEY" "./$1.pem" || fail "$1.pem belongs to a client: choose another name"
     names=
     for name; do
         case $name in

@@ -96,7 +96,16 @@ def test_only_the_owner_can_read_keys(files: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "line", ["", "authority", "server", "server peers-ca", "server 1.2.3", "client node.example"]
+    "line",
+    [
+        "",
+        "authority",
+        "server",
+        "server peers-ca",
+        "server 1.2.3",
+        "client node.example",
+        "server node1",
+    ],
 )
 def test_a_wrong_command_fails_and_keeps_all_files(files: Path, line: str) -> None:
     before = {file: file.read_bytes() for file in files.iterdir() if file.suffix != ".srl"}

@@ -56,10 +56,15 @@ test-quick: ## Run the part of make test that needs no cluster, in a minute
 
 # With another Python: make test PYTHON=python3.13 VENV=.venv-3.13
 OLD := .venv-lowest
+RANGES := requirements.txt requirements-postgres.txt requirements-valkey.txt
+# Our lower ends are pinned first, and the other packages must fit them. In one step, the newest
+# pyOpenSSL would raise cryptography, and a lower end that cannot be installed would go unnoticed.
 test-lowest: venv-uv ## Run make test with the lowest versions that the requirements admit
 	@$(OLD)/bin/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(OLD)
-	@$(COMPILE) --python $(OLD)/bin/python --resolution lowest-direct --upgrade \
-		--output-file $(OLD)/lowest.txt requirements.txt requirements-postgres.txt requirements-valkey.txt
+	@$(COMPILE) --python $(OLD)/bin/python --upgrade --no-deps --resolution lowest \
+		--output-file $(OLD)/direct.txt $(RANGES)
+	@$(COMPILE) --python $(OLD)/bin/python --upgrade --constraints $(OLD)/direct.txt \
+		--output-file $(OLD)/lowest.txt $(RANGES)
 	@$(MAKE) test VENV=$(OLD) CONSTRAINTS=$(OLD)/lowest.txt
 
 NEWEST_PYTHON ?= python3.14
@@ -153,7 +158,7 @@ $(FETCHED):
 .PHONY: venv-runtime venv-cluster venv-dev
 venv-runtime: WANTED := requirements.txt
 venv-cluster: WANTED := requirements.txt requirements-valkey.txt
-venv-dev: WANTED := requirements.txt requirements-postgres.txt requirements-valkey.txt requirements-dev.txt
+venv-dev: WANTED := $(RANGES) requirements-dev.txt
 venv-runtime venv-cluster venv-dev:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Python 3.11 or newer is needed: make PYTHON=…")'
 	@$(LOCK) sh -ec ' \

@@ -18,8 +18,11 @@ from tests.support.postgres import Postgres, postgres
 from tests.support.process import NodeProcess
 from tests.support.valkey import Valkey, valkey
 
-# How long an example takes says more of the machine than of the code.
-settings.register_profile("suite", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# Every run has the same examples, so a failure can be repeated. How long an example takes says more
+# of the machine than of the code.
+settings.register_profile(
+    "suite", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.load_profile("suite")
 
 # The tests of migrations and of first starts let their nodes migrate.

@@ -5,7 +5,6 @@ import sys
 
 import pytest
 
-from tests.support.asked_node import url
 from tests.support.process import ROOT, NodeProcess, clean_environment
 
 PROGRAM = """
@@ -55,8 +54,10 @@ os._exit(0)
 def test_children_neither_use_nor_close_the_connections_of_their_parent(
     node: NodeProcess, kind: str
 ) -> None:
+    # No name: asyncio would resolve it in a thread, and Python 3.12 warns of a fork with threads.
+    url = f"http://127.0.0.1:{node.port}"
     done = subprocess.run(
-        [sys.executable, "-c", PROGRAM, kind, url(node)],
+        [sys.executable, "-c", PROGRAM, kind, url],
         check=False,
         cwd=ROOT,
         env=clean_environment(),

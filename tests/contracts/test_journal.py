@@ -11,6 +11,7 @@ from typing import Protocol
 import pytest
 from pytest_django import DjangoDbBlocker
 
+from gossip.core.errors import ConfigurationError
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
@@ -19,7 +20,7 @@ from gossip.runtime.history import MAX_RECORDS, Record
 from gossip.runtime.ports import Committed, EpochOver, Failed, Journal
 from gossip.stores.backlog import RECORDS
 from gossip.stores.journal import DatabaseJournal
-from gossip.stores.loading import begin_epoch, load_entries, load_history, load_peers
+from gossip.stores.loading import Epoch, begin_epoch, load_entries, load_history, load_peers
 from gossip.stores.migrating import prepare_database
 from tests.stores.databases import database_at, emptied, locked, locked_on, node_row, until
 from tests.support.frames import entry
@@ -63,7 +64,17 @@ class DatabaseStore:
         return DatabaseJournal(committed, failed, epoch=self._epoch, alias=self._alias, bound=bound)
 
     async def take_over(self) -> None:
-        self._epoch = (await asyncio.to_thread(begin_epoch, "me", 1, alias=self._alias)).epoch
+        self._epoch = (await self._begin_epoch()).epoch
+
+    async def _begin_epoch(self) -> Epoch:
+        """Try again while a journal has the lock, for which these connections hardly wait."""
+        async with asyncio.timeout(30):
+            while True:
+                try:
+                    return await asyncio.to_thread(begin_epoch, "me", 1, alias=self._alias)
+                except ConfigurationError as error:
+                    if "lock" not in str(error):
+                        raise
 
     async def entries(self) -> dict[str, Entry]:
         batches = await asyncio.to_thread(lambda: list(load_entries(alias=self._alias)))
@@ -79,7 +90,7 @@ class DatabaseStore:
         return (await asyncio.to_thread(node_row, self._alias)).incarnation
 
     async def sync_status(self) -> SyncStatus:
-        return (await asyncio.to_thread(begin_epoch, "me", 1, alias=self._alias)).sync_status
+        return (await self._begin_epoch()).sync_status
 
 
 class Writers:
@@ -118,7 +129,13 @@ def migrated(tmp_path_factory: pytest.TempPathFactory, django_db_blocker: Django
 
 
 @pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.full)])
-def store(request: pytest.FixtureRequest, django_db_blocker: DjangoDbBlocker) -> Iterator[Store]:
+def store(
+    request: pytest.FixtureRequest,
+    django_db_blocker: DjangoDbBlocker,
+    monkeypatch: pytest.MonkeyPatch,
+) -> Iterator[Store]:
+    # No store hangs here, but on a busy machine `close` would give up on a slow one.
+    monkeypatch.setattr("gossip.stores.journal.CLOSING", 30.0)
     with django_db_blocker.unblock(), ExitStack() as opened:
         if request.param == "sqlite":
             directory: Path = request.getfixturevalue("tmp_path")
@@ -261,7 +278,8 @@ async def test_the_backlog_counts_each_key_and_member_once(store: Store) -> None
             writers.journal.store_entry(entry("k"))
             writers.journal.store_peer(PeerRecord(node_id="a"))
             writers.journal.forget_peer("b")
-        assert writers.journal.backlog == 3
+        # What a transaction has taken in between counts by itself, until that has failed.
+        await until(lambda: writers.journal.backlog == 3)
     await writers.journal.close()
     assert writers.journal.backlog == 0
 
@@ -453,6 +471,8 @@ async def test_after_a_takeover_only_the_new_journal_stores_entries(store: Store
     await store.take_over()
     new = Writers(store)
     new.commit(1, entry("mine"))
+    # One after the other: in these tests a journal hardly waits for a lock.
+    await new.answered(1)
     old.commit(1, entry("lost"))
     await ended(old.journal)
     new.journal.store_entry(entry("learned"))

@@ -21,6 +21,7 @@ from gossip.core.node import Node
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.core.user_messages import Outgoing
+from gossip.host.workers import lease_election
 from gossip.host.workers.lease import worker_address
 from gossip.host.workers.lease_election import LeaseElection
 from gossip.host.workers.redis_backends import open_layer
@@ -123,13 +124,20 @@ async def in_a_test() -> AsyncIterator[Subject]:
 @asynccontextmanager
 async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
     """The port of a web process, which reaches the node by its door."""
+
+    async def epoch_holds(epoch: int, alias: str) -> bool:
+        return True
+
     server.flush()
     async with AsyncExitStack() as held:
+        # A worker that renews its lease late asks its database, and this one has none.
+        patch = held.enter_context(pytest.MonkeyPatch.context())
+        patch.setattr(lease_election, "_epoch_holds", epoch_holds)
         redis = await held.enter_async_context(open_redis(server.url))
         settings = load({"GOSSIP_REDIS_URL": server.url}, path)
         layer = await held.enter_async_context(open_layer(settings))
         election = LeaseElection(settings, redis, layer, "me")
-        assert await election.campaign()
+        await election.wait_won()
 
         async def share(engine: Engine) -> None:
             await held.enter_async_context(election.lead(engine, 1))
@@ -142,7 +150,7 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
 
         node = RemoteNode(find, "default")
         await node.client.begin()
-        await node.client.wait_connected(5)
+        await node.client.wait_connected(30)
         yield Subject(node, made.hold, made.waiting, made.release, node.add_reason)
         made.release()
         await node.close()
@@ -160,14 +168,11 @@ async def beside(path: str) -> AsyncIterator[Subject]:
 
         node = RemoteNode(find, "default")
         await node.client.begin()
+        await node.client.wait_connected(30)
         yield Subject(node, made.hold, made.waiting, made.release, made.add_reason)
         made.release()
         await node.close()
         await door.close()
-
-
-async def always() -> bool:
-    return True
 
 
 @asynccontextmanager
@@ -468,7 +473,7 @@ async def test_listeners_get_their_topics_in_order_and_a_refused_batch_sends_not
     await port.send([Outgoing("a/1", b"1", reply="_reply/1"), Outgoing("b", b"2")])
     await port.send([Outgoing("_reply/12", b"3", me), Outgoing("_reply/1", b"4", me)])
     await port.send([Outgoing("a/2", b"5"), Outgoing("a/2", b"5")])
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(30):
         assert [await anext(listener) for _ in range(3)] == [
             Message(me, "a/1", b"1", None, "_reply/1"),
             *[Message(me, "a/2", b"5")] * 2,

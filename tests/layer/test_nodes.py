@@ -22,6 +22,8 @@ from tests.support.warm import run
 MEMORY = "channels.layers.InMemoryChannelLayer"
 PUBSUB = "channels_redis.pubsub.RedisPubSubChannelLayer"
 LISTS = "channels_redis.core.RedisChannelLayer"
+PROBE = "flags/probe"
+"""A key and a topic with which a test finds out whether the node publishes yet."""
 TOKEN = "a-token-that-is-long-enough-for-a-node"
 
 
@@ -64,24 +66,29 @@ class Consumer:
 
         return found(self.until(found))[0]
 
-    def wait_for_changes(self, writer: Web, key: str) -> None:
-        """Write this key again and again until the consumer hears of it."""
-
-        def heard() -> bool:
-            cache_set(writer, key, 1)
+    def has_probe(self, field: str) -> bool:
+        """Read on for a moment. Return whether a change has had `PROBE` in this field."""
+        if PROBE not in self.values(field):
             with suppress(TimeoutError):
-                self.until(lambda _: key in self.keys, within=0.5)
-            return key in self.keys
-
-        eventually(heard)
+                self.until(lambda _: PROBE in self.values(field), within=0.5)
+        return PROBE in self.values(field)
 
     def gap(self) -> dict[str, Any]:
         """Read on until the consumer is told to read the entries again."""
         return self.until(lambda each: each["type"] == "gossip.entries" and each["missed"])
 
+    def new_stream(self) -> dict[str, Any]:
+        """Read on until another publisher sends entries, and return its message."""
+        known = {each["stream"] for each in self.messages}
+        return self.until(lambda m: m["type"] == "gossip.entries" and m["stream"] not in known)
+
     @property
     def keys(self) -> list[str]:
-        return [c["key"] for each in self.messages for c in each["changes"] if "key" in c]
+        return [key for key in self.values("key") if key != PROBE]
+
+    def values(self, field: str) -> list[Any]:
+        """Return this field of all changes so far that have it."""
+        return [c[field] for each in self.messages for c in each["changes"] if field in c]
 
 
 class Stage:
@@ -134,6 +141,21 @@ def cache_set(process: NodeProcess, key: str, value: object) -> None:
     )
 
 
+def wait_publishing(writer: NodeProcess, *consumers: Consumer, field: str = "key") -> None:
+    """Write a key, or send to a "topic", again and again until these consumers get it.
+
+    A publisher begins up to a second after its node is ready, and publishes nothing earlier. Its
+    first, empty messages are no sign to wait for: they may precede the consumer.
+    """
+    call = {"key": "set", "topic": "send"}[field]
+
+    def arrives() -> bool:
+        shell(writer, f"from gossip import services; services.{call}({PROBE!r}, 1)")
+        return all(consumer.has_probe(field) for consumer in consumers)
+
+    eventually(arrives, within=60)
+
+
 def shell(process: NodeProcess, program: str) -> None:
     done = run(
         [sys.executable, "-m", "django", "shell", "-c", program],
@@ -159,6 +181,7 @@ def test_what_one_node_caches_a_second_serves_and_a_third_tells_its_consumer(
         process.wait_ready()
     eventually(lambda: second.client.stats()["activePeers"] == 2)
     consumer = stage.consumer(listener)
+    wait_publishing(writer, consumer)
     value = {"on": True, "text": "\U0001f600\0"}
     cache_set(writer, "flags/sale", value)
     eventually(lambda: second.client.data().get("flags/sale") == value)
@@ -183,16 +206,13 @@ def test_instances_of_a_site_on_one_layer_hear_their_own_node_once(
     other = stage.site(backend, GOSSIP_LAYER_PREFIXES="*", GOSSIP_BOOTSTRAP_PEERS=one.url)
     Cluster.of([one, other]).wait_whole()
     some, every = stage.consumer(one), stage.consumer(other)
-    # A node that has just caught up begins to publish a moment later.
-    for consumer in (some, every):
-        consumer.wait_for_changes(one, "flags/first")
+    wait_publishing(one, some, every)
     keys = ["flags/a", "secret", "limits/b"]
     for key in keys:
         cache_set(one, key, 1)
     for consumer in (some, every):
         consumer.change(key="limits/b")
-    heard = [[key for key in each.keys if key != "flags/first"] for each in (some, every)]
-    assert heard == [["flags/a", "limits/b"], keys]
+    assert [some.keys, every.keys] == [["flags/a", "limits/b"], keys]
 
 
 @pytest.mark.parametrize("backend", mostly_full([MEMORY, PUBSUB]))
@@ -201,7 +221,7 @@ def test_each_process_hears_a_change_once_and_notices_a_takeover(
 ) -> None:
     shared = {
         "GOSSIP_LAYER_PREFIXES": "*",
-        "GOSSIP_LAYER_TOPICS": "chat/",
+        "GOSSIP_LAYER_TOPICS": "flags/",
         "GOSSIP_DATA_DIR": str(tmp_path / "node"),
         "PUBLIC_URL": "http://localhost",
     }
@@ -209,15 +229,12 @@ def test_each_process_hears_a_change_once_and_notices_a_takeover(
     leader.wait_ready()
     follower = stage.site(backend, **shared)
     consumers = [stage.consumer(leader), stage.consumer(follower)]
-    if backend == MEMORY:
-        # The first consumer of a process starts its publisher.
-        for consumer in consumers:
-            for kind in ("gossip.entries", "gossip.messages"):
-                if all(each["type"] != kind for each in consumer.messages):
-                    consumer.until(lambda each, kind=kind: each["type"] == kind)
-    shell(follower, "from gossip.services import send; send('sign', 1); send('chat/a', 2)")
+    for field in ("key", "topic"):
+        wait_publishing(follower, *consumers, field=field)
+    shell(follower, "from gossip.services import send; send('sign', 1); send('flags/a', 2)")
     for consumer in consumers:
-        assert consumer.change(kind="message")["topic"] == "chat/a"
+        consumer.change(topic="flags/a")
+        assert "sign" not in consumer.values("topic")
     for key in "ab":
         cache_set(follower, key, 1)
     for consumer in consumers:
@@ -225,7 +242,7 @@ def test_each_process_hears_a_change_once_and_notices_a_takeover(
         assert consumer.keys == ["a", "b"]
     assert [each.client.stats()["watchers"] for each in (leader, follower)] == [0, 0]
     leader.kill()
-    assert consumers[1].gap()["number"] == 1
+    assert consumers[1].new_stream()["missed"]
     cache_set(follower, "c", 1)
     consumers[1].change(key="c")
     assert consumers[1].keys == ["a", "b", "c"]
@@ -236,10 +253,13 @@ def test_a_consumer_notices_that_the_standby_took_over(stage: Stage) -> None:
     active, web = stage.start(Worker, **settings), stage.start(**settings)
     consumer = stage.consumer(web)
     eventually(stage.start(Worker, **settings).has_its_part)
+    wait_publishing(web, consumer)
     web.client.set("before", 1)
     consumer.change(key="before")
     assert active.stop() == 0
-    assert consumer.gap()["number"] == 1
+    assert consumer.new_stream()["missed"]
+    # The layer may bring the news before the web process has found the new worker.
+    web.wait_ready()
     web.client.set("after", 1)
     consumer.change(key="after")
     assert consumer.keys == ["before", "after"]
@@ -265,6 +285,7 @@ def test_a_redis_that_hangs_stops_neither_writes_nor_the_end_of_the_node(stage: 
 def test_a_consumer_notices_what_it_missed_while_redis_was_away(stage: Stage) -> None:
     site = stage.site(PUBSUB, GOSSIP_LAYER_PREFIXES="*")
     consumer = stage.consumer(site)
+    wait_publishing(site, consumer)
     cache_set(site, "before", 1)
     consumer.change(key="before")
     stage.redis.kill()

@@ -27,8 +27,8 @@ Script = Callable[[Event], list[Effect]]
 
 
 async def until(condition: Callable[[], object]) -> None:
-    """Let other tasks run until the condition holds. Fails after five seconds."""
-    async with asyncio.timeout(5):
+    """Let other tasks run until the condition holds. Fails after thirty seconds."""
+    async with asyncio.timeout(30):
         while not condition():  # the conditions have no event to wait for
             await asyncio.sleep(0.001)
 

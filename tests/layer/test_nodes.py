@@ -156,9 +156,18 @@ def wait_publishing(writer: NodeProcess, *consumers: Consumer, field: str = "key
     eventually(arrives, within=60)
 
 
-def shell(process: NodeProcess, program: str) -> None:
+# Without `attached`, a shell gives the node a second to accept its connection.
+ATTACHED = """
+from django.conf import settings
+from gossip.host.workers.connect import attached
+with attached(settings.GOSSIP, within=30):
+    {}
+"""
+
+
+def shell(process: NodeProcess, line: str) -> None:
     done = run(
-        [sys.executable, "-m", "django", "shell", "-c", program],
+        [sys.executable, "-m", "django", "shell", "-c", ATTACHED.format(line)],
         cwd=ROOT,
         env={"DJANGO_SETTINGS_MODULE": "gossipnode.settings"} | process.environment(),
     )

@@ -35,6 +35,7 @@ _UNTIL: Final = SLOTS + 1
 _BYTES: Final = 8 * (SLOTS + 2)
 _MAX_LEASE: Final = 3_600.0
 """Seconds that stand for a lease without an end. Every call of a reader renews them."""
+_MFD_CLOEXEC: Final = 1
 _WRITE_LOCK: Final = struct.pack("h", fcntl.F_WRLCK)
 _WHOLE_FILE: Final = _WRITE_LOCK.ljust(64, b"\0")
 """A `struct flock` of Linux, which begins with the type of the lock on every processor."""
@@ -54,6 +55,22 @@ def _slot(key: str) -> int:
     return crc32(key.encode(errors="replace")) % SLOTS
 
 
+def _memory_file(name: str) -> int:
+    """Return the descriptor of a new file in memory. Raises `OSError`."""
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create(name)
+    # A Python that was built for an old C library lacks the function, as conda's does.
+    try:
+        import ctypes
+
+        descriptor: int = ctypes.CDLL(None).memfd_create(name.encode(), _MFD_CLOEXEC)
+    except (ImportError, AttributeError) as error:
+        raise OSError("this system has no memfd_create") from error
+    if descriptor < 0:
+        raise OSError("memfd_create failed")
+    return descriptor
+
+
 class ChangeCounters:
     """The engine's side. It costs nothing until another process asks for the `location`."""
 
@@ -67,9 +84,9 @@ class ChangeCounters:
 
     def location(self) -> Location | None:
         """Share the counters, and return where they are; None if this system cannot share them."""
-        if not (self.shared or self._closed) and hasattr(os, "memfd_create"):
+        if not (self.shared or self._closed):
             try:
-                self._descriptor = os.memfd_create(self._name)
+                self._descriptor = _memory_file(self._name)
                 # Written, and not only truncated: a page that is refused later would be a SIGBUS.
                 os.write(self._descriptor, bytes(_BYTES))
                 self._numbers = memoryview(mmap.mmap(self._descriptor, _BYTES)).cast("Q")

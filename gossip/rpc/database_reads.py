@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
@@ -34,11 +35,17 @@ class StoredEntries:
         self._alias = alias or ""
         self._thread = ThreadPoolExecutor(1, "reads")
         self._waiting = 0
+        self._used = False
         self._closed = False
 
     def close(self) -> None:
         """Refuse the reads that wait and all later ones, and end the thread."""
         self._closed = True
+        if self._used:
+            # The last read may have seen others wait, and left the connection to them.
+            # After an earlier `close`, or while Python exits, the thread takes no more work.
+            with suppress(RuntimeError):
+                self._thread.submit(self._disconnect)
         # Cancelling the waiting reads would cancel their requests, which then get no response.
         self._thread.shutdown(wait=False)
 
@@ -75,6 +82,7 @@ class StoredEntries:
 
     async def _run(self, read: Callable[[], T]) -> T:
         self._check_open()
+        self._used = True
         self._waiting += 1
         try:
             async with asyncio.timeout(READ_WITHIN):
@@ -97,4 +105,8 @@ class StoredEntries:
             return read()
         finally:
             if self._waiting <= 1:
-                connections[self._alias].close()
+                self._disconnect()
+
+    def _disconnect(self) -> None:
+        """Call it in the thread: each thread has a connection of its own."""
+        connections[self._alias].close()

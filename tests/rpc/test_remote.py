@@ -1,6 +1,7 @@
 """A process that does not run the node reads from it, and from its database while it is away."""
 
 import asyncio
+import threading
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
@@ -280,3 +281,16 @@ async def test_a_listing_from_the_database_has_few_large_values_in_a_step(world,
     await asyncio.to_thread(lambda: (upsert_entries(alias, large), connections[alias].close()))
     await world.stop()
     assert [len(step) async for step in world.remote.entries("large")] == [2, 2, 1]
+
+
+async def test_a_reader_that_is_closed_leaves_no_connection_open(alias: str) -> None:
+    stored, queued = StoredEntries(alias), threading.Event()
+    stored._thread.submit(queued.wait, 30)
+    reads = [asyncio.create_task(stored.get_many(["k0001"])) for _ in range(2)]
+    await asyncio.sleep(0)
+    queued.set()
+    # Both reads end while the event loop is busy, so neither knows that it is the last.
+    used = stored._thread.submit(lambda: connections[alias]).result(30)
+    await asyncio.gather(*reads)
+    stored.close()
+    await until(lambda: used.connection is None)

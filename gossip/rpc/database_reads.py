@@ -45,7 +45,7 @@ class StoredEntries:
             # The last read may have seen others wait, and left the connection to them.
             # After an earlier `close`, or while Python exits, the thread takes no more work.
             with suppress(RuntimeError):
-                self._thread.submit(lambda: connections[self._alias].close())
+                self._thread.submit(self._disconnect)
         # Cancelling the waiting reads would cancel their requests, which then get no response.
         self._thread.shutdown(wait=False)
 
@@ -105,4 +105,8 @@ class StoredEntries:
             return read()
         finally:
             if self._waiting <= 1:
-                connections[self._alias].close()
+                self._disconnect()
+
+    def _disconnect(self) -> None:
+        """Call it in the thread: each thread has a connection of its own."""
+        connections[self._alias].close()

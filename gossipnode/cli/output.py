@@ -192,12 +192,15 @@ def _table(headings: Row, rows: list[Row], widths: list[int]) -> "Table":
     from rich.table import Table
     from rich.text import Text
 
-    table = Table(box=None, pad_edge=False, padding=(0, GAP, 0, 0), header_style="bold")
+    # The gaps are empty columns: Rich 13 would reserve padding after the last column too.
+    table = Table(box=None, padding=0, header_style="bold")
     for heading, width in zip(headings, widths, strict=True):
+        if table.columns:
+            table.add_column(width=GAP)
         table.add_column(heading, overflow="fold", width=width)
     for row in rows:
         # `Text` knows no markup, so brackets in a key stay brackets.
-        table.add_row(*map(Text, row))
+        table.add_row(*[Text(part) for cell in row for part in ("", cell)][1:])
     return table
 
 

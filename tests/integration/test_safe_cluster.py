@@ -4,6 +4,7 @@ import re
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from threading import Event, Thread
@@ -134,8 +135,9 @@ def run(directory: Path) -> None:
         Thread(target=relay.serve_forever, daemon=True).start()
         machines = start(stack, directory)
         share(machines)
-        meddler.faults += FAULTS
-        eventually(lambda: sum(ask(machines, undecrypted)) == len(FAULTS))
+        for fault in FAULTS:
+            # On a busy machine a link may close for another reason before the fault shows.
+            eventually(partial(spoil, meddler, fault, machines), within=60)
         eventually(lambda: ask(machines, encryption) == [["keys"] * 4] * 5)
         machines[0].run(lambda: Client(PORT).set("after the faults", 1))
         eventually(lambda: all(ask(machines, lambda client: client.data("after"))))
@@ -146,6 +148,13 @@ def run(directory: Path) -> None:
     assert tap.shows(b'{"type":"join"')
     for kind in "key", "value", "tag", "label", "topic", "message":
         assert not tap.shows(f"hidden-{kind}".encode()), kind
+
+
+def spoil(meddler: Meddler, fault: Callable[[bytes], list[bytes]], machines: list[Machine]) -> bool:
+    """Spoil one frame, and assert that a node closes its link for that."""
+    before = sum(ask(machines, undecrypted))
+    meddler.faults[:] = [fault]
+    return eventually(lambda: sum(ask(machines, undecrypted)) > before, within=15)
 
 
 def start(stack: ExitStack, directory: Path) -> list[Machine]:

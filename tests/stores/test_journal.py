@@ -349,10 +349,12 @@ async def test_an_idle_journal_notices_a_takeover_after_a_store_failure(
     alias: str, file: Path
 ) -> None:
     async with running(alias) as (journal, answers):
-        with locked(file):
+        with locked(file) as other:
             journal.commit(RequestId(1), Entry("k", 1, b"1"))
             await answers.wait(1)
-        await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
+            # Under the lock: a journal that has recovered first is idle, and checks nothing.
+            other.execute("UPDATE gossip_node SET epoch = epoch + 1")
+            other.commit()
         with pytest.raises(EpochOver):
             await asyncio.wait_for(journal.wait_ended(), 10)
 

@@ -237,7 +237,8 @@ def test_a_program_that_attaches_again_and_again_keeps_nothing_open(server: Valk
         with pytest.raises(Unavailable), attached(node, within=0):
             pass
         used.append((threading.active_count(), len(list(Path("/proc/self/fd").iterdir()))))
-    assert used[0] == used[-1]
+    # A thread of an earlier test may end meanwhile.
+    assert all(last <= first for first, last in zip(used[0], used[-1], strict=True)), used
 
 
 def test_a_local_redis_beside_a_redis_url_is_refused(directory: Path, redis: Valkey) -> None:

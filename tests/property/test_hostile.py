@@ -10,6 +10,7 @@ from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
 from tests.property.strategies import received
 from tests.support.core import Subject
+from tests.support.frames import join
 
 _LINKS = (1, 2, 3, 4, 5)
 """Accepted and native, accepted and legacy, dialed, accepted and silent, another native."""
@@ -21,16 +22,22 @@ _step = st.one_of(
 )
 
 
+def joined(subject: Subject, link: int, peer: str) -> None:
+    # The id of a join decides between two links, so equal subjects need equal ids.
+    subject.accept(link)
+    subject.receive(link, join(peer) | {"timestamp": subject.wall, "messageId": f"join-{peer}"})
+
+
 def subject() -> Subject:
     subject = Subject(
         bootstrap=("ws://boot.example/ws",),
         limits=Limits(faults=8, members=4, links=8, slice_entries=2),
     )
-    subject.joined(1, "a")
+    joined(subject, 1, "a")
     subject.plain(2, "p")
     subject.reach(3, "ws://boot.example/ws")
     subject.accept(4)
-    subject.joined(5, "b")
+    joined(subject, 5, "b")
     return subject
 
 

@@ -74,16 +74,13 @@ class KvView(QueryView):
     async def delete(self, request: Request, **_path: str) -> HttpResponseBase:
         require_right(request, "write", self.key)
         only_if = _condition(request)
-        if "recurse" not in request.GET:
-            key = services.checked_key(self.key)
-            response = await _written(services.adelete(key, only_if=only_if))
-        elif only_if is None:
-            response = await _written(services.adelete_prefix(self.key))
-        else:
+        if "recurse" in request.GET and only_if is not None:
             raise ParseError("`recurse` and `cas` exclude each other")
-        # Keys that the node has yet to get are not deleted.
+        # Keys that the node has yet to get would survive the delete.
         require_complete()
-        return response
+        if "recurse" in request.GET:
+            return await _written(services.adelete_prefix(self.key))
+        return await _written(services.adelete(services.checked_key(self.key), only_if=only_if))
 
     def watch(self) -> AbstractAsyncContextManager[services.Watch]:
         if self.lists_keys:

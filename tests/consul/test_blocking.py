@@ -190,6 +190,17 @@ async def test_a_node_that_may_lack_data_gives_an_error(
         assert (response.status_code == 503) == (word != "minority"), where
 
 
+@pytest.mark.parametrize("where", ["/v1/kv/k", "/v1/kv/k?recurse"])
+async def test_a_delete_that_gets_an_error_deletes_nothing(
+    client: httpx.AsyncClient, port: FakePort, where: str
+) -> None:
+    port.hold(Entry("k", 5, b"1"))
+    port.stale = "provisional"
+    assert (await client.delete(where)).status_code == 503
+    port.stale = None
+    assert (await client.get("/v1/kv/k?raw")).content == b"1"
+
+
 async def test_a_node_that_catches_up_or_has_damaged_keys_lists_nothing(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:

@@ -25,8 +25,6 @@ from gossip.utils.log import Outage, get_logger
 
 NO_WORKER: Final = "no worker of this node answers at present"
 """The error message for users."""
-CONNECT_WITHIN: Final = 1.0
-"""Seconds to connect; within one network it takes a millisecond."""
 TAKEOVER_TIMEOUT: Final = 1.0
 """Seconds that calls wait for another process to take the node over: longer than an election on one
 machine."""
@@ -36,6 +34,8 @@ CHECK_INTERVAL: Final = 1.0
 """Seconds between two health checks of a connected node."""
 RESPONSE_TIMEOUT: Final = 2.5
 """Seconds without a response after which the node counts as lost: it may be paused."""
+CONNECT_WITHIN: Final = RESPONSE_TIMEOUT
+"""Seconds to connect. The handshake is a response too, and a busy node is slow to give it."""
 CACHED_METHODS: Final = {RemotePort.vitals: 0.0, RemotePort.overview: 0.0, RemotePort.members: 10.0}
 """Methods whose last results are served while the node does not respond, and the seconds between
 refreshes of each. A list of a thousand members has 300 kB. The worker's snapshot in the cache

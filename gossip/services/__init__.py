@@ -6,7 +6,7 @@ are for threads. The latter raise `RuntimeError` in the node's own event loop, w
 stop the node that they wait for.
 
     GossipError
-    ├── NoEngine         no node runs in this process, nor in another with its data
+    ├── NoEngine         no node runs in this process, and none responds in another
     ├── Unavailable      the node cannot respond now
     ├── UnknownKey       this key has no entry to delete; also a KeyError
     ├── EntryFault       the key, the value or the tag breaks the rules; nothing was written

@@ -20,14 +20,14 @@ T = TypeVar("T")
 
 _OWN_NODE_DOWN: Final = "the node of this process is starting or stopping, or has failed"
 _NO_NODE: Final = (
-    "no node runs in this process, nor in another with its GOSSIP_DATA_DIR (or PORT) or its"
-    " GOSSIP_REDIS_URL: start one, use the HTTP API of one by its URL, or embed one by"
+    "no node runs in this process, and none responds in another with its GOSSIP_DATA_DIR (or PORT)"
+    " or its GOSSIP_REDIS_URL: start one, use the HTTP API of one by its URL, or embed one by"
     " `gossip.embed`"
 )
 
 
 class NoEngine(GossipError):
-    """No node runs in this process, nor in another with its data directory."""
+    """No node runs in this process, and none responds in another with its data directory."""
 
     def __init__(self, *, ours: bool = False) -> None:
         """`ours`: whether the process should have a node of its own."""

@@ -31,6 +31,17 @@ except services.NoEngine:
     print("no node")
 """
 
+PAUSED = """
+import os, signal, threading
+import django
+django.setup()
+from gossip import services
+from gossip.host.workers import connect  # a slow import would use up the pause
+os.kill({pid}, signal.SIGSTOP)
+threading.Timer(1.3, os.kill, ({pid}, signal.SIGCONT)).start()
+print(services.set("k", 1).data)
+"""
+
 
 def test_a_program_uses_the_node_that_runs_on_its_data_directory(node: NodeProcess) -> None:
     node.bring_up()
@@ -43,6 +54,11 @@ def test_a_program_uses_the_node_that_runs_on_its_data_directory(node: NodeProce
     node.kill()
     # A node that was killed leaves its socket behind.
     assert node.run(PROGRAM) == ["no node"]
+
+
+def test_a_new_program_waits_for_a_node_that_is_slow(node: NodeProcess) -> None:
+    node.bring_up()
+    assert node.run(PAUSED.format(pid=read_holder(node.data_dir)["pid"])) == ["1"]
 
 
 @pytest.mark.full

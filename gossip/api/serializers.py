@@ -176,7 +176,11 @@ class PeersQuerySerializer(QueryParamsSerializer):
 
 
 class HistoryQuerySerializer(QueryParamsSerializer):
-    kind = TextParameter(help_text="Only records of this kind; `sample` for minute averages")
+    kind = TextParameter(
+        help_text="Only records of this kind: `started`, `stopped`, `paused`, `met` (the members at"
+        " the join), `peer_…` as in events, `trouble` and `trouble_over` (a health reason),"
+        " `writes_refused`, or the name of a log event. Minute averages come only with `sample`"
+    )
     before = PositiveParameter(help_text="Only records older than the one with this number")
     limit = PositiveParameter(
         default=HISTORY_DEFAULT_LIMIT,

@@ -24,7 +24,7 @@ Url: TypeAlias = Annotated[
 ]
 Token: TypeAlias = Annotated[
     str | None,
-    typer.Option(envvar="GOSSIP_TOKEN", help="One of the node's GOSSIP_API_TOKENS."),
+    typer.Option(envvar="GOSSIP_TOKEN", help="A token that the node accepts."),
 ]
 Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print JSON, an object a line.")]
 COPIES: Final = "Wait until so many nodes, or `all`, have it on their disks."

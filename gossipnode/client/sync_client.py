@@ -54,7 +54,7 @@ class Client:
         Several URLs are a list, or separated by commas. If a node fails or is stale, the client
         fails over to another, and later returns to the first. Tags and conditions always go there.
 
-        `token` is one of the node's `GOSSIP_API_TOKENS`; by default it is `GOSSIP_TOKEN`.
+        `token` is one that the node accepts; by default it is `GOSSIP_TOKEN`.
         `timeout`: seconds without progress; `retries`: how often to repeat a request if it is safe.
         `startup_timeout`: seconds for which watches, `wait` and `listen` wait for a node to start.
         """

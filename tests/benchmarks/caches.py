@@ -39,8 +39,8 @@ CASE = Case(
     cache_calls,
     {
         "gossip_get": Figure("`get` of `GossipCache`", Unit.MICROSECONDS, _GETS),
-        "redis_get": Figure("`get` of the Redis cache", Unit.MICROSECONDS, _GETS),
+        "redis_get": Figure("`get` of Redis", Unit.MICROSECONDS, "likewise"),
         "gossip_set": Figure("`set` of `GossipCache`, durable", Unit.MICROSECONDS, _SETS),
-        "redis_set": Figure("`set` of the Redis cache, not durable", Unit.MICROSECONDS, _SETS),
+        "redis_set": Figure("`set` of Redis, not durable", Unit.MICROSECONDS, "likewise"),
     },
 )

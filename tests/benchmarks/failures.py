@@ -73,7 +73,7 @@ CASE = Case(
         "frozen": Figure(
             "all suspect a frozen node",
             Unit.SECONDS,
-            "SIGSTOP, which leaves its connections open, like a machine that hangs",
+            "SIGSTOP, which leaves them open",
         ),
     },
 )

@@ -122,7 +122,7 @@ def _key(number: int) -> str:
 def _at_both_sizes(name: str, what: str, method: str) -> dict[str, Figure]:
     return {
         f"{name}_few": Figure(f"{what}, among {FEW:,}", Unit.MILLISECONDS, method),
-        f"{name}_many": Figure(f"{what}, among {KEYS:,}", Unit.MILLISECONDS, method),
+        f"{name}_many": Figure(f"among {KEYS:,}", Unit.MILLISECONDS, "likewise"),
     }
 
 

@@ -71,8 +71,7 @@ async def _until(condition: Callable[[], bool]) -> None:
 
 CASE = Case(
     "Beside doubles of legacy nodes",
-    "Three of our nodes and three doubles: Python programs of the tests that follow the protocol"
-    " and the timers of legacy nodes. No real legacy node takes part.",
+    "Three of our nodes, and three test doubles with the protocol and timers of legacy nodes.",
     mixed,
     {
         "to": Figure(

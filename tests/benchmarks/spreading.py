@@ -66,8 +66,6 @@ CASE = Case(
     spreading,
     {
         "median": Figure("a write is on all five nodes", Unit.MILLISECONDS, "median"),
-        "p99": Figure(
-            "99 of 100 writes are on all five nodes", Unit.MILLISECONDS, "99th percentile"
-        ),
+        "p99": Figure("the same", Unit.MILLISECONDS, "99th percentile"),
     },
 )

@@ -43,7 +43,7 @@ def write(number: int) -> bytes:
 
 
 _READS = "`GET /gossip/data/:key` of one small value"
-_WRITES = "`POST /gossip/data`, each on disk before its response"
+_WRITES = "`POST /gossip/data`, durable"
 CASE = Case(
     "Servers",
     f"One node without peers, and {CONNECTIONS} connections with one request at a time on each."
@@ -51,8 +51,8 @@ CASE = Case(
     throughput,
     {
         "rungossip_reads": Figure("reads under `rungossip`", Unit.PER_SECOND, _READS),
+        "daphne_reads": Figure("reads under Daphne", Unit.PER_SECOND, "likewise"),
         "rungossip_writes": Figure("writes under `rungossip`", Unit.PER_SECOND, _WRITES),
-        "daphne_reads": Figure("reads under Daphne", Unit.PER_SECOND, _READS),
-        "daphne_writes": Figure("writes under Daphne", Unit.PER_SECOND, _WRITES),
+        "daphne_writes": Figure("writes under Daphne", Unit.PER_SECOND, "likewise"),
     },
 )

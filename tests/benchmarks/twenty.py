@@ -56,7 +56,7 @@ def _has(node: NodeProcess, keys: int) -> bool:
 
 CASE = Case(
     "Twenty nodes",
-    "All twenty share the cores of this one machine.",
+    "They share the cores.",
     twenty,
     {
         "write": Figure(

@@ -69,14 +69,12 @@ _HITS = f"mean of {CALLS:,} hits, the first after a write"
 _MISSES = f"mean of {CALLS:,} misses"
 CASE = Case(
     "Django's cache, in a worker of gunicorn",
-    "A synchronous worker beside `rungossip` reads one small value. Django's Redis cache has its"
-    f" defaults, and a Valkey on 127.0.0.1 by TCP. Medians of {ROUNDS} requests, to the two caches"
-    " in turn.",
+    f"As above, in a synchronous worker beside `rungossip`. Medians of {ROUNDS} requests.",
     wsgi_reads,
     {
         "gossip_get": Figure("`get` of `GossipCache`", Unit.MICROSECONDS, _HITS),
-        "redis_get": Figure("`get` of the Redis cache", Unit.MICROSECONDS, _HITS),
+        "redis_get": Figure("`get` of Redis", Unit.MICROSECONDS, "likewise"),
         "gossip_miss": Figure("a miss of `GossipCache`", Unit.MICROSECONDS, _MISSES),
-        "redis_miss": Figure("a miss of the Redis cache", Unit.MICROSECONDS, _MISSES),
+        "redis_miss": Figure("a miss of Redis", Unit.MICROSECONDS, "likewise"),
     },
 )

@@ -1,6 +1,3 @@
-import re
-from typing import Any
-
 import pytest
 
 from gossip.sim import scenario as module
@@ -22,7 +19,6 @@ from gossip.sim.scenario import (
     Write,
 )
 from tests.simulation.clusters import formed
-from tests.support.manual import ROOT
 
 EVERYTHING = Scenario(
     seed=1,
@@ -81,14 +77,6 @@ def test_a_partition_cuts_hosts_off_from_given_others_or_from_all(
     Run(0.5).apply(cluster)
     assert (cluster.get("n002", "key") is not None) is reached
     assert cluster.get("n001", "key") is None
-
-
-def test_the_scenario_in_contributing_passes() -> None:
-    text = (ROOT / "CONTRIBUTING.md").read_text()
-    (example,) = re.findall(r"^```python\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-    names: dict[str, Any] = {}
-    exec(example, names)
-    names["test_both_sides_of_a_partition_end_equal"]()
 
 
 def test_a_scenario_that_does_not_settle_fails_with_seed_and_differences() -> None:

@@ -160,7 +160,7 @@ os.register_at_fork(after_in_child=_watched.clear)
 
 
 class _Fault(Exception):
-    """What is wrong with a table, and in which of its fields."""
+    """An error in a table, and the field that has it."""
 
     def __init__(self, why: str, field: str = "") -> None:
         super().__init__(why)

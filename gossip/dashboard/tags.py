@@ -51,7 +51,7 @@ def services(query: PageParams, me: PeerRecord, others: list[MemberView]) -> Pag
 
 
 def _service(name: str, values: dict[str, list[Holder]]) -> Service:
-    # What is cut off must not hide a failure, so the worst come first.
+    # Failed members come first, so that a truncated list still shows them.
     for holders in values.values():
         holders.sort(key=lambda holder: (WORST_FIRST[holder.status], holder.name.lower()))
     ordered = sorted(values.items(), key=lambda item: (WORST_FIRST[item[1][0].status], item[0]))

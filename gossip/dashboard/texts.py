@@ -131,7 +131,7 @@ REASONS = (
     Explanation(
         "fetch",
         "The state of a peer cannot be fetched",
-        "A deployed TypeScript node holds data that this node cannot read. What is written there"
+        "A deployed TypeScript node holds data that this node cannot read. Writes at that node"
         " may be missing here.",
         "Look whether this machine reaches the HTTP address of that node, whether that node"
         " announces one that works from here, and how large its state is.",
@@ -153,7 +153,7 @@ REASONS = (
     Explanation(
         "journal",
         "The store takes no writes",
-        "What is written cannot be made durable, so writes are refused. Reads go on.",
+        "Writes cannot be made durable, so they are refused. Reads go on.",
         "Look for a full, broken or frozen disk, or for missing permissions, where GOSSIP_DATA_DIR"
         " is; with DATABASE_URL, look whether the database server answers.",
     ),

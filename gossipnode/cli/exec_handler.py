@@ -37,7 +37,7 @@ class Report(NamedTuple):
     subject: str
     """The key, node id or topic."""
     output: str
-    """What is printed without `--exec`."""
+    """The output of the command without `--exec`."""
     input: str
     variables: dict[str, str]
     """The program's environment variables, without the prefix of their names."""

@@ -92,7 +92,7 @@ class Stage:
         return address
 
     def greetings(self, path: str = "/") -> set[str]:
-        """Who gets the next requests to Traefik."""
+        """The servers that get the next requests to Traefik."""
         return {Client(self.ports["8000"]).get(path).body.decode() for _ in range(8)}
 
 

@@ -19,16 +19,11 @@ from tests.api.test_routes import tokens
 from tests.consul.test_access import READS
 from tests.support.asgi import scope
 from tests.support.fake_port import FakePort
+from tests.support.runtime import until
 
 __all__ = ["tokens"]
 
 INDEX = "X-Consul-Index"
-
-
-async def until(condition: Any) -> None:
-    async with asyncio.timeout(20):
-        while not condition():
-            await asyncio.sleep(0.005)
 
 
 async def waiting(

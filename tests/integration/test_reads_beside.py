@@ -23,8 +23,10 @@ from tests.support.waiting import eventually
 @pytest.fixture
 def reader(node: NodeProcess) -> Iterator[Shell]:
     node.bring_up()
-    node.client.set("k", 1)
     with shell(node) as made:
+        # The first event after a reader has attached invalidates all keys, so the write comes then.
+        keep(made, "k", None)
+        node.client.set("k", 1)
         keep(made, "k", 1)
         yield made
 
@@ -49,6 +51,7 @@ def test_every_acknowledged_write_is_read(node: NodeProcess, reader: Shell) -> N
 def test_a_kept_entry_needs_neither_the_node_nor_the_thread(
     node: NodeProcess, reader: Shell
 ) -> None:
+    node.client.set("other", 1)
     keep(reader, "absent", None)
     reader("block()")
     node.pause()

@@ -112,6 +112,10 @@ class ResettableNode:
         return self._core.catching_up
 
     @property
+    def caught_up(self) -> bool:
+        return self._core.caught_up
+
+    @property
     def stale(self) -> str | None:
         return self._core.stale
 

@@ -123,7 +123,9 @@ class CatchUp:
             return "provisional"
         if self._stage is Stage.SEARCHING and self._outcome is Outcome.REFUSED:
             return "refused"
-        return "catching-up" if self._context.catching_up else None
+        if self._context.catching_up:
+            return "catching-up"
+        return "behind" if self._stage is Stage.FETCHING else None
 
     def _enter(self, stage: Stage) -> None:
         self._stage, self._since = stage, self._context.now.monotonic

@@ -56,6 +56,22 @@ class DamagedRow(models.Model):
         return str(self.key)
 
 
+class HashBlockRow(models.Model):
+    """What stays of many dropped tombstones: see `gossip.stores.tombstone_hashes`."""
+
+    id = models.BigAutoField(primary_key=True)
+    signed = models.BooleanField(help_text="Whole tombstones as JSON, instead of hashes.")
+    checksum = models.BigIntegerField(help_text="CRC-32 of the kind and content.")
+    content = models.BinaryField()
+
+    class Meta:
+        db_table = "gossip_hash_block"
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
 class PeerRow(models.Model):
     """One member remembered across restarts."""
 

@@ -21,6 +21,7 @@ from gossip.core.effects import (
 from gossip.core.events import Instant
 from gossip.core.links import Link, Links
 from gossip.core.members.record import CONFIRMS, NATIVE, PeerRecord
+from gossip.core.replica.phases import Phase
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
 from gossip.core.user_messages import CAPABILITY
@@ -80,8 +81,8 @@ class Context:
         """Number of updates applied: local, remote and stored ones."""
         self.sync_status = SyncStatus()
         """The value that is stored, or queued for the store."""
-        self.catching_up = False
-        """Whether the state is incomplete, so that a missing key does not prove absence."""
+        self.phase = Phase.COMPLETE
+        """Whether this node has the state of its cluster. Only `CatchUp` changes it."""
         self.stopping = False
         self.lossy_until = 0.0
         """Monotonic seconds until which we assume that the network loses many packets."""

@@ -48,6 +48,10 @@ class Restored(Event, frozen=True):
     """Entries were loaded from the store. May come several times, but only before `Started`."""
 
     entries: tuple[Entry, ...]
+    hashes: bytes = b""
+    """Records of dropped tombstones (`tombstone_hashes`), oldest first."""
+    signed: tuple[Entry, ...] = ()
+    """Dropped tombstones that were kept whole, oldest first."""
 
 
 class Started(Event, frozen=True):

@@ -94,4 +94,4 @@ class Exchanges:
         self._table.beat(link, gossip_round.timestamp)
         for about, root in ("data", gossip_round.root), ("members", gossip_round.mroot):
             if root is not None:
-                self._sets[about].on_round(link, root, gossip_round.timestamp)
+                self._sets[about].on_root(link, root)

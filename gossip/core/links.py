@@ -44,10 +44,6 @@ class SyncState(msgspec.Struct, kw_only=True):
     """Monotonic seconds since when no pull has fetched all that the peer has."""
     was_complete: bool = False
     """Whether one of its roots said that it has the whole state."""
-    agreed: bool = False
-    """Whether we have had all its entries once, while it was complete."""
-    lacked_delete_at: float = -inf
-    """When it last sent a value that we have long deleted."""
     gained_at: float = -inf
     """When a page last had entries that we merged."""
     pull_due: float = -inf

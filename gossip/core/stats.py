@@ -126,7 +126,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     damaged: int = 0
     """Keys whose stored rows were damaged, and that have no valid entry yet."""
     withheld: int = 0
-    """Keys that this node keeps to itself, because the cluster may have deleted them."""
+    """Deprecated, and always 0: no key is withheld."""
     stale: str | None = None
     """Why this node's view may be partial: see `Node.stale`."""
     reasons: tuple[str, ...]

@@ -16,6 +16,7 @@ from gossip.conf.admission_files import AdmissionFiles, startup_warnings
 from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
+from gossip.core.events import Restored
 from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
@@ -34,6 +35,7 @@ from gossip.stores.loading import (
     load_history,
     load_peers,
     restore_entries,
+    restore_hashes,
 )
 from gossip.stores.location import (
     ELSEWHERE_FILE,
@@ -180,6 +182,9 @@ class DatabaseState:
 
     def entries(self) -> Iterator[tuple[Entry, ...]]:
         return restore_entries(alias=self._alias)
+
+    def hashes(self) -> Iterator[Restored]:
+        return restore_hashes(alias=self._alias)
 
     def sync_status(self) -> SyncStatus:
         return self._current_epoch.sync_status

@@ -12,6 +12,7 @@ that was taken over sends no `leave`, because it continues in the other process.
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from itertools import chain
 from typing import Protocol
 
 from gossip.core.config import Config
@@ -49,6 +50,9 @@ class StoredState(Protocol):
 
     def entries(self) -> Iterator[tuple[Entry, ...]]:
         """Return all entries, in slices that the node handles in a few milliseconds."""
+
+    def hashes(self) -> Iterator[Restored]:
+        """Return what stays of the dropped tombstones, likewise in slices."""
 
     def sync_status(self) -> SyncStatus:
         """Return what the store remembers about itself."""
@@ -165,10 +169,10 @@ class Engine:
         node, stored_state = self._components.node, self._components.stored_state
         # A start that is cancelled does not wait for the store.
         incarnation = await in_thread(lambda: stored_state.begin_epoch(instant().wall))
-        slices = stored_state.entries()
-        while (entries := await in_thread(lambda: next(slices, None))) is not None:
+        slices = chain(map(Restored, stored_state.entries()), stored_state.hashes())
+        while (restored := await in_thread(lambda: next(slices, None))) is not None:
             # Returns no effects: a node does nothing before it is started.
-            node.handle(Restored(entries), instant())
+            node.handle(restored, instant())
         peers, records = await in_thread(stored_state.peers), await in_thread(stored_state.history)
         sync_status, damaged = (
             await in_thread(stored_state.sync_status),

@@ -23,8 +23,7 @@ _WARNINGS = frozenset(
         NoticeKind.ID_TAKEN,
         NoticeKind.FETCH_FAILED,
         NoticeKind.NOT_ADMITTED,
-        NoticeKind.KEYS_WITHHELD,
-        NoticeKind.DELETES_FORGOTTEN,
+        NoticeKind.OLD_KEYS_SPREAD,
         NoticeKind.NOT_HANDED_OVER,
     }
 )

@@ -12,10 +12,11 @@ import msgspec
 from msgspec.structs import replace
 
 from gossip.core.effects import Commit
-from gossip.core.events import RequestId
+from gossip.core.events import RequestId, Restored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
+from gossip.core.replica.tombstone_hashes import record_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 
@@ -32,6 +33,8 @@ class Disk(msgspec.Struct):
     sync_status: SyncStatus = NEW
     damaged: set[str] = msgspec.field(default_factory=set)
     """Keys whose rows were moved aside, and that have no sound row yet."""
+    dropped: list[Entry] = msgspec.field(default_factory=list)
+    """The tombstones whose hashes it keeps, oldest first."""
     failing: bool = False
     """Full, read-only or gone: commits are refused, and writes behind are tried again later."""
     unsynced: bool = False
@@ -45,6 +48,7 @@ class Disk(msgspec.Struct):
             self.incarnation,
             self.sync_status,
             set(self.damaged),
+            list(self.dropped),
         )
 
     def damage(self, key: str, rng: random.Random) -> None:
@@ -58,13 +62,15 @@ class Disk(msgspec.Struct):
             value[len(value) // 2] ^= 1
             self.entries[key] = replace(entry, value=bytes(value))
 
-    def load(self) -> tuple[Entry, ...]:
-        """Move the damaged rows aside, and return the sound ones."""
+    def load(self) -> Restored:
+        """Move the damaged rows aside, and return the sound ones with the hashes."""
         for key, entry in list(self.entries.items()):
             if replace(entry, _hashes=None).hash != entry.hash:
                 del self.entries[key]
                 self.damaged.add(key)
-        return tuple(self.entries.values())
+        hashes = b"".join(record_of(each) for each in self.dropped if each.signature is None)
+        signed = tuple(each for each in self.dropped if each.signature is not None)
+        return Restored(tuple(self.entries.values()), hashes, signed)
 
     def upsert(self, entry: Entry) -> None:
         """Store this entry unless a greater one is there."""
@@ -121,7 +127,7 @@ class SimJournal:
         self._schedule_behind()
 
     def forget_entry(self, tombstone: Entry) -> None:
-        """Write behind: remove this tombstone, unless a greater entry is there."""
+        """Write behind: replace this tombstone by its hash. A greater entry stays."""
         self._behind_forgotten[tombstone.key] = tombstone
         self._schedule_behind()
 
@@ -202,6 +208,8 @@ class SimJournal:
         for key, tombstone in self._behind_forgotten.items():
             if self._disk.holds(tombstone) and self._disk.entries[key] == tombstone:
                 del self._disk.entries[key]
+            self._disk.dropped.append(tombstone)
+            self._disk.damaged.discard(key)
         self._behind_forgotten.clear()
         for node_id, peer in self._behind_peers.items():
             if peer is None:

@@ -7,7 +7,7 @@ from math import inf
 from msgspec.structs import replace
 
 from gossip.core.config import Config
-from gossip.core.events import Copies, Instant, KeyWrite, RequestId, Restored, Started
+from gossip.core.events import Copies, Instant, KeyWrite, RequestId, Started
 from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.core.replica.conditions import Condition
 from gossip.sim import history
@@ -81,7 +81,7 @@ class Host:
         disk.incarnation = max(self.clock().wall, disk.incarnation + 1)
         process = self.process = Process(self.name, node, disk, world, self.clock)
         world.history.add(history.ProcessStarted(world.scheduler.now, self.name, self.seeds))
-        process.feed(Restored(disk.load()))
+        process.feed(disk.load())
         world.network.listen(process)
         peers, damaged = tuple(disk.peers.values()), tuple(sorted(disk.damaged))
         process.feed(Started(disk.incarnation, peers, disk.sync_status, damaged))

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from gossip.core.events import Copies
-from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
@@ -40,10 +40,7 @@ class Establish(Operation, frozen=True):
 
     def apply(self, cluster: Cluster) -> None:
         for host in cluster.hosts.values():
-            together = ESTABLISHED if len(cluster.hosts) > 1 else 0
-            host.disk.sync_status = SyncStatus(
-                complete=True, together=together, contact=host.clock().wall
-            )
+            host.disk.sync_status = SyncStatus(contact=host.clock().wall)
 
 
 class Run(Operation, frozen=True):

@@ -4,7 +4,7 @@
 |---|---|
 | `journal` | group commit from one thread; begin here |
 | `backlog`, `transactions` | the journal's write-behind queue, and its transactions |
-| `rows`, `row_scan`, `sync_status` | the SQL that writes and reads the tables |
+| `rows`, `row_scan`, `sync_status`, `tombstone_hashes` | the SQL that writes and reads the tables |
 | `loading`, `migrating` | what a start reads, and its migrations |
 | `integrity`, `damage` | detection and quarantine of damaged rows |
 | `archive` | export and import |

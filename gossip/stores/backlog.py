@@ -28,7 +28,7 @@ class BacklogBatch(NamedTuple):
 
     entries: dict[str, Entry]
     dropped: dict[str, Entry]
-    """Tombstones to remove, after the entries are written."""
+    """Tombstones to replace by their hashes, after the entries are written."""
     peers: dict[str, PeerRecord | None]
     """By node id; None deletes the member."""
     records: dict[int, Record]

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
 
+from gossip.core.events import Restored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import BULK_BYTES
@@ -25,6 +26,7 @@ from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
 from gossip.stores.sync_status import begin_sync_status
+from gossip.stores.tombstone_hashes import hashes_after
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -57,6 +59,18 @@ def restore_entries(
         entries, last = _intact_after(last, batch, alias)
     with _reading(alias):
         note_repairs(alias)
+
+
+def restore_hashes(*, alias: str = "default") -> Iterator[Restored]:
+    """Yield what stays of the dropped tombstones, oldest first. For a start."""
+    last = 0
+    while True:
+        with _reading(alias):
+            found = hashes_after(alias, last)
+        if found is None:
+            return
+        restored, last = found
+        yield restored
 
 
 def load_damaged(*, alias: str = "default") -> tuple[str, ...]:

@@ -1,7 +1,7 @@
 """Stores the `SyncStatus` of a node, in three rows with a checksum each.
 
-    standing      all fields but `withheld`; changes once a minute
-    withheld      may be large, and seldom changes
+    standing      all fields but `withheld`
+    withheld      the keys that release 0.3.0 withheld, which needs this row even if it is empty
     incarnation   of the last start that knew this table, which earlier releases do not
 
 The functions that write need a transaction of their caller.
@@ -12,12 +12,12 @@ from zlib import crc32
 
 import msgspec
 from django.db import connections
-from django.db.models import BinaryField, Max
+from django.db.models import BinaryField
 from django.db.models.functions import Cast
 from msgspec.structs import replace
 
 from gossip.core.replica.sync_status import NEW, SyncStatus
-from gossip.models import HistoryRow, NodeRow, PeerRow, StandingRow
+from gossip.models import NodeRow, StandingRow
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -73,21 +73,13 @@ def _load(alias: str, before: NodeRow) -> SyncStatus:
     if not before.incarnation:
         return NEW
     if not (parts := _parts(alias, "standing", "withheld", "incarnation")):
-        return SyncStatus(contact=_last_activity(alias, before))
+        return SyncStatus(contact=before.incarnation)
     withheld = _decoded(parts, "withheld", tuple[str, ...])
     sync_status = replace(_decoded(parts, "standing", SyncStatus), withheld=withheld)
     if _decoded(parts, "incarnation", int) != before.incarnation:
         # An earlier release has run in between.
-        return replace(sync_status, contact=_last_activity(alias, before), inherited=None)
+        return replace(sync_status, contact=before.incarnation, inherited=None)
     return sync_status
-
-
-def _last_activity(alias: str, node: NodeRow) -> int:
-    """Return the latest wall time that the last run left in the database."""
-    recorded = HistoryRow.objects.using(alias).order_by("number").values_list("at", flat=True)
-    seen = PeerRow.objects.using(alias).aggregate(last=Max("last_seen"))["last"]
-    times = (node.incarnation, node.clock_floor, recorded.last(), seen)
-    return max(time for time in times if isinstance(time, int))
 
 
 def _parts(alias: str, *names: str) -> dict[str, bytes | None]:

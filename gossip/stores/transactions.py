@@ -26,6 +26,7 @@ from gossip.stores.rows import (
     upsert_peers,
 )
 from gossip.stores.sync_status import write_sync_status
+from gossip.stores.tombstone_hashes import append_hashes
 
 
 class Transactions:
@@ -104,6 +105,7 @@ class Transactions:
             self._upsert(list(learned.entries.values()))
             if learned.dropped:
                 delete_tombstones(self._alias, learned.dropped.values())
+                append_hashes(self._alias, learned.dropped.values())
                 note_dropped(self._alias, learned.dropped)
             # After the removals, or a dropped tombstone would beat an older entry of an import.
             self._upsert(written)

@@ -15,7 +15,15 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from gossip.conf.databases import postgres, settings_of
-from gossip.models import DamagedRow, EntryRow, HistoryRow, NodeRow, PeerRow, StandingRow
+from gossip.models import (
+    DamagedRow,
+    EntryRow,
+    HashBlockRow,
+    HistoryRow,
+    NodeRow,
+    PeerRow,
+    StandingRow,
+)
 from gossip.stores import transactions
 from gossip.stores.rows import upsert_entries
 from tests.support.process import migrated
@@ -65,7 +73,8 @@ def database_on(url: str, *, timeout: str = "50ms") -> Iterator[str]:
 def emptied(url: str, *, timeout: str = "50ms") -> Iterator[str]:
     """As `database_on`, with empty tables."""
     with database_on(url, timeout=timeout) as alias:
-        for model in (DamagedRow, EntryRow, PeerRow, HistoryRow, NodeRow, StandingRow):
+        tables = DamagedRow, EntryRow, HashBlockRow, PeerRow, HistoryRow, NodeRow, StandingRow
+        for model in tables:
             model.objects.using(alias).all().delete()
         yield alias
 

@@ -128,6 +128,9 @@ class EmptyPast:
     def sync_status(self) -> SyncStatus:
         return SyncStatus()
 
+    def hashes(self):
+        return iter(())
+
     def damaged(self) -> tuple[str, ...]:
         return ()
 

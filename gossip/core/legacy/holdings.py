@@ -43,7 +43,7 @@ class Holdings:
         """Whether legacy nodes get no new keys now."""
         # While we fetch the state of native nodes, we do not know how large it is.
         context = self._context
-        return self._too_large or (context.catching_up and bool(context.links.native()))
+        return self._too_large or (context.phase.catching_up and bool(context.links.native()))
 
     def peers(self) -> list[str]:
         """The peers that hold or lack a key."""

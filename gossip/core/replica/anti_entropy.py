@@ -74,8 +74,6 @@ class _Pull(msgspec.Struct):
     requests: Generator[Request, Any, bool]
     callbacks: list[PullCallback]
     began: float
-    root: Root | None = None
-    """The peer's root in its first response."""
     refused: int = 0
     """Entries that the peer sent, and that we did not take although ours are older."""
     request: Request | None = None
@@ -96,8 +94,6 @@ class AntiEntropy:
         self._state = broadcaster.state
         self.on_peer_root: Callable[[Link, Root], None] = lambda *_: None
         """Called with every root that a peer sends."""
-        self.compared: Callable[[Link, Root, int], None] = lambda *_: None
-        """Called when we have all that a peer had at a wall time, with its root of that time."""
         self._pull: _Pull | None = None
         self._waiting: dict[LinkId, list[PullCallback]] = {}
         """Links to pull from, the next one first, each with the callers of `pull_from`."""
@@ -117,12 +113,6 @@ class AntiEntropy:
             self.on_root(link, theirs)
         else:
             self._record_root(link, theirs)
-
-    def on_round(self, link: Link, theirs: Root, sent_at: int | None) -> None:
-        """Handle the root in a peer's round. It may be old, if this process was suspended."""
-        self.on_root(link, theirs)
-        if sent_at is not None and theirs.equals(self._state.root):
-            self.compared(link, theirs, sent_at)
 
     def on_root(self, link: Link, theirs: Root, *, answer: bool = False) -> None:
         """Compare a peer's root with ours. `answer`: pull even if the peer has fewer entries."""
@@ -264,7 +254,6 @@ class AntiEntropy:
         pull = self._pull if self._pull is not None and self._pull.link is link else None
         match pull, response:
             case _Pull(request=SketchRequest(parts)), Cells(cells) if len(cells) == _width(parts):
-                pull.root = pull.root or response.root
                 self._record_root(link, response.root)
                 self._advance(pull, response)
             case _Pull(request=PageRequest() as request), EntryPage():
@@ -322,9 +311,6 @@ class AntiEntropy:
             sync.failing_since = sync.failing_since or now
         else:
             sync.failing_since = None
-        if complete and pull.root is not None and sync.lacked_delete_at < pull.began:
-            began = self._context.now.wall - round((now - pull.began) * 1000)
-            self.compared(pull.link, pull.root, began)
         if self._differs(pull.link):
             self.broadcaster.send_exchange(pull.link, RootExchange(self._state.root, answer=True))
         _call(pull.callbacks, complete=complete)

@@ -14,7 +14,6 @@ must wait.
 """
 
 from collections.abc import Iterator
-from enum import Enum, auto
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
@@ -22,6 +21,7 @@ from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.reconnect import Reconnector
 from gossip.core.replica.digests import REFUSED, SILENT, Stage
+from gossip.core.replica.phases import Phase, Trigger
 
 SEARCH = 2.0
 """Seconds before a node is provisional. Reads wait a little longer than this."""
@@ -29,15 +29,6 @@ LONGEST_SEARCH = 10.0
 """The same while a node that we dialed has not identified itself. Legacy nodes never do."""
 STEP = 0.2
 """Seconds between two steps of the search."""
-
-
-class Outcome(Enum):
-    """The result of the search so far."""
-
-    SEARCHING = auto()
-    REFUSED = auto()
-    PROVISIONAL = auto()
-    FOUND = auto()
 
 
 class Bootstrap:
@@ -65,33 +56,33 @@ class Bootstrap:
         missed = self._met_cluster and self._table.silent()
         return SILENT if missed or self._dials.silent_bootstrap() else ""
 
-    def step(self) -> Outcome:
+    def step(self) -> Trigger:
         """Take one step of the search. Call it every `STEP` seconds."""
         links = self._context.links
         roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
         waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
         if REFUSED in waits or any(root.stage is Stage.FETCHING for root in roots):
             self._silence = 0.0
-            return Outcome.REFUSED if REFUSED in waits else Outcome.SEARCHING
+            return Trigger.REFUSAL if REFUSED in waits else Trigger.UNDECIDED
         if not waits and self._reconnector.knows_members():
-            return Outcome.FOUND
+            return Trigger.FOUND
         waited, self._silence = self._silence, self._silence + STEP
         if waited < SEARCH:
             self._dials.redial_bootstrap()
         joining = any(link.dialed is not None and not link.joined for link in links)
         if joining and waited < LONGEST_SEARCH:
-            return Outcome.SEARCHING
+            return Trigger.UNDECIDED
         if waited >= self._context.config.found_after:
-            return Outcome.FOUND
-        return Outcome.SEARCHING if self._met_cluster or waited < SEARCH else Outcome.PROVISIONAL
+            return Trigger.FOUND
+        return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
 
-    def reasons(self, outcome: Outcome) -> Iterator[str]:
+    def reasons(self) -> Iterator[str]:
         """The health reason of a node that searches."""
-        if outcome is Outcome.REFUSED:
+        if self._context.phase is Phase.REFUSED:
             refusals = [f"{url} ({cause})" for url, cause in self._dials.refusals()]
             where = abbreviate(refusals, str) or "a peer's bootstrap peer"
             yield f"refused: a cluster is there, but this node cannot join it: {where}"
-        elif outcome is Outcome.PROVISIONAL:
+        elif self._context.phase is Phase.PROVISIONAL:
             silent = (
                 abbreviate(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
             )

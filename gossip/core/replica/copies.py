@@ -157,9 +157,6 @@ class CopyRequests:
         for key in (write.key for write in event.writes if write.key not in changed):
             if (held := self._broadcaster.state.get(key)) is not None:
                 yield held
-            elif self._replica.get(key) is not None:
-                why = f"this node withholds {key!r} from its peers; write it again or delete it"
-                raise WriteRefused("copies", why, key)
 
     def failed(self, request: RequestId) -> None:
         """Forget a batch that was not stored here."""

@@ -41,7 +41,7 @@ _OWN = slice(OF_ENTRY.stop - 6, OF_ENTRY.stop)
 
 
 class Stage(StrEnum):
-    """How far a node is in fetching the state of its cluster (`catch_up`)."""
+    """How far a node is in fetching the state of its cluster (`phases`)."""
 
     COMPLETE = "complete"
     FETCHING = "fetching"
@@ -58,8 +58,6 @@ class Root(msgspec.Struct, frozen=True, omit_defaults=True):
     floor: Count = 0
     """Old tombstones up to this time were dropped, and are no longer part of the set."""
     stage: Stage = Stage.COMPLETE
-    contact: Count = 0
-    """The time up to which the store has its cluster's deletes (`resurrection`); 0: unknown."""
     waits: Annotated[str, Meta(max_length=16)] = ""
     """What keeps a node that searches from founding a cluster (`bootstrap`)."""
 

@@ -23,7 +23,6 @@ from gossip.core.members.member_list import MemberList
 from gossip.core.replica.anti_entropy import AntiEntropy
 from gossip.core.replica.copies import confirms
 from gossip.core.replica.digests import Root, Stage
-from gossip.core.replica.resurrection import ResurrectionGuard
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
 
@@ -37,14 +36,7 @@ _UNKNOWN = Root(0, "0", stage=Stage.SEARCHING)
 class Handover:
     """Both ends of a hand-over."""
 
-    def __init__(
-        self,
-        context: Context,
-        table: MemberList,
-        anti_entropy: AntiEntropy,
-        resurrection: ResurrectionGuard,
-    ) -> None:
-        self._resurrection = resurrection
+    def __init__(self, context: Context, table: MemberList, anti_entropy: AntiEntropy) -> None:
         self._context = context
         self._table = table
         self._anti_entropy = anti_entropy
@@ -69,9 +61,6 @@ class Handover:
         """Ask the peers that need least time to store the rest. `HandedOver` follows."""
         self._leaving = True
         self._broadcaster.flush()
-        if withheld := self._resurrection.withheld:
-            detail = f"{len(withheld)} withheld keys may be at no peer; keep the data directory"
-            self._context.notice(NoticeKind.NOT_HANDED_OVER, self._context.config.node_id, detail)
         ours = self._broadcaster.state.root
         if ours.n == 0:
             self._end()

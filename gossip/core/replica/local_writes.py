@@ -19,7 +19,6 @@ from gossip.core.events import KEEP_EXPIRY, KeyWrite, RequestId, WriteRequested
 from gossip.core.members.clock_skew import Clocks
 from gossip.core.replica.conditions import Absent, All, Condition
 from gossip.core.replica.copies import CopyRequests
-from gossip.core.replica.digests import Stage
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.owned_keys import forgery
 from gossip.core.replica.replica import Replica, unsure_text
@@ -177,7 +176,7 @@ class LocalWrites:
             raise WriteRefused(reason, unsure_text(reason, key), key)
         if self._replica.quota.has_shortfall:
             raise WriteRefused("behind", "this node lacks entries of peers that did not fit", key)
-        if self._state.stage is not Stage.COMPLETE:
+        if not self._context.phase.complete:
             raise WriteRefused("behind", "this node may lack the state of its cluster", key)
         if not only_if.holds(held, wall):
             why = "has a value" if only_if in _NEW_ONLY else "does not have the expected version"
@@ -192,7 +191,7 @@ class LocalWrites:
             raise WriteRefused(reason, unsure_text(reason, key), key)
         # A delete is how an operator gets rid of a damaged key that no peer has. And it must reach
         # a key that only this node lacks.
-        return reason is None and self._state.stage is Stage.COMPLETE
+        return reason is None and self._context.phase.complete
 
     def _version_above(self, held: Entry | None) -> int:
         """The least version that beats this entry, and all that nodes may make of it.

@@ -1,4 +1,4 @@
-"""The sync status: what a store records about how complete and how current its entries are."""
+"""The sync status: what a store records about how complete its entries are."""
 
 import msgspec
 
@@ -13,13 +13,14 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     complete: bool = True
     """Whether the store has caught up with its cluster once, or founded it."""
     together: int = ESTABLISHED
-    """Seconds in touch with complete peers, up to `ESTABLISHED`; 0: it never had a peer."""
+    """Seconds in touch with complete peers, up to `ESTABLISHED`."""
     floor: int = 0
     """See `Root`."""
     contact: int | None = None
-    """Milliseconds of wall time up to which it has the deletes of its cluster; None: unknown."""
+    """None until the store has met a cluster or founded one. Only release 0.3.0 reads the wall time
+    here, and it would withhold keys if that were before the floor."""
     withheld: tuple[str, ...] = ()
-    """Keys that the cluster may have deleted while this node was away."""
+    """Keys that release 0.3.0 kept from its peers. A start logs them, and empties this."""
     inherited: int | None = None
     """Bytes of state that an earlier release left; None until a node has counted them."""
 

@@ -1,0 +1,113 @@
+"""Does this node have the state of its cluster? Its phase is the one answer.
+
+`catch_up` notices what happens, and moves the phase by `TRANSITIONS`. Everything that clients,
+probes and peers are told follows from the phase. docs/internals/state.md explains it in prose.
+"""
+
+from enum import Enum, auto
+from typing import Final
+
+from gossip.core.replica.digests import Stage
+
+
+class Phase(Enum):
+    """How far a node is in getting the state."""
+
+    SEARCHING = auto()
+    """It looks for a peer that has the state."""
+    REFUSED = auto()
+    """A cluster is there, but the node cannot join it."""
+    PROVISIONAL = auto()
+    """A bootstrap peer is silent, and may have the state."""
+    FETCHING = auto()
+    STALLED = auto()
+    """Its fetch has made no progress for a minute."""
+    COMPARING = auto()
+    """It has restarted with the state, and fetches what it missed meanwhile."""
+    COMPLETE = auto()
+    OVER_QUOTA = auto()
+    """It had the state, and has refused entries of peers since."""
+
+    @property
+    def searching(self) -> bool:
+        """Whether the node has no peer to fetch from, and may still found a cluster."""
+        return self in (Phase.SEARCHING, Phase.REFUSED, Phase.PROVISIONAL)
+
+    @property
+    def catching_up(self) -> bool:
+        """Whether even the HTTP reads of the specification fail for a key that the node lacks."""
+        return self in (Phase.SEARCHING, Phase.REFUSED, Phase.FETCHING)
+
+    @property
+    def caught_up(self) -> bool:
+        """Whether the node has had the whole state, so that it may report a key as absent."""
+        return self in (Phase.COMPLETE, Phase.COMPARING, Phase.OVER_QUOTA)
+
+    @property
+    def complete(self) -> bool:
+        """Whether the node knows of no entry that it lacks."""
+        return self in (Phase.COMPLETE, Phase.COMPARING)
+
+    @property
+    def stage(self) -> Stage:
+        """What the root tells peers. Nobody should wait for a fetch that has stalled."""
+        if self.complete:
+            return Stage.COMPLETE
+        return Stage.FETCHING if self in (Phase.FETCHING, Phase.OVER_QUOTA) else Stage.SEARCHING
+
+
+class Trigger(Enum):
+    """What moves the phase. The first four are the results of a step of `bootstrap`."""
+
+    UNDECIDED = auto()
+    REFUSAL = auto()
+    SILENCE = auto()
+    FOUND = auto()
+    """The node founds a cluster."""
+    SOURCE = auto()
+    """It meets a peer that has the state."""
+    FULLER = auto()
+    """Its store is young, and it meets a peer with far more entries."""
+    STALL = auto()
+    PROGRESS = auto()
+    STORED = auto()
+    """All that it has fetched is on its disk."""
+    COMPARED = auto()
+    """It has pulled from a peer, no peer responds, or it has waited long enough."""
+    NO_ROOM = auto()
+    ROOM = auto()
+
+
+_FROM_SEARCH: Final = {
+    Trigger.UNDECIDED: Phase.SEARCHING,
+    Trigger.REFUSAL: Phase.REFUSED,
+    Trigger.SILENCE: Phase.PROVISIONAL,
+    Trigger.FOUND: Phase.COMPLETE,
+    Trigger.SOURCE: Phase.FETCHING,
+}
+
+TRANSITIONS: Final[dict[Phase, dict[Trigger, Phase]]] = {
+    Phase.SEARCHING: _FROM_SEARCH,
+    Phase.REFUSED: _FROM_SEARCH,
+    Phase.PROVISIONAL: _FROM_SEARCH,
+    Phase.FETCHING: {Trigger.STALL: Phase.STALLED, Trigger.STORED: Phase.COMPLETE},
+    Phase.STALLED: {
+        Trigger.PROGRESS: Phase.FETCHING,
+        Trigger.STORED: Phase.COMPLETE,
+        Trigger.FOUND: Phase.COMPLETE,
+    },
+    Phase.COMPARING: {Trigger.COMPARED: Phase.COMPLETE, Trigger.FULLER: Phase.FETCHING},
+    Phase.COMPLETE: {Trigger.FULLER: Phase.FETCHING, Trigger.NO_ROOM: Phase.OVER_QUOTA},
+    Phase.OVER_QUOTA: {Trigger.ROOM: Phase.COMPLETE},
+}
+"""A trigger that a phase does not list changes nothing."""
+
+UNREADY: Final = {
+    Phase.SEARCHING: "catching-up",
+    Phase.REFUSED: "refused",
+    Phase.PROVISIONAL: "provisional",
+    Phase.FETCHING: "catching-up",
+    Phase.STALLED: "behind",
+    Phase.COMPARING: "starting",
+}
+"""The phases in which `/readyz` fails, each with the first word of its reason."""

@@ -1,0 +1,104 @@
+"""Stores what stays of dropped tombstones: see `gossip.core.replica.tombstone_hashes`.
+
+A row is a block of records with a checksum, so that a start reads a million in a thousand rows.
+Signed tombstones stay whole, as lines of JSON in blocks of their own. A block that fails its
+checksum is left out as a whole, since a wrong version would delete a key.
+"""
+
+from collections.abc import Collection
+from typing import Final
+from zlib import crc32
+
+from django.db import connections
+from django.db.models import BinaryField, QuerySet
+from django.db.models.functions import Cast
+
+from gossip.core.events import Restored
+from gossip.core.limits import Limits
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.tombstone_hashes import RECORD_BYTES, TombstoneHashes, record_of
+from gossip.core.wire.decoding import decode_entry
+from gossip.core.wire.encoding import encode_entry
+from gossip.models import HashBlockRow
+from gossip.utils.log import get_logger
+
+log = get_logger()
+
+_LIMITS: Final = Limits()
+_RECORDS: Final = 1_000
+"""Records that fill a block. The last block grows until then, so that few blocks are small."""
+BLOCKS: Final = _LIMITS.tombstone_hashes // _RECORDS + 1
+"""Blocks of each kind that are kept: the full ones, and the last."""
+_AT_ONCE: Final = 50
+"""Blocks in one query."""
+
+
+def append_hashes(alias: str, tombstones: Collection[Entry]) -> None:
+    """Store what stays of these tombstones, within a transaction of the caller."""
+    for signed in False, True:
+        items = [_item(it) for it in tombstones if (it.signature is not None) == signed]
+        if items:
+            _append(HashBlockRow.objects.using(alias).filter(signed=signed), signed, items)
+
+
+def _item(tombstone: Entry) -> bytes:
+    return record_of(tombstone) if tombstone.signature is None else encode_entry(tombstone) + b"\n"
+
+
+def _append(rows: QuerySet[HashBlockRow], signed: bool, items: list[bytes]) -> None:
+    full, blocks = _RECORDS * RECORD_BYTES, [bytearray()]
+    for number, _, content in _blocks(rows.order_by("-id"), 1):
+        if content is not None and len(content) < full:
+            blocks[0] += content
+            rows.filter(id=number).delete()
+    for item in items:
+        if len(blocks[-1]) >= full:
+            blocks.append(bytearray())
+        blocks[-1] += item
+    for block in blocks:
+        rows.create(signed=signed, content=bytes(block), checksum=crc32(block, signed))
+    for number in rows.order_by("-id").values_list("id", flat=True)[BLOCKS : BLOCKS + 1]:
+        rows.filter(id__lte=number).delete()
+
+
+def _blocks(rows: QuerySet[HashBlockRow], most: int) -> list[tuple[int, bool, bytes | None]]:
+    """Return the id, the kind and the content of the first rows; None for damaged content."""
+    # SQLite stores any type in any column.
+    columns = rows.values_list("id", "signed", Cast("content", BinaryField()), "checksum")
+    return [
+        (number, signed, bytes(content) if _is_intact(signed, content, checksum) else None)
+        for number, signed, content, checksum in columns[:most]
+    ]
+
+
+def _is_intact(signed: object, content: bytes | None, checksum: object) -> bool:
+    # The checksum begins with the kind, or JSON could be read as records.
+    return content is not None and crc32(content, bool(signed)) == checksum
+
+
+def hashes_after(alias: str, last: int) -> tuple[Restored, int] | None:
+    """Return the next blocks after this id, and the id of their last; None at the end."""
+    rows = HashBlockRow.objects.using(alias).filter(id__gt=last).order_by("id")
+    if not (blocks := _blocks(rows, _AT_ONCE)):
+        return None
+    records, lines = list[bytes](), list[bytes]()
+    for number, signed, content in blocks:
+        if content is None:
+            detail = f"this node no longer knows up to {_RECORDS:,} old deletes"
+            log.warning("hashes_damaged", block=number, detail=detail)
+        elif signed:
+            lines += content.splitlines()
+        else:
+            records.append(content)
+    tombstones = tuple(decode_entry(line, _LIMITS) for line in lines)
+    return Restored((), b"".join(records), tombstones), blocks[-1][0]
+
+
+def load_hashes(alias: str) -> TombstoneHashes:
+    """Return all stored hashes, for an import. The database of an earlier release has none."""
+    hashes, last = TombstoneHashes(_LIMITS.tombstone_hashes), 0
+    if HashBlockRow._meta.db_table in connections[alias].introspection.table_names():  # noqa: SLF001
+        while (found := hashes_after(alias, last)) is not None:
+            restored, last = found
+            hashes.restore(restored.hashes, restored.signed)
+    return hashes

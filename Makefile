@@ -50,8 +50,10 @@ test-full: venv-dev $(PROGRAMS) $(FETCHED) ## Run all tests; as root, install th
 test-rest: venv-dev $(PROGRAMS) $(FETCHED) ## As test-full, but only the tests that make test leaves out
 	@$(PYTEST) -m full $(ARGS)
 
-QUICK := tests/core tests/api tests/dashboard tests/admin tests/transport
-test-quick: ## Run the part of make test that needs no cluster, in a minute
+QUICK := tests/core tests/api tests/dashboard tests/admin tests/transport \
+	tests/stores/test_tombstone_hashes.py \
+	$(patsubst %,tests/simulation/test_%.py,bootstrap catch_up quota resurrection)
+test-quick: ## Run the part of make test that needs no real cluster, in a minute
 	@$(MAKE) --no-print-directory test ARGS='-q $(QUICK) $(ARGS)'
 
 # With another Python: make test PYTHON=python3.13 VENV=.venv-3.13

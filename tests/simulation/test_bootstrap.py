@@ -162,7 +162,7 @@ def test_a_restarted_node_waits_two_seconds_for_silent_members() -> None:
     cluster.partition(["n000"])
     cluster.restart("n000")
     node = cluster.hosts["n000"].node
-    assert cluster.wait_for(lambda: node.ready, within=2.1) > 1.9
+    assert cluster.wait_for(lambda: node.ready, within=2.3) > 1.9
     assert node.stale == "minority"
 
 

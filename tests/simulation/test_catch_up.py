@@ -7,13 +7,13 @@ from msgspec.structs import replace
 
 from gossip.core.effects import NoticeKind
 from gossip.core.replica.bootstrap import LONGEST_SEARCH
-from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT
+from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH, Host
-from tests.simulation.asking import denied, words
+from tests.simulation.asking import denied, value, words
 
 KEYS = [f"key {number}" for number in range(3_000)]
 FAR = Conditions(latency=0.1)
@@ -203,3 +203,87 @@ def test_a_node_stops_in_time_and_warns_if_no_peer_takes_its_writes(peer: str) -
         cluster.kill("n000")
     cluster.run(1.1)
     assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n001"]
+
+
+def test_a_newcomer_whose_fetch_has_stalled_stays_unready_and_keeps_others_from_founding() -> None:
+    cluster = holding(3, 1)
+    new, last = cluster.hosts["n001"], cluster.hosts["n002"]
+    new.start()
+    cluster.wait_for(lambda: any(new.node.entries()), within=5)
+    cluster.kill("n000", dark=True)
+    cluster.run(3 * CATCH_UP_TIMEOUT)
+    assert (new.node.unready, new.node.stale, new.node.caught_up) == ("behind", "behind", False)
+    last.config = replace(last.config, bootstrap=(url_of("n001"),))
+    last.start()
+    cluster.run(40)
+    assert last.node.unready == "provisional"
+
+
+def restarted_after_writes(size: int = 2) -> tuple[Cluster, Host]:
+    """The last node starts again, after all of `KEYS` have changed."""
+    cluster = holding(size, size)
+    host = cluster.up[-1]
+    cluster.stop(host.name)
+    cluster.run(3)
+    for key in KEYS:
+        cluster.write("n000", key, b"2")
+    cluster.run(1)
+    host.start()
+    return cluster, host
+
+
+def test_a_restarted_node_is_ready_only_with_what_it_missed_and_serves_meanwhile() -> None:
+    cluster, host = restarted_after_writes()
+    cluster.wait_for(lambda: not host.node.starting, within=2)
+    node = host.node
+    assert (node.unready, node.stale, node.unsure(), node.caught_up) == (
+        "starting",
+        None,
+        None,
+        True,
+    )
+    assert cluster.wait_for(lambda: node.ready, within=COMPARE_TIMEOUT) < COMPARE_TIMEOUT - 2
+    assert {value(host, key) for key in KEYS} == {b"2"}
+
+
+def test_a_restarted_node_waits_ten_seconds_at_most_for_a_peer() -> None:
+    cluster, host = restarted_after_writes()
+    cluster.wait_for(lambda: not host.node.starting, within=2)
+    cluster.stall("n000", 60)
+    assert cluster.wait_for(lambda: host.node.ready, within=COMPARE_TIMEOUT) > COMPARE_TIMEOUT - 3
+
+
+@pytest.mark.parametrize("dying", ["n000", "n001"])
+def test_a_restarted_node_compares_with_another_peer_if_one_dies(dying: str) -> None:
+    cluster, host = restarted_after_writes(3)
+    cluster.wait_for(lambda: any(value(host, key) == b"2" for key in KEYS), within=5)
+    cluster.kill(dying)
+    cluster.wait_for(lambda: host.node.ready, within=COMPARE_TIMEOUT)
+    assert {value(host, key) for key in KEYS} == {b"2"}
+
+
+def test_a_restarted_node_does_not_wait_for_a_peer_without_the_state() -> None:
+    cluster = holding(2, 2)
+    cluster.kill("n000")
+    cluster.kill("n001")
+    cluster.restart("n001", keep_disk=False)
+    cluster.restart("n000")
+    assert cluster.wait_for(lambda: cluster.hosts["n000"].node.ready, within=5) < 2.5
+
+
+def test_restarts_do_not_keep_a_store_young() -> None:
+    cluster = Cluster(1, 3, conditions=FAR)
+    cluster.start("n000", "n001", apart=3.0)
+    for end, seconds in [(cluster.stop, 55)] * 6 + [(cluster.kill, 70)] * 6:
+        cluster.run(seconds)
+        end("n000")
+        cluster.run(1.5)
+        cluster.restart("n000")
+    stranger = cluster.hosts["n002"]
+    stranger.disk.sync_status = SyncStatus()
+    for key in KEYS:
+        stranger.disk.upsert(Entry(key, EPOCH, b"1"))
+    stranger.start()
+    for _ in range(100):
+        cluster.run(0.05)
+        assert cluster.hosts["n000"].node.caught_up

@@ -1,5 +1,6 @@
 """The quota of the state among several nodes, and health while nodes differ."""
 
+import pytest
 from msgspec.structs import replace
 
 from gossip.core.replica.conditions import Absent
@@ -140,3 +141,25 @@ def test_deleting_the_keys_that_filled_the_quota_makes_room_and_drops_no_tombsto
     cluster.run(grace + 20)
     assert len(second + fill("third")) == 196
     assert cluster.equal()
+
+
+@pytest.mark.parametrize("founds", [False, True])
+def test_a_new_node_that_lacks_room_never_becomes_ready(founds: bool) -> None:
+    cluster = Cluster(1, 2)
+    cluster.start("n000")
+    write_all(cluster, "n000", KEYS)
+    small = cluster.hosts["n001"]
+    small.config = replace(small.config, max_state_bytes=QUOTA)
+    if founds:
+        small.disk.sync_status = SyncStatus(together=0)
+    small.start()
+    for _ in range(30):
+        cluster.run(10)
+        assert not small.node.ready
+
+
+def test_a_complete_node_that_lacks_room_stays_ready() -> None:
+    cluster = uneven()
+    cluster.run(LONG)
+    node = cluster.hosts["n001"].node
+    assert (node.ready, node.caught_up, node.stale) == (True, True, "behind")

@@ -1,4 +1,4 @@
-"""A node returns after the others have forgotten deletes that it never saw."""
+"""A node returns after the others have dropped tombstones that it never saw."""
 
 import pytest
 from msgspec.structs import replace
@@ -9,8 +9,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
-from gossip.sim.conditions import Conditions
-from tests.simulation.asking import denied, reasons, value, words
+from tests.simulation.asking import denied, value, words
 from tests.support.meeting import KEY, rules
 
 GRACE = 120.0
@@ -61,20 +60,26 @@ def returned(how: str = "stopped", away: tuple[str, ...] = ("n002",)) -> Cluster
     return cluster
 
 
+def old_keys(cluster: Cluster) -> set[str]:
+    """The keys that any log names as old."""
+    lines = (each.notice.detail for each in cluster.notices(NoticeKind.OLD_KEYS_SPREAD))
+    return {key for line in lines for key in line.partition(":")[0].split(", ")}
+
+
+def shown(cluster: Cluster, key: str) -> set[tuple[bytes | None, tuple[str, ...]]]:
+    """What the nodes show for a key, each with the words of its health."""
+    return {(value(host, key), tuple(words(host))) for host in cluster.up}
+
+
 @pytest.mark.parametrize("how", ["stopped", "killed", "cut off", "restored"])
-def test_a_node_that_missed_a_forgotten_delete_keeps_the_key_to_itself(how: str) -> None:
+def test_a_node_that_missed_a_dropped_delete_gets_it(how: str) -> None:
     cluster = returned(how)
-    assert [value(host, "access") for host in cluster.up] == [None, None, b"1"]
-    assert cluster.visible("stays", b"1")
-    assert [words(host) for host in cluster.up] == [[], [], ["withheld"]]
-    assert reasons(cluster.up[2])[0].startswith("withheld: 'access': ")
-    [told] = cluster.notices(NoticeKind.KEYS_WITHHELD)
-    assert told.notice.detail == "'access'"
+    assert (shown(cluster, "access"), shown(cluster, "stays")) == ({(None, ())}, {(b"1", ())})
+    assert old_keys(cluster) == set()
 
 
-def test_two_nodes_that_were_away_do_not_vouch_for_each_other() -> None:
-    cluster = returned(away=("n002", "n003"))
-    assert [value(host, "access") for host in cluster.up] == [None, None, b"1", b"1"]
+def test_two_nodes_that_were_away_together_both_get_the_delete() -> None:
+    assert shown(returned(away=("n002", "n003")), "access") == {(None, ())}
 
 
 def test_a_first_node_that_was_cut_off_until_it_forgot_its_members_revives_nothing() -> None:
@@ -85,42 +90,61 @@ def test_a_first_node_that_was_cut_off_until_it_forgot_its_members_revives_nothi
     cluster.partition(["n000"], reset=True)
     forget_deletes(cluster, at="n001")
     cluster.wait_for(lambda: not cluster.hosts["n000"].node.members(), within=600, every=10)
-    cluster.run(2 * GRACE)
     cluster.heal()
     cluster.run(60)
-    assert [value(host, "access") for host in cluster.up] == [b"1", None, None]
+    assert shown(cluster, "access") == {(None, ())}
 
 
-def test_a_key_stays_withheld_after_a_restart() -> None:
-    cluster = returned()
+def test_hashes_outlast_a_crash_of_all_nodes() -> None:
+    cluster = together(3)
     cluster.kill("n002")
-    cluster.restart("n002")
+    forget_deletes(cluster)
+    cluster.run(1)
+    for name in "n000", "n001":
+        cluster.kill(name)
+    cluster.start(apart=1.0)
+    cluster.run(30)
+    assert shown(cluster, "access") == {(None, ())}
+
+
+def test_a_node_that_was_cut_off_spreads_its_old_writes_and_the_log_names_them() -> None:
+    cluster = together(3)
+    cluster.partition(["n002"], reset=True)
+    cluster.write("n002", "own", b"1")
+    forget_deletes(cluster)
+    cluster.heal()
     cluster.run(60)
-    assert [value(host, "access") for host in cluster.up] == [None, None, b"1"]
-    assert words(cluster.up[2]) == ["withheld"]
+    assert (shown(cluster, "access"), shown(cluster, "own")) == ({(None, ())}, {(b"1", ())})
+    assert old_keys(cluster) == {"'own'"}
 
 
-@pytest.mark.parametrize("written", [b"2", None])
-def test_a_write_ends_the_withholding_for_good(written: bytes | None) -> None:
-    cluster = returned()
-    cluster.write("n002", "access", written)
-    cluster.run(0.1)
+def test_a_key_returns_with_a_warning_once_no_disk_has_its_hash() -> None:
+    cluster = together(3)
     cluster.kill("n002")
+    forget_deletes(cluster)
+    for name in "n000", "n001":
+        cluster.kill(name)
+        cluster.hosts[name].config = replace(
+            cluster.hosts[name].config, bootstrap=(url_of("n000"), url_of("n001"))
+        )
+        cluster.restart(name, keep_disk=False)
+        cluster.run(10)
     cluster.restart("n002")
-    cluster.run(20)
-    assert [(value(host, "access"), words(host)) for host in cluster.up] == [(written, [])] * 3
+    cluster.run(30)
+    assert (shown(cluster, "access"), old_keys(cluster)) == ({(b"1", ())}, {"'access'"})
 
 
-def test_a_newcomer_withholds_nothing() -> None:
+def test_a_newcomer_takes_old_keys_without_a_warning() -> None:
     cluster = together(3, running=2)
     forget_deletes(cluster)
     cluster.start("n002")
     cluster.write("n002", "own", b"1")
     cluster.run(20)
     assert [(denied(host, ["own", "stays"]), words(host)) for host in cluster.up] == [([], [])] * 3
+    assert old_keys(cluster) == set()
 
 
-def test_a_cluster_that_was_off_for_a_week_withholds_nothing() -> None:
+def test_a_cluster_that_was_off_for_a_week_keeps_all_keys() -> None:
     cluster = together(3)
     forget_deletes(cluster, wait=False)
     cluster.partition(["n002"])
@@ -138,15 +162,13 @@ def test_a_cluster_that_was_off_for_a_week_withholds_nothing() -> None:
 
 def test_a_node_that_stood_still_beyond_the_grace_revives_nothing() -> None:
     cluster = together(3)
-    cluster.run(700)
     cluster.stall("n002", 2 * GRACE)
     cluster.partition(["n002"])
     forget_deletes(cluster)
     cluster.run(GRACE)
     cluster.heal()
     cluster.run(60)
-    assert [value(host, "access") for host in cluster.up] == [None, None, b"1"]
-    assert words(cluster.up[2]) == ["withheld"]
+    assert shown(cluster, "access") == {(None, ())}
 
 
 @pytest.mark.parametrize("founds", [False, True])
@@ -163,12 +185,11 @@ def test_no_deleted_key_returns_through_an_empty_node(founds: bool) -> None:
     cluster.partition(["n000"], reset=True)
     cluster.restart("n002", keep_disk=False)
     cluster.restart("n001")
-    cluster.run(1_000)
+    cluster.run(100)
     assert value(new, "stays") == b"1"
     cluster.heal()
     cluster.run(90)
-    assert value(cluster.up[0], "access") is None
-    assert [words(host) for host in cluster.up] == [[], ["withheld"], ["withheld"]]
+    assert shown(cluster, "access") == {(None, ())}
 
 
 def test_a_delete_at_a_node_that_is_cut_off_reaches_all_nodes() -> None:
@@ -185,95 +206,47 @@ def test_a_delete_at_a_node_that_is_cut_off_reaches_all_nodes() -> None:
     assert [value(host, "stays") for host in cluster.up] == [None] * 4
 
 
-def test_a_lone_node_keeps_its_deletes_for_a_partner_that_returns() -> None:
-    cluster = Cluster(1, 2, settings=SETTINGS | {"lost_for": 100.0})
-    cluster.start(apart=1.0)
-    cluster.write("n000", "access", b"1")
-    cluster.run(10)
+def test_a_lone_node_drops_its_deletes_and_a_partner_that_returns_still_gets_them() -> None:
+    cluster = together(2)
     cluster.kill("n001")
-    forget_deletes(cluster, wait=False)
-    cluster.run(10 * GRACE)
+    forget_deletes(cluster)
     cluster.restart("n001")
     cluster.run(20)
-    assert [(value(host, "access"), words(host)) for host in cluster.up] == [(None, [])] * 2
+    assert shown(cluster, "access") == {(None, ())}
 
 
-def test_a_lone_node_says_that_it_forgets_deletes_that_fill_its_quota() -> None:
-    cluster = Cluster(1, 2, settings=SETTINGS | {"lost_for": 100.0, "max_state_bytes": 40_000})
-    cluster.start(apart=1.0)
-    cluster.write("n000", "access", b"1")
-    cluster.run(10)
-    cluster.kill("n001")
-    cluster.run(60)
-    forget_deletes(cluster)
-    assert cluster.notices(NoticeKind.DELETES_FORGOTTEN)
-    cluster.restart("n001")
-    cluster.run(20)
-    assert [value(host, "access") for host in cluster.up] == [None, b"1"]
-    assert words(cluster.up[1]) == ["withheld"]
-
-
-def test_a_newcomer_that_restarts_makes_the_only_full_node_withhold_nothing() -> None:
-    cluster = together(3, running=2)
-    cluster.kill("n001")
-    forget_deletes(cluster, wait=False)
-    kept = [f"kept {number}" for number in range(2_000)]
-    for key in kept:
-        cluster.write("n000", key, b"1")
-    cluster.run(3 * GRACE)
-    live, new = cluster.hosts["n000"], cluster.hosts["n002"]
-    cluster.world.network.conditions = Conditions(latency=0.2)
-    new.start()
-    cluster.wait_for(lambda: len(new.disk.entries) > 1_000, within=10)
-    cluster.kill("n002")
-    cluster.restart("n002")
-    for _ in range(300):
-        cluster.run(0.1)
-        assert live.node.ready
-    assert [(denied(host, kept), words(host)) for host in cluster.up] == [([], ["lost"])] * 2
-
-
-def test_a_stop_warns_that_no_peer_has_the_withheld_keys() -> None:
-    cluster = returned("killed")
-    cluster.stop("n002")
-    cluster.run(2)
-    assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]
-
-
-def test_a_newcomer_with_a_slow_clock_makes_nobody_withhold() -> None:
+def test_a_node_with_a_slow_clock_can_write_a_key_whose_tombstone_it_never_saw() -> None:
     cluster = together(3, running=2)
     forget_deletes(cluster)
-    cluster.stop("n001")
-    cluster.hosts["n002"].skew = -52 * WEEK
+    cluster.hosts["n002"].skew = -3_600_000
     cluster.start("n002", apart=10)
-    cluster.write("n002", "own", b"1")
-    for _ in range(100):
-        cluster.run(0.2)
-        assert all(host.node.ready for host in cluster.up)
-    assert cluster.visible("own", b"1")
-
-
-def test_a_node_that_had_to_forget_its_own_deletes_still_revives_nothing() -> None:
-    cluster = Cluster(1, 3, settings=SETTINGS | {"max_state_bytes": 40_000, "lost_for": 100.0})
-    cluster.start(apart=1.0)
-    cluster.write("n000", "access", b"1")
-    cluster.run(700)
     cluster.partition(["n002"], reset=True)
+    cluster.run(5)
+    cluster.write("n002", "access", b"2")
+    cluster.heal()
     cluster.run(60)
+    assert cluster.visible("access", b"2")
+
+
+def test_both_sides_of_a_partition_drop_deletes_that_the_other_still_gets() -> None:
+    cluster = together(3)
+    cluster.partition(["n002"], reset=True)
     forget_deletes(cluster, wait=False)
-    cluster.run(20)
-    for number in range(30):
-        cluster.write("n002", f"session {number}", None)
+    for key in "stays", *(f"session {number}" for number in range(30)):
+        cluster.write("n002", key, None)
         cluster.run(0.1)
     cluster.run(2 * GRACE)
-    assert "n002" in {each.host for each in cluster.notices(NoticeKind.DELETES_FORGOTTEN)}
+    assert cluster.get("n000", "access") is cluster.get("n002", "stays") is None
     cluster.heal()
-    cluster.run(90)
-    assert [value(host, "access") for host in cluster.up] == [None, None, b"1"]
+    cluster.run(60)
+    assert shown(cluster, "access") == shown(cluster, "stays") == {(None, ())}
+    assert cluster.equal()
 
 
-def test_a_late_delete_of_an_owned_key_keeps_its_signature() -> None:
-    cluster = Cluster(1, 3, settings={"admission": rules(Admission.REQUIRE, KEY)})
+@pytest.mark.parametrize("lifetime", [None, 20_000])
+def test_the_dropped_delete_of_an_owned_key_works_without_its_owner(lifetime: int | None) -> None:
+    admission = {"admission": rules(Admission.REQUIRE, KEY)}
+    cluster = Cluster(1, 3, settings=SETTINGS | admission)
     for host in cluster.hosts.values():
         host.disk.sync_status = SyncStatus()
     cluster.start(apart=1.0)
@@ -281,22 +254,15 @@ def test_a_late_delete_of_an_owned_key_keeps_its_signature() -> None:
     key = f"@{bound_id(bytes.fromhex(owner.node.overview(owner.clock()).me.node_key))}/status"
     cluster.write("n001", key, b"1")
     cluster.run(10)
-    assert cluster.visible(key, b"1")
-    cluster.partition(["n001"], reset=True)
-    cluster.write("n001", key, None)
-    cluster.run(100)
-    cluster.heal()
-    cluster.wait_for(lambda: cluster.visible(key, None), within=30, every=1)
-
-
-def test_a_stop_during_the_check_warns_that_keys_may_be_at_no_peer() -> None:
-    cluster = together(3)
-    cluster.partition(["n002"], reset=True)
-    cluster.write("n002", "only here", b"1")
+    cluster.kill("n002")
+    cluster.write("n001", key, b"2" if lifetime else None, lifetime=lifetime)
+    cluster.run(30)
     forget_deletes(cluster)
-    cluster.world.network.conditions = Conditions(latency=0.05)
-    cluster.heal()
-    cluster.wait_for(lambda: not cluster.hosts["n002"].node.ready, within=90)
-    cluster.stop("n002")
-    cluster.run(2)
-    assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]
+    assert cluster.get("n000", key) is None
+    cluster.run(1)
+    cluster.kill("n001")
+    cluster.kill("n000")
+    cluster.start("n000", "n002")
+    cluster.run(40)
+    assert [value(host, key) for host in cluster.up] == [None] * 2
+    assert cluster.equal()

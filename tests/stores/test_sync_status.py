@@ -2,13 +2,11 @@ import pytest
 from django.db import connections
 from msgspec.structs import replace
 
-from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
 from gossip.models import NodeRow, StandingRow
-from gossip.runtime.history import Record
 from gossip.stores.loading import begin_epoch
-from gossip.stores.rows import insert_records, upsert_entries, upsert_peers
+from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import is_complete, write_sync_status
 
 SETTLED = SyncStatus(together=3, floor=4, contact=5, withheld=("a", "b"), inherited=6)
@@ -30,16 +28,8 @@ def test_a_store_is_new_until_a_node_says_otherwise_even_if_an_import_filled_it(
     assert is_complete(either)
 
 
-@pytest.mark.parametrize("latest", ["incarnation", "clock_floor", "record", "peer"])
-def test_a_store_of_an_earlier_release_had_contact_until_its_last_run_ended(
-    either: str, latest: str
-) -> None:
-    at = dict.fromkeys(("incarnation", "clock_floor", "record", "peer"), 100) | {latest: 900}
-    NodeRow.objects.using(either).create(
-        node_id="me", incarnation=at["incarnation"], clock_floor=at["clock_floor"]
-    )
-    insert_records(either, [Record(1, 50, "started"), Record(2, at["record"], "stopped")])
-    upsert_peers(either, [PeerRecord(node_id="a", last_seen=at["peer"])])
+def test_a_store_of_an_earlier_release_is_complete_and_has_met_its_cluster(either: str) -> None:
+    NodeRow.objects.using(either).create(node_id="me", incarnation=900, clock_floor=0)
     assert is_complete(either)
     assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
 

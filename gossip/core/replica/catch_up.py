@@ -186,11 +186,11 @@ class CatchUp:
 
         That root may be older than a write whose `copies=all` did not count us yet.
         """
-        if self._context.phase is Phase.COMPARING and not self._pulling:
-            links = [link for link in self._responsive_links() if _is_complete(link)]
-            if links:
-                self._pulling = True
-                self._anti_entropy.pull_from(self._context.rng.choice(links), self._compared)
+        if self._context.phase is not Phase.COMPARING or self._pulling:
+            return
+        if link := next(filter(_is_complete, self._responsive_links()), None):
+            self._pulling = True
+            self._anti_entropy.pull_from(link, self._compared)
 
     def _compared(self, complete: bool) -> None:
         self._pulling = False

@@ -138,8 +138,7 @@ def test_the_node_with_fewer_entries_pulls_first() -> None:
     subject.hold(*ENTRIES)
     subject.joined(1, "a")
     [answer] = sent(subject.receive(1, exchange("a", "root", root=root(2))), 1)
-    ours = root_of(*ENTRIES) | {"contact": subject.wall}
-    assert answer["data"] == {"x": "root", "root": ours, "answer": True}
+    assert answer["data"] == {"x": "root", "root": root_of(*ENTRIES), "answer": True}
 
 
 def test_a_node_pulls_in_its_turn_even_if_it_has_more_entries() -> None:

@@ -19,7 +19,7 @@ from gossip.core.events import (
 from gossip.core.limits import Limits
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
-from gossip.core.replica.sync_status import NEW, SyncStatus
+from gossip.core.replica.sync_status import NEW
 from tests.support.core import Subject, bootstrapped, commits, pushed, replies, sent
 from tests.support.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
 
@@ -241,16 +241,6 @@ def test_a_delete_of_a_key_that_never_was_is_confirmed_like_any_write() -> None:
     subject = cluster(1)
     asked = write(subject, 2, KeyWrite("k", None, skip_absent=True))
     assert outcome(answer(subject, 1, asked)) == (2, True)
-
-
-def test_a_withheld_key_is_neither_sent_nor_called_copied() -> None:
-    subject = Subject(started=False)
-    subject.hold(entry("k", 5))
-    subject.handle(Started(WALL, sync_status=SyncStatus(contact=WALL, withheld=("k",))))
-    subject.joined(1, "a", capabilities=CURRENT)
-    reason, detail = refusal(subject, 2, entry("k", 5))
-    assert reason == "copies"
-    assert "withholds 'k'" in detail
 
 
 # All

@@ -1,15 +1,25 @@
-"""Old tombstones are dropped when there are too many, and nothing else is."""
+"""Old tombstones are dropped when there are too many, and their keys stay deleted."""
 
 from collections.abc import Iterable
 
 import pytest
 
-from gossip.core.effects import Effect, ForgetEntry, ScheduleResume
-from gossip.core.events import Resumed, TimerFired
+from gossip.core.effects import (
+    Effect,
+    ForgetEntry,
+    Notice,
+    NoticeKind,
+    ScheduleResume,
+    StoreSyncStatus,
+)
+from gossip.core.events import Resumed, Started, TimerFired
 from gossip.core.limits import Limits
+from gossip.core.members.admission_rules import Admission
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, sent, stored
+from gossip.core.replica.sync_status import NEW, SyncStatus
+from tests.support.core import BOOTSTRAP, Subject, commits, pushed, sent, stored
 from tests.support.frames import WALL, exchange, root, sync
+from tests.support.meeting import KEY, rules
 
 DAY = 86_400_000
 LIMITS = Limits(tombstones=10)
@@ -73,7 +83,6 @@ def test_the_root_omits_dropped_tombstones_and_names_the_floor() -> None:
         "n": 9,
         "sum": f"{sum(entry.hash for entry in kept):x}",
         "floor": deleted(3).version,
-        "contact": answer["root"]["contact"],
     }
 
 
@@ -168,3 +177,185 @@ def test_a_key_written_while_its_tombstone_is_being_dropped_stays() -> None:
             subject.write(kept, b"1")
     assert kept is not None
     assert subject.value(kept) == b"1"
+
+
+def test_a_fast_clock_drops_nothing_that_is_young_by_most_clocks() -> None:
+    subject = holding(*(deleted(number, days=0.5) for number in range(30)))
+    subject.joined(1, "a")
+    subject.joined(2, "b")
+    subject.skew = DAY
+    assert dropped(subject.wait(2.0)) == set()
+
+
+def test_old_tombstones_take_at_most_a_quarter_of_the_quota() -> None:
+    subject = Subject(max_state_bytes=40_000)
+    subject.hold(*map(deleted, range(30)))
+    subject.wait(2.0)
+    assert len(held(subject)) == 17
+
+
+def test_a_node_that_has_not_caught_up_raises_no_floor() -> None:
+    subject = Subject(started=False, limits=LIMITS, bootstrap=(BOOTSTRAP,))
+    subject.hold(*map(deleted, range(13)))
+    subject.handle(Started(WALL, sync_status=NEW))
+    assert dropped(subject.wait(2.0)) == set()
+
+
+def test_the_floor_is_stored_and_never_falls() -> None:
+    subject = holding(*map(deleted, range(13)))
+    [status] = [it.sync_status for it in subject.wait(2.0) if isinstance(it, StoreSyncStatus)]
+    assert status.contact > status.floor == deleted(3).version
+    again = Subject(started=False, limits=LIMITS)
+    again.hold(*map(deleted, range(2, 8)))
+    again.handle(Started(WALL, sync_status=status))
+    assert dropped(again.wait(2.0)) == {"key 002", "key 003"}
+
+
+# Hashes
+
+
+def after_dropping(**changes) -> Subject:
+    """A node with the peers `a` and `b`, which has only hashes of the keys 0 to 3."""
+    subject = Subject(**({"limits": LIMITS} | changes))
+    subject.hold(*map(deleted, range(13)))
+    subject.wait(2.0)
+    subject.joined(1, "a")
+    subject.joined(2, "b")
+    return subject
+
+
+def value_of(number: int, later: int = -1, expires_at: int | None = None) -> Entry:
+    """A value of a deleted key, so many milliseconds later than its delete."""
+    return Entry(deleted(number).key, deleted(number).version + later, b"1", expires_at)
+
+
+def offered(subject: Subject, *entries: Entry) -> list[Effect]:
+    return subject.receive(1, sync("a", *entries)) + subject.wait(1.0)
+
+
+def warnings(effects: Iterable[Effect]) -> list[str]:
+    found = (it for it in effects if isinstance(it, Notice))
+    return [it.detail.partition(":")[0] for it in found if it.kind is NoticeKind.OLD_KEYS_SPREAD]
+
+
+@pytest.mark.parametrize("later", [-1_000, 0])
+def test_a_value_that_a_hash_covers_is_deleted_again_at_all_peers(later: int) -> None:
+    subject = after_dropping()
+    effects = offered(subject, value_of(1, later))
+    assert (subject.value("key 001"), stored(effects)) == (None, [deleted(1)])
+    assert pushed(effects, 1) == pushed(effects, 2) == ["key 001"]
+    assert warnings(effects) == []
+
+
+def test_a_value_that_is_later_than_its_hash_is_taken_and_logged() -> None:
+    subject = after_dropping()
+    assert warnings(offered(subject, value_of(1, +1))) == ["'key 001'"]
+    assert subject.value("key 001") == b"1"
+
+
+def test_a_hash_deletes_no_value_that_the_node_holds() -> None:
+    subject = after_dropping()
+    subject.hold(value_of(1))
+    assert pushed(offered(subject, value_of(1), value_of(1, -5))) == []
+    assert subject.value("key 001") == b"1"
+
+
+def test_a_delete_that_is_published_again_has_a_new_grace() -> None:
+    subject = after_dropping()
+    offered(subject, value_of(1))
+    assert dropped(subject.wait(3_700.0)) == set()
+
+
+def test_the_delete_of_an_expired_value_is_published_again_only_for_a_moment() -> None:
+    subject = after_dropping()
+    assert pushed(offered(subject, value_of(1, expires_at=WALL - DAY)), 1) == ["key 001"]
+    assert dropped(subject.wait(5.0)) == set()
+    assert dropped(subject.wait(7.0)) == {"key 001"}
+
+
+def test_a_late_delete_of_a_value_has_a_new_grace_and_a_timely_one_keeps_its_time() -> None:
+    subject, timely = after_dropping(), deleted(21, days=0.5)
+    subject.hold(value_of(20), value_of(21))
+    late, same = stored(offered(subject, deleted(20), timely))
+    assert (late.timestamp >= WALL, same.timestamp) == (True, timely.timestamp)
+
+
+def test_a_tombstone_below_the_floor_leaves_one_hash_although_it_is_refused() -> None:
+    subject = after_dropping()
+    assert dropped(offered(subject, deleted(-5))) == {deleted(-5).key}
+    assert dropped(offered(subject, deleted(-5))) == set()
+    offered(subject, value_of(-5))
+    assert subject.value(deleted(-5).key) is None
+
+
+def test_the_oldest_hashes_go_first() -> None:
+    subject = Subject(limits=Limits(tombstones=0, tombstone_hashes=2))
+    newest_first = [Entry(f"key {9 - age}", WALL - (2 + age) * DAY, None) for age in range(3)]
+    subject.hold(*newest_first, Entry("zzz", WALL - 9 * DAY, None))
+    subject.wait(2.0)
+    subject.joined(1, "a")
+    offered(subject, *(Entry(each.key, 1, b"1") for each in newest_first))
+    assert [subject.value(each.key) for each in newest_first] == [None, None, b"1"]
+
+
+def test_hashes_take_at_most_a_quarter_of_the_quota() -> None:
+    subject = Subject(max_state_bytes=10_000, limits=Limits(tombstones=0))
+    subject.hold(*map(deleted, range(101)))
+    subject.wait(2.0)
+    subject.joined(1, "a")
+    offered(subject, value_of(0), value_of(1))
+    assert (subject.value("key 000"), subject.value("key 001")) == (b"1", None)
+
+
+def test_deletes_that_are_published_again_stay_within_the_quota() -> None:
+    subject = Subject(max_state_bytes=10_000, limits=Limits(tombstones=0))
+    subject.hold(*map(deleted, range(100)))
+    subject.wait(2.0)
+    subject.joined(1, "a")
+    offered(subject, *map(value_of, range(100)))
+    overview = subject.node.overview(subject.now)
+    assert (overview.live, 0 < overview.state_bytes <= 17_500) == (0, True)
+
+
+def test_an_import_of_a_deleted_value_or_a_dropped_tombstone_changes_nothing() -> None:
+    subject = after_dropping()
+    _, effects = subject.begin_batch(value_of(0), deleted(1), value_of(2, +1))
+    assert commits(effects) == [value_of(2, +1)]
+
+
+def test_a_hash_without_the_required_signature_beats_nothing(monkeypatch) -> None:
+    key = f"@0x{'a' * 64}/status"
+    subject = Subject(limits=Limits(tombstones=0), admission=rules(Admission.REQUIRE, KEY))
+    subject.hold(Entry(key, WALL - 2 * DAY, None))
+    subject.wait(2.0)
+    # Stands for the owner's signature of the value.
+    monkeypatch.setattr("gossip.core.replica.owned_keys._is_signed_by", lambda _, it, __: it.value)
+    assert commits(subject.begin_batch(Entry(key, 1, b"1"))[1])
+
+
+def test_only_an_old_value_of_a_key_that_the_node_lacked_is_logged() -> None:
+    subject = after_dropping()
+    subject.hold(Entry("held", 1, b"1"))
+    quiet = Entry("held", 2, b"2"), Entry("young", WALL, b"1"), Entry("expired", 1, b"1", 2)
+    old = [Entry(f"old {number}", 1, b"1") for number in range(25)]
+    lines = warnings(offered(subject, *quiet, *old))
+    assert ", ".join(lines) == ", ".join(repr(entry.key) for entry in old)
+    assert (len(lines), warnings(subject.wait(2.0))) == (2, [])
+
+
+def test_a_damaged_key_is_repaired_by_a_dropped_tombstone_or_without_a_warning() -> None:
+    subject = Subject(started=False)
+    status = SyncStatus(floor=deleted(5).version)
+    subject.handle(Started(WALL, sync_status=status, damaged=("key 001", "key 002")))
+    subject.joined(1, "a")
+    assert warnings(offered(subject, deleted(1), value_of(2))) == []
+    assert (subject.node.unsure("key 001"), subject.value("key 002")) == (None, b"1")
+
+
+def test_keys_that_were_withheld_spread_and_are_logged_once() -> None:
+    subject = Subject(started=False)
+    subject.hold(value_of(1))
+    status = SyncStatus(floor=deleted(5).version, withheld=("key 001",))
+    effects = subject.handle(Started(WALL, sync_status=status))
+    assert (held(subject), warnings(effects)) == (["key 001"], ["'key 001'"])
+    assert [it.sync_status for it in effects if isinstance(it, StoreSyncStatus)][-1].withheld == ()

@@ -1,0 +1,54 @@
+"""Hashes answer as the tombstones would have, within their bound."""
+
+from hashlib import sha256
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.tombstone_hashes import COST, TombstoneHashes, record_of
+
+SIGNATURE = "s" * 128
+KEYS = st.sampled_from(["a", "b", "ä", "a\0"])
+VERSIONS = st.integers(1, 5) | st.just(2**53 - 1)
+
+
+@given(
+    dropped=st.lists(st.builds(Entry, KEYS, VERSIONS, st.none())),
+    most=st.integers(0, 8),
+    offered=st.builds(Entry, KEYS, VERSIONS, st.just(b"1")),
+)
+def test_a_hash_beats_exactly_what_one_of_the_latest_tombstones_beats(dropped, most, offered):
+    added, restored = TombstoneHashes(most), TombstoneHashes(most)
+    for tombstone in dropped:
+        added.add(tombstone)
+    restored.restore(b"".join(map(record_of, dropped)), ())
+    kept = [each for each in dropped[::-1][:most] if each.key == offered.key]
+    beating = [each for each in kept if each.supersedes(offered)]
+    expected = max(beating, key=lambda each: each.version, default=None)
+    assert added.covering(offered) == restored.covering(offered) == expected
+
+
+def test_a_match_across_two_records_is_none() -> None:
+    wanted = sha256(b"innocent").digest()[:12]
+    hashes = TombstoneHashes(10)
+    hashes.restore(wanted[:2] + wanted + bytes(6) + wanted[:2] + b"\xff" * 18, ())
+    assert hashes.get("innocent") is None
+
+
+def test_the_greatest_tombstone_of_a_key_stays_whole_if_it_is_signed() -> None:
+    hashes = TombstoneHashes(100)
+    hashes.restore(b"", [Entry("k", it, None, None, 7, "me", SIGNATURE) for it in (5, 4)])
+    hashes.add(Entry("k", 5, None))
+    found = hashes.covering(Entry("k", 5, b"1"))
+    assert (found.version, found.timestamp, found.signature) == (5, 7, SIGNATURE)
+    hashes.add(Entry("k", 6, None))
+    assert hashes.get("k") == Entry("k", 6, None)
+
+
+def test_signed_tombstones_have_a_bound_of_their_own() -> None:
+    hashes = TombstoneHashes(1_100 // COST)
+    hashes.add(Entry("plain", 1, None))
+    for version, key in enumerate("abac", 1):
+        hashes.add(Entry(key, version, None, signature=SIGNATURE))
+    assert [key for key in ("plain", *"abc") if hashes.get(key)] == ["plain", "a", "c"]

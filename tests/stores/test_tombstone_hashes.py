@@ -1,0 +1,82 @@
+"""The hashes of dropped tombstones survive a restart, and a damaged one deletes no key."""
+
+import pytest
+from django.db import connections, transaction
+from structlog.testing import capture_logs
+
+from gossip.core.replica.entries import Entry
+from gossip.core.replica.tombstone_hashes import TombstoneHashes
+from gossip.models import HashBlockRow
+from gossip.stores import archive, tombstone_hashes
+from gossip.stores.backlog import BacklogBatch
+from gossip.stores.loading import begin_epoch, load_entries, restore_hashes
+from gossip.stores.transactions import Transactions
+
+SIGNED = Entry("signed\n\0", 5, None, None, 7, "me", "s" * 128)
+
+
+def tombstones(first: int, end: int) -> list[Entry]:
+    return [Entry(f"key {number}", 100 + number, None) for number in range(first, end)]
+
+
+def drop(alias: str, *dropped: Entry) -> None:
+    by_key = {each.key: each for each in dropped}
+    transactions = Transactions(alias, begin_epoch("me", 1, alias=alias).epoch)
+    transactions.commit([], BacklogBatch(by_key, by_key, {}, {}))
+
+
+def restarted(alias: str) -> TombstoneHashes:
+    hashes = TombstoneHashes(1_000_000)
+    for restored in restore_hashes(alias=alias):
+        hashes.restore(restored.hashes, restored.signed)
+    return hashes
+
+
+def test_a_hash_replaces_its_tombstone_and_a_signed_one_stays_whole(either: str) -> None:
+    drop(either, *tombstones(0, 3), SIGNED)
+    hashes = restarted(either)
+    assert list(load_entries(alias=either)) == []
+    assert [hashes.get(f"key {number}") for number in range(4)] == [*tombstones(0, 3), None]
+    found = hashes.get(SIGNED.key)
+    assert (found, found.timestamp, found.signature) == (SIGNED, 7, SIGNED.signature)
+
+
+def test_blocks_fill_up_and_the_oldest_goes(either: str, monkeypatch) -> None:
+    monkeypatch.setattr(tombstone_hashes, "BLOCKS", 3)
+    monkeypatch.setattr(tombstone_hashes, "_AT_ONCE", 2)
+    drop(either, SIGNED)
+    for first in range(0, 3_500, 700):
+        drop(either, *tombstones(first, first + 700))
+    hashes = restarted(either)
+    assert [each for each in tombstones(0, 3_500) if hashes.get(each.key)] == tombstones(1000, 3500)
+    assert hashes.get(SIGNED.key) == SIGNED
+    assert HashBlockRow.objects.using(either).count() == 4
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        "content = CAST(substr(content, 1, 12) || x'00000fffffffffff' AS BLOB)",
+        "content = substr(content, 1, 19)",
+        "content = 7",
+        "checksum = 'x'",
+        "signed = 1",
+    ],
+)
+def test_a_damaged_block_is_left_out_with_a_warning(alias: str, damage: str) -> None:
+    drop(alias, *tombstones(0, 1))
+    with transaction.atomic(using=alias), connections[alias].cursor() as cursor:
+        cursor.execute(f"UPDATE gossip_hash_block SET {damage}")
+    drop(alias, *tombstones(1, 2))
+    with capture_logs() as logs:
+        hashes = restarted(alias)
+    assert [hashes.get("key 0"), hashes.get("key 1")] == [None, *tombstones(1, 2)]
+    assert [line["event"] for line in logs] == ["hashes_damaged"]
+
+
+def test_an_import_without_a_node_undoes_no_dropped_delete(either: str) -> None:
+    drop(either, *tombstones(0, 2))
+    old, later = Entry("key 0", 100, b"1"), Entry("key 1", 102, b"1")
+    assert dict(archive.with_stored([old], alias=either)) == {old: tombstones(0, 1)[0]}
+    *_, progress = archive.merge([old, later], alias=either)
+    assert (progress.newer, list(load_entries(alias=either))) == (1, [(later,)])

@@ -8,6 +8,7 @@ for each of 4,096 buckets, and a lookup searches one array.
 """
 
 import struct
+import sys
 from collections import OrderedDict, defaultdict
 from collections.abc import Iterable
 from hashlib import sha256
@@ -21,8 +22,6 @@ _HASH: Final = 12
 in 10^22 has one."""
 _RECORD: Final = struct.Struct(f">{_HASH}sQ")
 """The hash and the version. Stores keep records in this form."""
-_SCANNED: Final = struct.Struct(f">H{_HASH - 2}xQ")
-"""The same record, as the two bytes that choose its bucket, and the version."""
 _BUCKETS: Final = 4_096
 RECORD_BYTES: Final = _RECORD.size
 COST: Final = 25
@@ -36,6 +35,10 @@ def record_of(tombstone: Entry) -> bytes:
 
 def _hash_of(key: str) -> bytes:
     return sha256(key.encode()).digest()[:_HASH]
+
+
+def _bucket_of(record: bytes | bytearray) -> int:
+    return int.from_bytes(record[:2], sys.byteorder) % _BUCKETS
 
 
 class TombstoneHashes:
@@ -72,21 +75,23 @@ class TombstoneHashes:
             self.add(tombstone)
 
     def _extend(self, records: bytes) -> None:
-        buckets, queue, at = self._buckets, self._queue, 0
-        for start, version in _SCANNED.iter_unpack(records):
-            buckets[start % _BUCKETS] += records[at : at + RECORD_BYTES]
-            queue += records[at : at + 2]
-            at += RECORD_BYTES
-            if version > self._highest:  # noqa: PLR1730  # `max` would slow a start
-                self._highest = version
-        while len(queue) > 2 * self._most:
-            del buckets[int.from_bytes(queue[:2]) % _BUCKETS][:RECORD_BYTES]
-            del queue[:2]
+        # Each pass does as little as it can in Python, since a start has a million records.
+        [highest] = max(struct.iter_unpack(f">{_HASH}xQ", records), default=[0])
+        self._highest = max(self._highest, highest)
+        starts, buckets = memoryview(records).cast("H")[:: RECORD_BYTES // 2], self._buckets
+        for start, [record] in zip(
+            starts, struct.iter_unpack(f"{RECORD_BYTES}s", records), strict=True
+        ):
+            buckets[start % _BUCKETS] += record
+        self._queue += starts.tobytes()
+        while len(self._queue) > 2 * self._most:
+            del buckets[_bucket_of(self._queue)][:RECORD_BYTES]
+            del self._queue[:2]
 
     def get(self, key: str) -> Entry | None:
         """The greatest dropped tombstone of this key. Unless it is signed, it has no timestamp."""
         wanted, version = _hash_of(key), 0
-        bucket = self._buckets.get(int.from_bytes(wanted[:2]) % _BUCKETS, b"")
+        bucket = self._buckets.get(_bucket_of(wanted), b"")
         at = bucket.find(wanted)
         # A key that was deleted several times has several records.
         while at >= 0:

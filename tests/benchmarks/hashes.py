@@ -1,0 +1,54 @@
+"""What the hashes of a million dropped tombstones add to a node."""
+
+import os
+import sqlite3
+from contextlib import closing
+from statistics import median
+from zlib import crc32
+
+from gossip.core.limits import Limits
+from gossip.core.replica.tombstone_hashes import RECORD_BYTES
+from gossip.stores.location import SQLITE_FILE
+from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.nodes import PATIENCE, settle, single, start
+from tests.support.process import NodeProcess
+
+HASHES = Limits().tombstone_hashes
+BLOCK = 1_000
+STARTS = 3
+
+
+def hashes() -> Values:
+    """Restart one node without hashes, and then with them."""
+    with single() as node:
+        before = _restarts(node)
+        blocks = (os.urandom(BLOCK * RECORD_BYTES) for _ in range(HASHES // BLOCK))
+        with closing(sqlite3.connect(node.data_dir / SQLITE_FILE)) as database, database:
+            database.executemany(
+                "INSERT INTO gossip_hash_block (signed, checksum, content) VALUES (0, ?, ?)",
+                ((crc32(block), block) for block in blocks),
+            )
+        after = _restarts(node)
+    return {name: after[name] - before[name] for name in after}
+
+
+def _restarts(node: NodeProcess) -> Values:
+    seconds, memory = [], []
+    for _ in range(STARTS):
+        node.stop(PATIENCE)
+        seconds.append(start(node))
+        settle(node)
+        memory.append(node.resident())
+    return {"start": median(seconds), "memory": median(memory)}
+
+
+CASE = Case(
+    "A million remembered deletes",
+    f"One node without keys, before and after its database gets {HASHES:,} random hashes of"
+    f" dropped tombstones. Medians of {STARTS} restarts.",
+    hashes,
+    {
+        "memory": Figure("the hashes add to the memory", Unit.MEGABYTES, "resident"),
+        "start": Figure("they add to a restart", Unit.SECONDS, "until `/readyz` says 200"),
+    },
+)

@@ -52,14 +52,6 @@ groups:
           summary: "Damaged keys on {{ $labels.instance }}: {{ $value }}"
           action: Check its disk. Its health names the keys; write or delete those that no peer supplies.
 
-      - alert: GossipKeysWithheld
-        expr: gossip_withheld_keys > 0
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: "Old keys that {{ $labels.instance }} keeps to itself: {{ $value }}"
-          action: Its log names the keys. No peer has them. Write one again to keep it, or delete it.
-
       - alert: GossipNodeIncomplete
         expr: gossip_complete == 0
         for: 15m
@@ -93,7 +85,7 @@ groups:
           action: Give the nodes keys (docs/operating/cluster-keys.md), or keep the port to a network that you trust.
 
       - alert: GossipTrouble
-        expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping|withheld"} == 1
+        expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:

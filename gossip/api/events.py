@@ -72,10 +72,7 @@ async def stream(
     `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
     """
     now = asyncio.get_running_loop().time
-    of_keys = ChangeKind.DATA_SET in kinds or ChangeKind.DATA_DELETED in kinds
-    async with services.watch(
-        kinds=kinds, prefix=prefix, key=key, after=after, end_if_withheld=of_keys
-    ) as watch:
+    async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
         lists = current and not watch.resumed
         yield await _opening_events(watch, after, lists=lists)
         try:
@@ -166,7 +163,7 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
         async for page in permissions.slices(rights, prefix=prefix, after=after):
             yield page
     elif key.startswith(prefix):
-        # Not a read of the key, which would show a withheld one.
+        # Not a read of the key, which would end the stream if its row is damaged.
         async for page in permissions.slices(rights, prefix=key, after=after, limit=1):
             if page[0].key == key:
                 yield page

@@ -189,7 +189,7 @@ def _node_metrics(overview: Overview, all_members: list[MemberView]) -> Iterator
             overview.complete,
         ),
         ("gossip_damaged_keys", "Keys whose stored rows failed their check.", overview.damaged),
-        ("gossip_withheld_keys", "Old keys that the node keeps to itself.", overview.withheld),
+        ("gossip_withheld_keys", "Deprecated, and always 0.", 0),
         ("gossip_set_aside", "Deprecated, and always 0.", 0),
         ("gossip_links", "Open links.", overview.links),
         ("gossip_self_doubt", "0 to 8: how slow this node finds itself.", overview.self_doubt),

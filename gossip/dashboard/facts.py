@@ -39,9 +39,9 @@ def completeness(now: Overview) -> str:
     for name in ("refused", "provisional", "catching-up", "behind"):
         if name in reasons:
             return name.replace("-", " ")
-    lacking = {"withheld": now.withheld, "damaged": now.damaged}
-    counted = ", ".join(f"{count:,} {word}" for word, count in lacking.items() if count)
-    return counted or ("caught up" if now.complete else "incomplete")
+    if now.damaged:
+        return f"{now.damaged:,} damaged"
+    return "caught up" if now.complete else "incomplete"
 
 
 def configuration() -> list[Fact]:

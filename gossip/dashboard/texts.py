@@ -249,14 +249,6 @@ REASONS = (
         " of its own in GOSSIP_PUBLIC_URL.",
     ),
     Explanation(
-        "withheld",
-        "Old keys are withheld",
-        "This node was away for longer than deletes are remembered, and has old keys that the"
-        " cluster lacks. They may have been deleted, so it keeps them to itself: a GET of such a"
-        " key shows it here, but listings do not. The log names them all.",
-        "No other node has these keys. Write one again to keep it, or delete it.",
-    ),
-    Explanation(
         "worker",
         "No worker runs the node",
         "This node is several processes, and the one that runs it is silent. Writes are refused,"
@@ -271,7 +263,7 @@ STALE = {
     "provisional": "This node is new and has met no node that has the cluster's data.",
     "behind": "This node does not have all of the cluster's data yet.",
     "minority": "At least half of the cluster is silent, or this node has no peer left.",
-    "partial": "Listings may omit keys, because some are damaged or withheld.",
+    "partial": "Listings may omit keys, because some are damaged.",
 }
 """The values of `Gossip-Stale`."""
 

@@ -47,7 +47,7 @@ RECENT: Final = 5
 """Events in the overview."""
 REASONS_IN_VIEW: Final = {
     "members": {"admission", "differs", "legacy-state", "slow", "unencrypted", "unreachable"},
-    "keys": {"behind", "damaged", "future", "journal", "provisional", "quota", "withheld"},
+    "keys": {"behind", "damaged", "future", "journal", "provisional", "quota"},
 }
 """The health reasons that a view repeats. The overview has all."""
 AT_ONCE: Final = 8
@@ -237,7 +237,7 @@ def _keys(seen: Snapshot) -> dict[str, Any]:
     return {
         "page": seen.keys,
         "breadcrumbs": folders.breadcrumbs(query),
-        "lacking": provisional or not node.complete or node.damaged > 0 or node.withheld > 0,
+        "lacking": provisional or not node.complete or node.damaged > 0,
         "as_folders": query.link(flat=False, after=""),
         "as_list": query.link(flat=True, after=""),
         "first": query.link(after="") if query.after else "",

@@ -275,7 +275,6 @@ class RpcServer:
                 await self._check()
                 async with aclosing(items):
                     item = await anext(items, None)
-                    # Once, because it scans every withheld key.
                     omits = listing and port.partial
                     while item is not None:
                         response = protocol.result_response(0, item, port.stale, omits)

@@ -12,7 +12,7 @@ import secrets
 from collections import deque
 from typing import Final
 
-from gossip.core.effects import Notice, NoticeKind
+from gossip.core.effects import Notice
 from gossip.core.replica.entries import Entry
 from gossip.runtime.watch import (
     Change,
@@ -84,13 +84,8 @@ class Feed:
         self._record(kind, entry.key, entry)
 
     def member(self, notice: Notice) -> None:
-        """Record a notice if it is about a member that joined, left or changed.
-
-        A notice of withheld keys is a gap: they have left the listings without a change.
-        """
-        if notice.kind is NoticeKind.KEYS_WITHHELD:
-            self._report_withheld()
-        elif notice.kind in _MEMBER_KINDS:
+        """Record a notice if it is about a member that joined, left or changed."""
+        if notice.kind in _MEMBER_KINDS:
             # A copy, since a watcher must not be able to change the node's record.
             tags = dict(notice.tags or {})
             self._record(ChangeKind(notice.kind.value), notice.subject, None, notice.detail, tags)
@@ -102,15 +97,6 @@ class Feed:
             watch.end(self._closed)
             self._watchers.remove(watch)
         self._drop_ring()
-
-    def _report_withheld(self) -> None:
-        """End the watches that ask for it, and let none resume from before."""
-        ended = WatchEnded("lost", "the node was away, and now withholds some keys")
-        self._epoch = secrets.token_hex(4)
-        for watch in self._watchers:
-            if isinstance(watch.interest, ChangeFilter) and watch.interest.end_if_withheld:
-                watch.end(ended)
-                self._leave(watch)
 
     def _record(
         self,

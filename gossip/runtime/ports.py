@@ -195,7 +195,7 @@ class NodePort(Protocol):
 
     @property
     def partial(self) -> bool:
-        """Like `stale`: whether the latest listing omits damaged or withheld keys."""
+        """Like `stale`: whether the latest listing omits damaged keys."""
 
     async def get(self, key: str) -> Entry | None:
         """Return the entry of this key, even a tombstone; None for a key never written."""

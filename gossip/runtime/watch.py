@@ -2,8 +2,7 @@
 
 WatchRefused   the watch did not begin: there are too many, or the node does not serve
 WatchEnded     the watch is over: `slow`, the reader lagged too far behind; `lost`, the web process
-               lost the worker, or the node has begun to withhold keys; `stopping`; or `over`, its
-               time has passed
+               lost the worker; `stopping`; or `over`, its time has passed
 """
 
 import asyncio
@@ -85,8 +84,6 @@ class ChangeFilter(msgspec.Struct, frozen=True):
     """Whether the node itself watches. Such watchers have their own limit, and are not counted."""
     key: str | None = None
     """The only key of interest. It does not filter changes of members either."""
-    end_if_withheld: bool = False
-    """Whether the watch ends as `lost` when the node begins to withhold keys."""
 
     def covers(self, change: Change, /) -> bool:
         if change.kind not in self.kinds:

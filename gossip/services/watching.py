@@ -21,7 +21,7 @@ async def watch(
     prefix: str = "",
     key: str | None = None,
     after: str | None = None,
-    end_if_withheld: bool = False,
+    end_if_withheld: bool = False,  # noqa: ARG001  (callers of version 0.3 pass it)
     internal: bool = False,
 ) -> AsyncIterator[Watch]:
     """Watch changes of entries and members, from the moment of entering the context.
@@ -35,15 +35,14 @@ async def watch(
     `prefix` selects keys, and `key` exactly one; neither filters members. `after` is the id of the
     last change that the caller knows: if `resumed` is false then, changes in between may be
     missing. Iterating ends when the node stops. It raises `WatchEnded` if 4 MiB of changes is
-    unread, if a web process loses the worker, or, with `end_if_withheld`, if the node begins to
-    withhold keys: read everything again then. Works in any event loop. Raises `EntryFault` for an
-    invalid key, `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for the node's own use:
-    see `ChangeFilter`.
+    unread, or if a web process loses the worker: read everything again then. Works in any event
+    loop. Raises `EntryFault` for an invalid key, `WatchRefused`, `Unavailable` and `NoEngine`.
+    `internal` is for the node's own use: see `ChangeFilter`. `end_if_withheld` has no effect.
     """
     port, reader = serving_port(), asyncio.get_running_loop()
     if key is not None:
         checked_key(key)
-    change_filter = ChangeFilter(frozenset(kinds), prefix, internal, key, end_if_withheld)
+    change_filter = ChangeFilter(frozenset(kinds), prefix, internal, key)
     with opened(await read(port, port.watch(change_filter, after, reader))) as subscription:
         yield subscription
 

@@ -7,12 +7,11 @@ from typing import Any
 import httpx
 import pytest
 
-from gossip import services
 from gossip.api.events import stream
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP, Unavailable
-from gossip.runtime.watch import QUEUED, ChangeKind
+from gossip.runtime.watch import QUEUED
 from gossipnode.client.sse import EventReader, ServerSentEvent
 from tests.api.test_events import ALL, browsing, heard
 from tests.support.fake_port import FakePort
@@ -188,30 +187,6 @@ async def test_synced_has_the_word_of_a_listing(
 ) -> None:
     port.stale, port.partial = stale, True
     assert (await following().finish()).data == {"stale": word}
-
-
-async def test_withheld_keys_make_a_follower_list_again(port: FakePort) -> None:
-    first = following()
-    synced = await first.finish()
-    port.feed.member(Notice(NoticeKind.KEYS_WITHHELD, "1 keys"))
-    await first.step()
-    assert first.events[-1].data["reason"] == "lost"
-    second = following(synced.id)
-    await second.step()
-    assert [event.kind for event in second.events] == ["hello", "gap"]
-
-
-async def test_withheld_keys_end_no_watch_in_python_and_no_stream_of_members(
-    port: FakePort,
-) -> None:
-    members = Follower(stream(frozenset({ChangeKind.PEER_LEFT}), "", None))
-    await members.step()
-    async with services.watch() as changes:
-        port.feed.member(Notice(NoticeKind.KEYS_WITHHELD, "1 keys"))
-        port.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
-        assert (await anext(changes)).kind is ChangeKind.PEER_LEFT
-    await members.step()
-    assert members.last == "peer_left"
 
 
 @pytest.mark.parametrize("query", ["current=true&types=peer_left", "current=", "beats=maybe"])

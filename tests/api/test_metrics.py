@@ -79,10 +79,10 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
 async def test_the_metrics_and_the_stats_tell_the_size_and_what_the_node_lacks(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2, withheld=3)
+    port.tell(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
     found = await samples(client)
     names = ("state_bytes", "max_state_bytes", "complete", "damaged_keys", "withheld_keys")
-    assert [found[f"gossip_{name}", ""] for name in names] == [700, 1_000, 0, 2, 3]
+    assert [found[f"gossip_{name}", ""] for name in names] == [700, 1_000, 0, 2, 0]
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert (stats["stateBytes"], stats["maxStateBytes"]) == (700, 1_000)
 

@@ -99,7 +99,6 @@ SILENT = NOW - 60_000  # 06:02 UTC
         ("active", ("quota: …",), "The state is near or at its quota"),
         ("active", ("differs: n0",), "The data differs from that of peers"),
         ("active", ("future: 'k'",), "Versions from the future"),
-        ("", ("withheld: 'k'",), "Old keys are withheld"),
     ],
 )
 async def test_the_headline_names_the_gravest_problem(
@@ -277,7 +276,7 @@ async def test_the_page_opens_without_its_data_while_the_node_catches_up(
     assert "There are no keys" not in text
 
 
-@pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}, {"withheld": 1}])
+@pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}])
 async def test_a_node_that_lacks_keys_does_not_claim_that_there_are_none(
     client: httpx.AsyncClient, port: FakePort, lack: dict[str, object]
 ) -> None:
@@ -357,13 +356,13 @@ async def test_every_view_names_the_node_and_warns_of_problems(
 async def test_a_view_repeats_the_health_reasons_that_concern_it(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(reasons=("slow: node2", "withheld: k"), withheld=1)
+    port.tell(reasons=("slow: node2", "damaged: k"), damaged=1)
     port.partial = True
     members, keys = await page(client, "?view=members"), await page(client, "?view=keys")
-    assert ("slow: node2" in members, "withheld: k" in members) == (True, False)
-    assert ("slow: node2" in keys, "withheld: k" in keys) == (False, True)
+    assert ("slow: node2" in members, "damaged: k" in members) == (True, False)
+    assert ("slow: node2" in keys, "damaged: k" in keys) == (False, True)
     assert ("Stale: partial" in members, "Stale: partial" in keys) == (False, True)
-    assert "1 withheld" in await page(client)
+    assert "1 damaged" in await page(client)
 
 
 async def test_the_overview_counts_members_and_encrypted_links(

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.full
 
 FULL = {'gossip_health_reason{kind="quota"}': 1}
 FETCHING = {"gossip_complete": 0, 'gossip_health_reason{kind="catching-up"}': 1}
-SOUND = {"gossip_complete": 1, "gossip_damaged_keys": 0, "gossip_withheld_keys": 0}
+SOUND = {"gossip_complete": 1, "gossip_damaged_keys": 0}
 
 CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
     "sound": (SOUND | {"gossip_quota_used_ratio": 0.799}, 60, []),
@@ -27,11 +27,6 @@ CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
         {"gossip_damaged_keys": 1, 'gossip_health_reason{kind="damaged"}': 1},
         5,
         ["GossipKeysDamaged"],
-    ),
-    "withheld": (
-        {"gossip_withheld_keys": 1, 'gossip_health_reason{kind="withheld"}': 1},
-        5,
-        ["GossipKeysWithheld"],
     ),
     "catching up": (FETCHING, 14, []),
     "catching up for long": (FETCHING, 16, ["GossipNodeIncomplete"]),

@@ -304,50 +304,27 @@ def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
             assert reader("unblocked.set(), value('k'), port.stale") == [None, 1, None]
 
 
-WITHHOLD = """
-from gossip.core.replica.sync_status import SyncStatus
-from gossip.stores.sync_status import write_sync_status
+DAMAGE = """
 from django.db import connection
-write_sync_status("default", SyncStatus(contact=time.time_ns() // 1_000_000, withheld=("k",)))
 connection.cursor().execute("UPDATE gossip_entry SET version = version + 1 WHERE key = 'damaged'")
 connection.close()
 """
 
 
 @pytest.mark.full
-def test_withheld_and_damaged_keys_are_read_as_the_node_has_them(
-    node: NodeProcess, reader: Shell
-) -> None:
+def test_damaged_keys_are_read_as_the_node_has_them(node: NodeProcess, reader: Shell) -> None:
     node.client.set("damaged", 1)
     keep(reader, "damaged", 1)
     node.stop()
-    assert reader(WITHHOLD) is None
+    assert reader(DAMAGE) is None
     node.bring_up()
-    assert {"withheld", "damaged"} <= {it.split(":")[0] for it in node.client.health()["reasons"]}
+    assert "damaged" in {it.split(":")[0] for it in node.client.health()["reasons"]}
     keep(reader, "k", 1)
     for read in ("value('damaged')", "services.get_many(['k', 'damaged'])") * 2:
         assert reader(read).startswith("Unsure")
     assert reader("services.delete('k').deleted, value('k')") == [True, None]
     node.client.set("damaged", 2)
     assert reader("value('damaged')") == 2
-
-
-EXPIRED = """
-from gossip.services import Entry
-services.merge([Entry("k", services.get("k").version + 1, b"2", expires_at=1, timestamp=1)])
-"""
-
-
-@pytest.mark.full
-def test_an_expired_entry_ends_a_withheld_value(node: NodeProcess, reader: Shell) -> None:
-    node.stop()
-    assert reader(WITHHOLD) is None
-    node.bring_up()
-    keep(reader, "k", 1)
-    # The first event after a reader has come raises all counters.
-    node.client.set("other", 1)
-    keep(reader, "k", 1)
-    assert reader(f"{EXPIRED}value('k')") is None
 
 
 ATTACH = """

@@ -52,7 +52,7 @@ async def test_a_watcher_gets_changes_in_their_order() -> None:
 
 @pytest.mark.parametrize(
     ("kind", "heard"),
-    [(kind, kind.value.startswith("peer_")) for kind in NoticeKind if kind != "keys_withheld"],
+    [(kind, kind.value.startswith("peer_")) for kind in NoticeKind],
 )
 async def test_a_watcher_gets_only_notices_about_members(kind: NoticeKind, *, heard: bool) -> None:
     feed = Feed()

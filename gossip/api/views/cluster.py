@@ -204,6 +204,7 @@ def _deprecated(successor: str) -> dict[str, str]:
 
 def _without_keys(reason: str) -> str:
     word = reason.partition(":")[0]
+    # A worker of version 0.3 may still report withheld keys.
     return word if word in {"damaged", "future", "withheld"} else reason
 
 

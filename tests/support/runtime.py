@@ -80,6 +80,10 @@ class ScriptedNode:
         self.starting = False
 
     @property
+    def caught_up(self) -> bool:
+        return not self.catching_up
+
+    @property
     def unready(self) -> str | None:
         return "catching-up" if self.catching_up else None
 

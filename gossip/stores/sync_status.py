@@ -69,6 +69,15 @@ def is_complete(alias: str) -> bool:
         return False
 
 
+def stored_sync_status(alias: str) -> SyncStatus:
+    """Return what the node stored last. Without a record, as after an import, nothing is amiss."""
+    try:
+        parts = _parts(alias, "standing")
+        return _decoded(parts, "standing", SyncStatus) if parts else SyncStatus()
+    except msgspec.DecodeError:
+        return UNREADABLE
+
+
 def _load(alias: str, before: NodeRow) -> SyncStatus:
     if not before.incarnation:
         return NEW

@@ -47,6 +47,10 @@ class Quota:
         if self._context.config.max_state_is_default:
             self.limit = max(self.limit, int(inherited * _ABOVE_INHERITED))
 
+    def tick(self) -> None:
+        """Store whether we lack entries: an export of the database cannot ask the node."""
+        self._context.remember(shortfall=self.has_shortfall)
+
     @property
     def _values(self) -> int:
         return self._state.size - self._state.tombstone_size

@@ -22,6 +22,8 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Keys that the cluster may have deleted while this node was away."""
     inherited: int | None = None
     """Bytes of state that an earlier release left; None until a node has counted them."""
+    shortfall: bool = False
+    """Whether it lacks entries of peers that did not fit. Exports and backups read this."""
 
 
 NEW = SyncStatus(complete=False, together=0, inherited=0)

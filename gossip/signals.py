@@ -23,6 +23,7 @@ from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
+from gossip.services.data import Listing, aslices_of
 from gossip.services.messages import skip_expired
 
 entry_changed: Final = Signal()
@@ -129,7 +130,8 @@ async def _send_members() -> None:
 
 
 async def _send_entries() -> None:
-    async for entries in services.aslices(tombstones=True):
+    # What the node still lacks follows as changes.
+    async for entries in aslices_of(Listing(tombstones=True, partial=True)):
         for entry in entries:
             await entry_changed.asend_robust(None, key=entry.key, entry=entry)
 

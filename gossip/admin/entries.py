@@ -30,6 +30,7 @@ from gossip.models import EntryRow
 from gossip.stores.damage import damaged_keys
 from gossip.stores.integrity import RowDamaged, entry_from_row
 from gossip.stores.row_scan import select_keys
+from gossip.stores.sync_status import stored_sync_status
 from gossip.utils.escaping import in_line, in_text, literal, visible
 
 __all__ = ["EntryAdmin", "EntryRow"]
@@ -38,6 +39,7 @@ PREVIEW: Final = 80
 """Characters of a value that a list shows."""
 SHOWN: Final = 100
 """Characters of a key that a list shows; a key may have 512 bytes."""
+_INCOMPLETE: Final = "this node has not caught up with its cluster"
 _BY_COLUMNS: Final = (changelist.StateFilter, changelist.WrittenFilter, changelist.WriterFilter)
 
 
@@ -90,6 +92,8 @@ class EntryList(IndexedChangeList):
 
     def get_results(self, request: HttpRequest) -> None:
         """Find the keys once, so that counting and paging read no others."""
+        if not _has_caught_up():
+            messages.warning(request, f"Keys may be missing: {_INCOMPLETE}.")
         try:
             prefixes = changelist.case_variants(literal(self.query))
         except changelist.TooManyCaseVariants:
@@ -150,10 +154,12 @@ class EntryAdmin(LargeTableAdmin):
         return page
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
-        """Return the row of a key, or None. Raises `Unavailable` if the key is damaged."""
+        """Return the row of a key, or None. Raises `Unavailable` if the node cannot tell."""
         if _is_damaged(literal(object_id)):
             raise services.Unavailable(f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, object_id, from_field)
+        if row is None and not _has_caught_up():
+            raise services.Unavailable(_INCOMPLETE)
         if row is not None and row.value is not None:
             row.value = in_text(row.value)
         return row
@@ -317,6 +323,10 @@ def _intact_entries(keys: list[str]) -> dict[str, Entry]:
         with suppress(RowDamaged):
             intact[row[0]] = entry_from_row(row)
     return intact
+
+
+def _has_caught_up() -> bool:
+    return stored_sync_status(router.db_for_read(EntryRow)).complete
 
 
 def _is_damaged(key: str) -> bool:

@@ -37,6 +37,7 @@ from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.services import LIMITS, Change, Entry, Gap, Message, Subscription, WatchEnded
+from gossip.services.data import Listing, aslices_of
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 BEARER_CHALLENGE = 'Bearer realm="gossip"'
@@ -321,11 +322,10 @@ def _is_one_of(given: bytes, tokens: frozenset[str]) -> bool:
     return any(equal)
 
 
-def slices(rights: Rights, *, prefix: str = "", **options: Any) -> AsyncIterator[list[Entry]]:
-    """`services.aslices` of the keys that the client may read. `limit` counts only those."""
-    if rights.scope is None:
-        return services.aslices(prefix=prefix, **options)
-    return _scoped_slices(rights, prefix, **options)
+def slices(rights: Rights, **options: Any) -> AsyncIterator[list[Entry]]:
+    """The steps of a `Listing` of the keys that the client may read. `limit` counts only those."""
+    wanted = Listing(**options)
+    return aslices_of(wanted) if rights.scope is None else _scoped_slices(rights, wanted)
 
 
 async def batch(
@@ -347,11 +347,10 @@ def while_valid(rights: Rights, subscription: Subscription[Any]) -> AbstractCont
     return rights.on_revoke(lambda: subscription.end(WatchEnded("refused", REVOKED)))
 
 
-async def _scoped_slices(
-    rights: Rights, prefix: str, limit: int | None = None, **options: Any
-) -> AsyncIterator[list[Entry]]:
-    for each in rights.within("read", prefix):
-        async for step in services.aslices(prefix=each, limit=limit, **options):
+async def _scoped_slices(rights: Rights, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    limit = wanted.limit
+    for each in rights.within("read", wanted.prefix):
+        async for step in aslices_of(wanted._replace(prefix=each, limit=limit)):
             if rights.revoked.is_set():
                 raise services.Unavailable(REVOKED)
             if limit is not None:

@@ -110,6 +110,7 @@ class PageQuerySerializer(QueryParamsSerializer):
 
 class ExportQuerySerializer(QueryParamsSerializer):
     prefix = TextParameter(help_text="Only keys that begin with this")
+    partial = FlagParameter(help_text="Export what the node has, even if it lacks keys")  # type: ignore[assignment]  # DRF moves fields out of the class
 
 
 class StreamQuerySerializer(QueryParamsSerializer):

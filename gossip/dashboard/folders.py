@@ -7,10 +7,10 @@ page costs the same however many keys its folders hold.
 import time
 from typing import Final, NamedTuple
 
-from gossip import services
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.queries import ROWS, TEXT, PageParams
 from gossip.dashboard.rows import EntryTableRow, entry_row
+from gossip.services.data import Listing, aslices_of
 from gossip.utils.escaping import literal, visible
 
 SEPARATOR: Final = "/"
@@ -52,7 +52,9 @@ class _Scan:
 
     async def _read_to_a_large_folder(self) -> bool:
         """Read until a step ends in a listed folder. Return whether to go on behind that."""
-        async for step in services.aslices(prefix=self.prefix, after=self.after, tombstones=True):
+        # The page says so if keys may be missing.
+        wanted = Listing(self.prefix, self.after, tombstones=True, partial=True)
+        async for step in aslices_of(wanted):
             self.scanned += len(step)
             for entry in step:
                 self._add(entry)

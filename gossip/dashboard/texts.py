@@ -88,7 +88,7 @@ REASONS = (
         "behind",
         "This node could not catch up",
         "This node could not fetch all of the cluster's data. It serves what it has and keeps"
-        " trying. A key that is missing here may exist on other nodes.",
+        " trying. A key that is missing here may exist on other nodes, so it is not ready.",
         "Bring back or repair the peer that has the data. If that peer is gone for good, restart"
         " this node.",
     ),
@@ -177,9 +177,9 @@ REASONS = (
     Explanation(
         "provisional",
         "This node is provisional",
-        "This node is new, and a bootstrap peer that may have the data is silent. It serves reads"
-        " and plain writes, but a key that is missing here may exist. Conditions and /readyz get"
-        " 503. It founds a cluster after GOSSIP_FOUND_AFTER.",
+        "This node is new, and a bootstrap peer that may have the data is silent. It serves its"
+        " keys and takes plain writes, but a key that is missing here may exist. Conditions,"
+        " exports and /readyz get 503. It founds a cluster after GOSSIP_FOUND_AFTER.",
         "Start the named nodes. To begin a new cluster here, start this node without"
         " GOSSIP_BOOTSTRAP_PEERS.",
     ),

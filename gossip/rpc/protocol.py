@@ -34,7 +34,7 @@ from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, Write
 from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.change_counters import Location
 from gossip.runtime.listeners import Gap, Message, Topics
-from gossip.runtime.ports import NodePort, Unavailable, Unsure
+from gossip.runtime.ports import Incomplete, NodePort, Unavailable, Unsure
 from gossip.runtime.tasks import Tasks
 from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 
@@ -120,7 +120,7 @@ _ERRORS: Final[dict[str, type[GossipError]]] = {
     kind.__name__: kind
     for kind in (
         *(WriteRefused, WriteUnanswered, WriteUnconfirmed, SendRefused),
-        *(WatchRefused, WatchEnded, Unavailable, Unsure),
+        *(WatchRefused, WatchEnded, Unavailable, Unsure, Incomplete),
     )
 }
 

@@ -23,7 +23,7 @@ from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Topics
-from gossip.runtime.ports import STEP, Unsure
+from gossip.runtime.ports import STEP, Incomplete, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
@@ -89,10 +89,18 @@ class InProcessPort:
 
     async def get(self, key: str) -> Entry | None:
         entry = self._node.get(key)
-        if self._node.unsure(key) and (entry is None or not entry.lasts(instant().wall)):
-            await self._wait_until_sure(key)
-            return self._node.get(key)
-        return entry
+        if self._is_sure(key) or _is_live(entry):
+            return entry
+        await self._wait_until_sure(key)
+        entry = self._node.get(key)
+        if _is_live(entry) or self._node.caught_up:
+            return entry
+        why = f"this node has not caught up with its cluster ({self._node.unready})"
+        raise Incomplete("behind", why)
+
+    def _is_sure(self, key: str) -> bool:
+        """Whether this key is absent in the cluster if it is absent here."""
+        return self._node.caught_up and not self._node.unsure(key)
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         found: list[Entry | None] = []
@@ -111,7 +119,7 @@ class InProcessPort:
             # Whoever has seen one key of a batch must find the others too.
             return not self._driver.merging, entry
         # Before its first event, the node does not know that it is behind or has damaged keys.
-        sure = sequence > 0 and not self._node.unsure(key)
+        sure = sequence > 0 and self._is_sure(key)
         # In the middle of an event, an entry may be on its way from one map to another.
         return sure and sequence % 2 == 0 and sequence == self._driver.sequence, None
 
@@ -261,6 +269,10 @@ class InProcessPort:
     @property
     def listener_counts(self) -> WatchCounts:
         return self._driver.listeners.counts
+
+
+def _is_live(entry: Entry | None) -> bool:
+    return entry is not None and entry.lasts(instant().wall)
 
 
 async def _steps(entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:

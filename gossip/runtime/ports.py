@@ -156,6 +156,13 @@ class Unsure(Unavailable):
         self.reason = reason
 
 
+class Incomplete(Unsure):
+    """The node has not caught up, and does not expect to soon: it is provisional, or stalled.
+
+    The reads of the specification respond all the same, with `Gossip-Stale`.
+    """
+
+
 class NodePort(Protocol):
     """The interface through which services use the node.
 
@@ -169,6 +176,8 @@ class NodePort(Protocol):
 
     While the node catches up, all that depends on absent keys waits a moment. After that `get`,
     the first step of `entries` and `watch` raise `Unsure`, and a write with a condition is refused.
+    If it cannot catch up now, `get` raises `Incomplete` for an absent key, and `entries` yields
+    what the node has.
     """
 
     @property

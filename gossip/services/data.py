@@ -3,14 +3,14 @@
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator
 from itertools import chain
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.events import Copies
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import Written
-from gossip.runtime.ports import STEP, NodePort, Unsure
+from gossip.runtime.ports import STEP, Incomplete, NodePort, Unsure
 from gossip.runtime.timers import instant
 from gossip.services.dispatch import (
     UnknownKey,
@@ -29,26 +29,39 @@ from gossip.services.validation import (
     value_text,
 )
 
+_NO_KEY: Final = ""
+"""No node has this key, so one that reports it as absent vouches for all that it lacks."""
+
 
 class Listing(NamedTuple):
     """The filter of a listing."""
 
-    prefix: str
-    after: str
-    limit: int | None
+    prefix: str = ""
+    after: str = ""
+    limit: int | None = None
     tombstones: bool = False
+    partial: bool = False
+    """Whether the caller takes what a provisional or stalled node has, and infers no absence."""
 
 
 async def aget(key: str) -> Entry | None:
     """Return the entry of this key, or None if it has no value.
 
-    Raises `Unavailable` rather than return None while the node catches up, or if the stored row of
-    the key is damaged. While the node of another process restarts, its database responds.
+    Raises `Unavailable` rather than return None until the node has caught up, or if the stored row
+    of the key is damaged. While the node of another process restarts, its database responds.
     """
     port = reading_port()
     # This saves a round trip to the node's loop, which takes many times as long.
     certain, entry = port.peek(_text(key))
     return entry if certain else _if_live(await read(port, port.get(key)))
+
+
+async def aget_partial(key: str) -> Entry | None:
+    """`aget` for a response with `Gossip-Stale`: a provisional or stalled node returns None too."""
+    try:
+        return await aget(key)
+    except Incomplete:
+        return None
 
 
 def get(key: str) -> Entry | None:
@@ -174,7 +187,12 @@ def aslices(
     Other tasks run between two steps. In the event loop of a node in this process, the first step
     has the keys at the time of this call, so that they match what was read just before.
     """
-    port, wanted = reading_port(), _checked_listing(Listing(prefix, after, limit, tombstones))
+    return aslices_of(Listing(prefix, after, limit, tombstones))
+
+
+def aslices_of(wanted: Listing) -> AsyncIterator[list[Entry]]:
+    """`aslices` with all options of a listing."""
+    port, wanted = reading_port(), _checked_listing(wanted)
     if asyncio.get_running_loop() is port.loop:
         return _steps(port, wanted)
     return _steps_for_loop(port, wanted)
@@ -193,7 +211,7 @@ def aentries(
     """Iterate over the entries with a value, ordered by key: those with this prefix, after `after`.
 
     Each entry is as it was at some time after this call. Works in any event loop. Any step may
-    raise `Unavailable`.
+    raise `Unavailable`, and the first does until the node has caught up.
     """
     return _flatten(aslices(prefix=prefix, after=after, limit=limit))
 
@@ -285,7 +303,16 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
 
 def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
     """Read the steps in the node's own event loop."""
-    return _filtered(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
+    if wanted.partial or port.peek(_NO_KEY)[0]:
+        return _filtered(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
+    return _steps_if_caught_up(port, wanted)
+
+
+async def _steps_if_caught_up(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    # Before the listing: afterwards the node may have caught up, with keys that it did not list.
+    await port.get(_NO_KEY)
+    async for step in _steps(port, wanted._replace(partial=True)):
+        yield step
 
 
 async def _filtered(

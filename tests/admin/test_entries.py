@@ -21,8 +21,10 @@ from gossip.admin.changelist import MAX_ROWS, IndexedChangeList
 from gossip.admin.entry_form import EntryForm
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.sync_status import NEW
 from gossip.models import EntryRow, NodeRow
 from gossip.stores.rows import upsert_entries
+from gossip.stores.sync_status import write_sync_status
 from gossip.utils.escaping import visible
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("gossip.admin.urls")]
@@ -67,7 +69,7 @@ def test_a_list_takes_few_queries_and_none_reads_the_whole_table(
 ) -> None:
     _, queries = listed(client, query)
     # The user, some spellings, the keys of the list, their number, the page and its rows.
-    assert len(queries) <= 10
+    assert len(queries) <= 11
     for sql in queries:
         with connection.cursor() as cursor:
             cursor.execute(f"EXPLAIN QUERY PLAN {sql}")
@@ -365,3 +367,15 @@ def test_another_secret_key_ends_all_logins(client: Client, settings: Settings) 
     assert client.get(LIST).status_code == 200
     settings.SECRET_KEY = "another" * 10
     assert client.get(LIST).status_code == 302
+
+
+def test_a_node_that_has_not_caught_up_denies_no_key(client: Client) -> None:
+    def page_of_missing_key() -> str:
+        return client.get(f"{LIST}missing/change/", follow=True).content.decode()
+
+    assert "Keys may be missing" not in listed(client)[0]
+    assert "Perhaps it was deleted" in page_of_missing_key()
+    write_sync_status("default", NEW)
+    assert "Keys may be missing" in listed(client)[0]
+    assert "Perhaps it was deleted" not in page_of_missing_key()
+    assert client.get(f"{LIST}long/change/").status_code == 200

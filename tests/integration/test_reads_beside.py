@@ -284,7 +284,7 @@ def test_nothing_is_read_or_created_where_no_node_has_run(node: NodeProcess) -> 
     assert not list(node.data_dir.glob("*.sqlite3"))
 
 
-def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
+def test_no_miss_is_reported_or_kept_until_a_new_node_finds_its_cluster(
     node: NodeProcess, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "peer", settings=SETTINGS) as peer:
@@ -294,14 +294,10 @@ def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
         with shell(node) as reader:
             reader("None")
             node.start()
-            keep(reader, "k", None)
-            keep(reader, "absent", None)
-            assert reader("port.stale") == "provisional"
-            reader("block()")
+            eventually(lambda: "(provisional)" in str(reader("connect(), value('k')")))
+            assert reader("kept('k'), port.stale") == [False, "provisional"]
             peer.resume()
-            eventually(lambda: "Gossip-Stale" not in node.client.read("k").headers)
-            eventually(lambda: reader("kept('k'), kept('absent')") == [False, False])
-            assert reader("unblocked.set(), value('k'), port.stale") == [None, 1, None]
+            eventually(lambda: reader("value('k'), value('absent'), port.stale") == [1, None, None])
 
 
 DAMAGE = """

@@ -88,7 +88,8 @@ class FakePort:
         return [await self.get(key) for key in keys]
 
     def peek(self, key: str) -> tuple[bool, Entry | None]:
-        return False, None
+        # Only a listing asks for the empty key.
+        return not (key or self.catching_up or self.unavailable), None
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
         return None

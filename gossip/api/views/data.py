@@ -2,6 +2,9 @@
 
 No serializer renders these responses: the values are JSON text already, and a list may be larger
 than the memory that is left.
+
+The reads that the specification names are `partial`: a provisional or stalled node responds with
+what it has, and a mark. The specification's example has bootstrap peers that do not exist.
 """
 
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -31,10 +34,11 @@ from gossip.api.serializers import ExportQuerySerializer, PageQuerySerializer
 from gossip.api.views.base import NodeView
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
+from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
 from gossip.services.batches import abatch_counted, amerge_counted
-from gossip.services.data import adelete_counted, aset_counted
+from gossip.services.data import adelete_counted, aget_partial, aset_counted
 
 # RFC 9745: since 2026-12-25.
 _DEPRECATED = {"Deprecation": "@1798156800"}
@@ -52,7 +56,7 @@ class DataView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All keys with a value, in their order."""
-        found = permissions.slices(rights_of(request), **self.query.read(request))
+        found = permissions.slices(rights_of(request), **self.query.read(request), partial=True)
         return stream(b'{"success":true,"data":{', await prefetch(found), _value_member, b"}}")
 
     async def post(self, request: Request) -> HttpResponseBase:
@@ -82,7 +86,7 @@ class KeyView(NodeView):
         """Read a key."""
         name = services.checked_key(parsers.key_in_path(request, key))
         require_right(request, "read", name)
-        entry = await services.aget(name)
+        entry = await aget_partial(name)
         if entry is None or entry.value is None:
             status = 200 if settings.GOSSIP.compat_missing_200 else 404
             return failure(status, str(services.UnknownKey(name)))
@@ -157,8 +161,9 @@ class StateView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries with their versions; a deleted key has no value."""
+        query = self.query.read(request)
         found = await prefetch(
-            permissions.slices(rights_of(request), **self.query.read(request), tombstones=True)
+            permissions.slices(rights_of(request), **query, tombstones=True, partial=True)
         )
         # The first step may wait for the node to catch up. An earlier count would not fit the list.
         overview = await services.aoverview()
@@ -184,11 +189,10 @@ class ExportView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         """All entries and tombstones, as the file that `gossipnode export` writes."""
-        found = await prefetch(
-            permissions.slices(rights_of(request), **self.query.read(request), tombstones=True)
-        )
-        if damaged := (await services.aoverview()).damaged:
-            raise services.Unavailable(f"the export would lack keys that are damaged: {damaged}")
+        query = self.query.read(request)
+        found = await prefetch(permissions.slices(rights_of(request), **query, tombstones=True))
+        if not query["partial"]:
+            _require_all_keys(await services.aoverview())
         return chunked(_lines(found), "application/x-ndjson")
 
 
@@ -231,6 +235,14 @@ async def _set(
         fields["expiresAt"] = entry.expires_at
     fields |= warnings.warnings_field([(entry.key, given, entry.value)])
     return acknowledged(written, status=201, **fields)
+
+
+def _require_all_keys(node: Overview) -> None:
+    if node.damaged:
+        raise services.Unavailable(f"the export would lack keys that are damaged: {node.damaged}")
+    # A node that shows a backup with `--offline` has only the reason.
+    if not node.complete or any(reason.startswith("behind") for reason in node.reasons):
+        raise services.Unavailable("the export would lack keys: this node is behind its cluster")
 
 
 def _is_not_modified(request: Request, tag: str) -> bool:

@@ -24,6 +24,7 @@ from gossipnode.client.models import (
     Message,
     Write,
 )
+from gossipnode.client.responses import require_caught_up
 from gossipnode.client.retry import (
     FAILURES,
     MAX_CONCURRENT,
@@ -128,9 +129,9 @@ class AsyncClient:
         """See `Client.check_writable`."""
         await self._call(batches.empty(copies, merges=merge))
 
-    async def export(self, prefix: str = "") -> AsyncIterator[bytes]:
+    async def export(self, prefix: str = "", *, partial: bool = False) -> AsyncIterator[bytes]:
         """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
-        export = batches.Export(prefix)
+        export = batches.Export(prefix, partial=partial)
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         await self._probe(attempts.probes())
         while True:
@@ -280,6 +281,7 @@ class AsyncClient:
     async def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
         await self._probe(attempts.probes())
+        caught_up = None
         while True:
             try:
                 # Choose the node after the wait for the semaphore: it may have failed meanwhile.
@@ -288,6 +290,11 @@ class AsyncClient:
                     http = self._http.get()[node]
                     response = await http.request(**call.request(), timeout=attempts.timeout)
                 result = call.parse_response(response)
+                if call.needs_readiness(response, result) and node != caught_up:
+                    require_caught_up(await http.get("readyz", timeout=attempts.timeout))
+                    # Ask again: it may have caught up only after that response.
+                    caught_up = node
+                    continue
             except FAILURES as error:
                 await _sleep(attempts.retry_delay(error))
             else:

@@ -17,7 +17,7 @@ from gossipnode.client.endpoints import (
 )
 from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.models import Change, Copies, Write
-from gossipnode.client.responses import fields, require_route
+from gossipnode.client.responses import STALE, fields, not_caught_up, require_route
 from gossipnode.client.sse import LONGEST
 
 KEYS: Final = 1_000
@@ -124,22 +124,26 @@ class PrefixDeletion:
 class Export:
     """Splits the response to an export request into lines."""
 
-    def __init__(self, prefix: str) -> None:
+    def __init__(self, prefix: str, *, partial: bool = False) -> None:
         self.has_begun = False
         """Whether the caller has got a line, so that no other node can take over."""
-        self._prefix = prefix
+        self._query = {"prefix": prefix} | ({"partial": "true"} if partial else {})
         self._rest = self._last = b""
 
     def request(self) -> dict[str, Any]:
         """Return the arguments of `build_request` of an `httpx` client."""
         self._rest = b""
-        return {"method": "GET", "url": "gossip/export", "params": {"prefix": self._prefix}}
+        return {"method": "GET", "url": "gossip/export", "params": self._query}
 
     def check(self, response: httpx.Response) -> None:
         """Raise `ClientError` for a response that is no success, whose body has been read."""
         if not response.is_success:
             require_route(response, "export by URL")
             fields(response)
+        # An older node exports whatever it has.
+        mark = response.headers.get(STALE)
+        if mark in {"provisional", "behind"} and "partial" not in self._query:
+            raise not_caught_up(mark)
 
     def lines(self, received: bytes) -> list[bytes]:
         """Return the lines that are complete by now, each with its line break."""

@@ -18,7 +18,14 @@ from gossipnode.client.errors import (
     Unsupported,
 )
 from gossipnode.client.models import Absent, AtVersion, Change, Copies, Entry, Health, Member
-from gossipnode.client.responses import STALE, fields, log_warnings, require_copies, require_route
+from gossipnode.client.responses import (
+    STALE,
+    fields,
+    log_warnings,
+    not_caught_up,
+    require_copies,
+    require_route,
+)
 
 PAGE: Final = 500
 """Keys in one page of a listing: usually some 100 kB, with the largest values some 64 MB."""
@@ -41,6 +48,8 @@ class Call(Generic[T]):
     """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
     copies: Copies | None = None
     """The copies that the request asks for; None is the node's default."""
+    shows_absence: Callable[[T], bool] = lambda _: False
+    """Whether the caller concludes from this result that keys do not exist."""
 
     @property
     def waits_for_copies(self) -> bool:
@@ -76,6 +85,17 @@ class Call(Generic[T]):
             require_copies(response)
         return result
 
+    def needs_readiness(self, response: httpx.Response, result: T) -> bool:
+        """Whether the result counts only if `/readyz` shows that the node has caught up.
+
+        A node is `behind` if its first fetch has stalled, but also if it has caught up and its
+        quota refuses more. That one must list, or nobody could delete there. Raises `Unavailable`.
+        """
+        mark = response.headers.get(STALE) if self.shows_absence(result) else None
+        if mark == "provisional":
+            raise not_caught_up(mark)
+        return mark == "behind"
+
 
 class KeyPage(NamedTuple):
     """Part of the state, in the order of keys, deletions included."""
@@ -105,7 +125,7 @@ def get(key: str) -> Call[Entry | None]:
         expires_at = response.headers.get("Expires-At")
         return Entry(key, value, int(tag[1]), None if expires_at is None else int(expires_at))
 
-    return Call(read, "GET", _path(key))
+    return Call(read, "GET", _path(key), shows_absence=lambda entry: entry is None)
 
 
 def set_value(
@@ -137,16 +157,23 @@ def delete(key: str, *, if_version: int | None, copies: Copies | None = None) ->
     return Call(_version, "DELETE", _path(key), query, only=only, copies=copies)
 
 
-def page(prefix: str, after: str = "", limit: int = PAGE) -> Call[KeyPage]:
-    """List up to `limit` keys that begin with `prefix`, after the key `after`."""
+def page(
+    prefix: str, after: str = "", limit: int = PAGE, *, partial: bool = False
+) -> Call[KeyPage]:
+    """List up to `limit` keys that begin with `prefix`, after the key `after`.
+
+    With `partial`, the caller takes what any node has, and heeds `KeyPage.stale` itself.
+    """
 
     def read(response: httpx.Response) -> KeyPage:
         found = fields(response)["state"]["data"]
         changes = tuple(change(key, payload) for key, payload in found.items())
-        next_page = None if len(changes) < limit else page(prefix, changes[-1].key, limit)
+        is_last = len(changes) < limit
+        next_page = None if is_last else page(prefix, changes[-1].key, limit, partial=partial)
         return KeyPage(changes, next_page, response.headers.get(STALE, ""))
 
-    return Call(read, "GET", "gossip/state", {"prefix": prefix, "after": after, "limit": limit})
+    query: dict[str, str | float] = {"prefix": prefix, "after": after, "limit": limit}
+    return Call(read, "GET", "gossip/state", query, shows_absence=lambda _: not partial)
 
 
 class _DefaultStatus(str):

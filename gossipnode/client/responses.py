@@ -28,6 +28,8 @@ STALE: Final = "Gossip-Stale"
 """The header with which a node marks its responses while its data may be stale."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
 """The values of that header with which a listing may lack most of the cluster's state."""
+_CATCHING_UP: Final = frozenset({"provisional", "refused", "catching-up", "behind"})
+"""The reasons of `/readyz` at a node that has not finished catching up."""
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -49,6 +51,22 @@ def fields(response: httpx.Response) -> dict[str, Any]:
     if isinstance(reason := payload.get("reason"), str):
         error.reason = reason
     raise error
+
+
+def not_caught_up(word: str) -> Unavailable:
+    """Return the error for a node that may only lack what it reports as absent."""
+    error = Unavailable(f"the node has not caught up with its cluster ({word})")
+    error.reason = "behind"
+    return error
+
+
+def require_caught_up(readiness: httpx.Response) -> None:
+    """Raise `Unavailable` unless this response of `/readyz` shows that the node has caught up."""
+    payload = _object(readiness)
+    words = {str(reason).partition(":")[0] for reason in payload.get("reasons", ())}
+    # `starting` is the only reason that proves it: `stopping`, say, hides all others.
+    if not (payload.get("ready") or ("starting" in words and not words & _CATCHING_UP)):
+        raise not_caught_up("behind")
 
 
 def log_warnings(response: httpx.Response) -> None:
@@ -102,7 +120,8 @@ def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
     # A wrong path in the URL gets 404 as well, and says "Cannot GET …". With
     # GOSSIP_COMPAT_MISSING_200, a node returns 200 for a missing key.
     if status in {200, 404} and message.startswith("Key "):
-        return KeyMissing(message)
+        is_guess = response.headers.get(STALE) == "provisional"
+        return not_caught_up("provisional") if is_guess else KeyMissing(message)
     if status in _ERROR_BY_STATUS:
         return _refusal(status, message or f"HTTP {status} {response.reason_phrase}")
     # Without a message it comes from a proxy, which may have sent the write on.

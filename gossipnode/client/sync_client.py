@@ -25,6 +25,7 @@ from gossipnode.client.models import (
     Message,
     Write,
 )
+from gossipnode.client.responses import require_caught_up
 from gossipnode.client.retry import FAILURES, RETRIES, TIMEOUT, Attempts, to_client_error
 from gossipnode.client.sse import Stream
 from gossipnode.client.watch import Watcher, check_stream
@@ -67,7 +68,7 @@ class Client:
         self._startup_timeout = startup_timeout
 
     def get(self, key: str) -> Entry | None:
-        """Read a key; None if it has no value."""
+        """Read a key; None if it has no value. A node that has not caught up is `Unavailable`."""
         return self._call(endpoints.get(key))
 
     def set(
@@ -147,9 +148,12 @@ class Client:
         """Raise what any `batch` would raise now, or with `merge` any merge. Writes nothing."""
         self._call(batches.empty(copies, merges=merge))
 
-    def export(self, prefix: str = "") -> Iterator[bytes]:
-        """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
-        export = batches.Export(prefix)
+    def export(self, prefix: str = "", *, partial: bool = False) -> Iterator[bytes]:
+        """Yield the lines of an export of the keys that begin with `prefix`, with line breaks.
+
+        A provisional, behind or damaged node refuses, unless you take what it has with `partial`.
+        """
+        export = batches.Export(prefix, partial=partial)
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         self._probe(attempts.probes())
         while True:
@@ -313,12 +317,18 @@ class Client:
     def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
         self._probe(attempts.probes())
+        caught_up = None
         while True:
             try:
                 node = attempts.begin()
                 http = self._http.get()[node]
                 response = http.request(**call.request(), timeout=attempts.timeout)
                 result = call.parse_response(response)
+                if call.needs_readiness(response, result) and node != caught_up:
+                    require_caught_up(http.get("readyz", timeout=attempts.timeout))
+                    # Ask again: it may have caught up only after that response.
+                    caught_up = node
+                    continue
             except FAILURES as error:
                 time.sleep(attempts.retry_delay(error))
             else:

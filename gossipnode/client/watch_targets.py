@@ -286,7 +286,7 @@ class KeysTarget(WatchTarget[Change]):
     def begin_reading(self, node: int) -> None:
         self._known.begin_reading(node)
         self._reading_node, self.is_small = node, True
-        self.to_read = page(self.name, limit=1 if self._exact else PAGE)
+        self.to_read = page(self.name, limit=1 if self._exact else PAGE, partial=True)
 
     def take(self, read: KeyPage) -> Iterator[Change]:
         (self._known.distrust if read.stale else self._known.trust)(self._reading_node)

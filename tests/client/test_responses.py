@@ -15,7 +15,8 @@ from gossipnode.client import (
     Unavailable,
     UnexpectedAnswer,
 )
-from gossipnode.client.responses import fields
+from gossipnode.client.batches import Export
+from gossipnode.client.responses import fields, require_caught_up
 from tests.client.responses import answer, refused
 
 
@@ -64,3 +65,37 @@ def test_the_exception_for_a_redirect_names_its_target() -> None:
     moved = answer(308, b"", Location="https://node.example/gossip/data/k")
     with pytest.raises(UnexpectedAnswer, match=r"leads to https://node\.example/"):
         fields(moved)
+
+
+@pytest.mark.parametrize(
+    "readiness",
+    [
+        answer(200, {"success": True, "ready": True}),
+        answer(503, {"reasons": ["starting"]}),
+        answer(503, {"reasons": ["quota: the state takes 150%", "starting: dialing"]}),
+    ],
+)
+def test_a_node_that_is_ready_or_only_starting_has_caught_up(readiness: httpx.Response) -> None:
+    require_caught_up(readiness)
+
+
+@pytest.mark.parametrize(
+    "readiness",
+    [
+        answer(503, {"reasons": ["behind: this node cannot finish catching up", "quota"]}),
+        answer(503, {"reasons": ["catching-up", "starting"]}),
+        answer(503, {"reasons": ["stopping"]}),
+        answer(200, b"<html>the front page of a proxy</html>"),
+    ],
+)
+def test_no_other_readiness_shows_that_a_node_has_caught_up(readiness: httpx.Response) -> None:
+    with pytest.raises(Unavailable, match="has not caught up"):
+        require_caught_up(readiness)
+
+
+@pytest.mark.parametrize("mark", ["provisional", "behind"])
+def test_the_export_of_an_older_node_that_lacks_keys_is_refused(mark: str) -> None:
+    marked = answer(200, b"", **{"Gossip-Stale": mark})
+    Export("", partial=True).check(marked)
+    with pytest.raises(Unavailable, match=mark):
+        Export("").check(marked)

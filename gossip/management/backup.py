@@ -19,6 +19,7 @@ from django.db import connections
 from gossip.conf import NodeSettings
 from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.errors import ConfigurationError
+from gossip.management.archiving import missing_keys
 from gossip.management.terminating import exit_at_sigterm
 from gossip.stores.files import sync_path
 from gossip.stores.identity import KEY_FILE
@@ -33,12 +34,17 @@ def back_up(directory: str) -> str:
     """Copy the node's directory to a new one, completely or not at all.
 
     Returns a message for the operator. Raises `ConfigurationError` and `OSError`; the first also
-    for a copy with damaged rows, which stays, because all its other rows are of use.
+    for a copy that lacks keys or has damaged rows. It stays, because all its other rows are of use.
     """
     target = Path(directory)
     if target.exists():
         raise ConfigurationError(f"{target} exists: name a new directory for each backup")
     target.parent.mkdir(parents=True, exist_ok=True)
+    try:
+        # Before the copy: afterwards the node may have caught up.
+        why = missing_keys()
+    except ConfigurationError as error:
+        why = str(error)
     with exit_at_sigterm():
         # `mkdtemp` gives access to the owner only.
         made = Path(tempfile.mkdtemp(dir=target.parent, prefix=f".{target.name}."))
@@ -57,6 +63,8 @@ def back_up(directory: str) -> str:
     copied = f"copied {settings.GOSSIP.data_dir} to {target}"
     if damage:
         raise ConfigurationError(f"{copied}, but {damage}; restart the node and back it up again")
+    if why:
+        raise ConfigurationError(f"{copied}, but entries may be missing: {why}")
     return copied
 
 

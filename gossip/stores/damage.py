@@ -20,7 +20,7 @@ from gossip.stores.errors import database_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
-from gossip.stores.sync_status import is_complete
+from gossip.stores.sync_status import is_complete, stored_sync_status
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -29,6 +29,7 @@ _AT_ONCE: Final = 500
 """Rows in one query."""
 NAMED: Final = 10
 """Keys that a message names."""
+_BEHIND: Final = "the node has not caught up with its cluster yet"
 
 
 def quarantine(alias: str, rows: Iterable[LocatedRow]) -> set[str]:
@@ -125,7 +126,7 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
     """
     try:
         if not is_complete(alias):
-            return "the node has not caught up with its cluster yet"
+            return _BEHIND
         keys = damaged_keys(alias)
         if key is not None:
             lacking = list(keys.filter(key=key))
@@ -134,16 +135,28 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
     except DatabaseFailure as error:
         connections[alias].close()
         raise database_error(alias, error) from error
-    return f"damaged and not yet repaired: {named(lacking)}" if lacking else None
+    return _unrepaired(lacking)
 
 
-def records_gaps(alias: str) -> bool:
-    """Return whether `gap` can be called: the database of an earlier release lacks its tables."""
+def export_gap(alias: str) -> str | None:
+    """Like `gap`, for a copy of the whole database, which may be of any release.
+
+    It also counts what the quota has refused, which hinders no read.
+    """
     try:
-        tables = connections[alias].introspection.table_names()
+        # Earlier releases record no gaps.
+        if DamagedRow._meta.db_table not in connections[alias].introspection.table_names():  # noqa: SLF001  (documented)
+            return None
+        sync_status = stored_sync_status(alias)
+        if sync_status.shortfall:
+            return "the node is behind: its quota has refused entries of its peers"
+        return _unrepaired(list(damaged_keys(alias))) if sync_status.complete else _BEHIND
     except DatabaseFailure as error:
         raise database_error(alias, error) from error
-    return DamagedRow._meta.db_table in tables  # noqa: SLF001  (documented)
+
+
+def _unrepaired(keys: list[str]) -> str | None:
+    return f"damaged and not yet repaired: {named(keys)}" if keys else None
 
 
 def named(keys: list[str]) -> str:

@@ -5,7 +5,7 @@ import time
 from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import suppress
-from itertools import groupby, takewhile
+from itertools import chain, groupby, takewhile
 from typing import Final, cast
 
 from gossip.core.errors import GossipError
@@ -15,7 +15,13 @@ from gossip.core.replica.owned_keys import OWNED, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.management.terminating import exit_at_sigterm
-from gossip.management.transfer.files import atomic_write, plan_import, writer
+from gossip.management.transfer.files import (
+    atomic_write,
+    not_replaced,
+    plan_import,
+    would_replace,
+    writer,
+)
 from gossip.management.transfer.options import STDIO, Options
 from gossip.management.transfer.plan import ImportPlan, Progress
 from gossipnode.cli.connection import node
@@ -70,14 +76,30 @@ def transfer(name: str, given: Namespace) -> None:
 
 
 def _export(client: Client, file: str, prefix: str) -> str:
+    """Write an export. If the nodes lack keys, write only a new file, and raise `Unavailable`."""
+    why = None
+    try:
+        lines = _begun(client.export(prefix))
+    except Unavailable as refusal:
+        # This fails too, unless missing keys were the cause.
+        lines, why = _begun(client.export(prefix, partial=True)), refusal
+    if why and would_replace(file):
+        raise Unavailable(not_replaced(file, why))
     progress, count = Progress("exported"), 0
     with atomic_write(file) as target:
         write = writer(target)
-        for line in client.export(prefix):
+        for line in lines:
             write(line)
             count += _is_entry(line)
             progress.at(count)
+    if why:
+        raise Unavailable(f"exported {count:,} entries, but some may be missing: {why}")
     return f"exported {count:,} entries"
+
+
+def _begun(lines: Iterator[bytes]) -> Iterator[bytes]:
+    """Return the lines once the first has come."""
+    return chain([next(lines)], lines)
 
 
 def _is_entry(line: bytes) -> bool:
@@ -148,7 +170,7 @@ def _impossible_write(key: str) -> Write:
 def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
     """Drop the entries that are not newer. Return a key that lacks the signature of its owner."""
     forged, wall = None, int(time.time() * 1_000)
-    lines = client.export(_common_prefix(*plan.spool.span()))
+    lines = client.export(_common_prefix(*plan.spool.span()), partial=True)
     for line in Progress("compared").through(lines):
         if _is_entry(line):
             held = decode_entry(line, Limits())

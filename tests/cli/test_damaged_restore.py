@@ -72,7 +72,7 @@ def test_a_key_that_is_damaged_at_the_node_is_named_and_written_only_on_request(
     with NodeProcess(free_port(), damaged(backup, tmp_path / "node")) as node:
         script = Script("", tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
         # The node has moved the row aside, so its backup has no damaged row, but lacks the key.
-        assert script("backup", "lacking").code == 0
+        assert script("backup", "lacking").code == 1
         tried = script("import", "lacking", "--dry-run")
         assert (tried.code, f"in the backup: 1 key ({BAD!r})" in tried.errors) == (1, True)
 

@@ -186,6 +186,16 @@ def atomic_write(file: str) -> Iterator[BinaryIO]:
         sync_path(path.parent)
 
 
+def would_replace(file: str) -> bool:
+    """Return whether `atomic_write` would replace a file."""
+    return file != STDIO and Path(file).is_file()
+
+
+def not_replaced(file: str, why: object) -> str:
+    """Return the message for a file that stays, because its export would lack keys."""
+    return f"{file} was not replaced: {why}; name a new file to save what the node has"
+
+
 def writer(target: BinaryIO) -> Callable[[bytes], object]:
     """Return a function that writes export lines: exactly, or with more escapes on a terminal.
 

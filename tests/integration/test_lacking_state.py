@@ -1,0 +1,180 @@
+"""Nothing turns a node's lack of a key into a fact, and no export of it replaces a file."""
+
+import asyncio
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from gossipnode.client import AsyncClient, Client, Unavailable
+from tests.integration.test_refusing_nodes import SMALL, damage
+from tests.support.asked_node import url
+from tests.support.command import Script
+from tests.support.filling import fill
+from tests.support.nowhere import CLOSED
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.shell import shell
+from tests.support.waiting import eventually
+
+LARGE = {f"large/{number}": "v" * 10_000 for number in range(40)}
+"""Far more than fits into a `SMALL` quota."""
+
+
+def mark(node: NodeProcess) -> str | None:
+    return node.client.get("/gossip/peers").headers.get("Gossip-Stale")
+
+
+def command(node: NodeProcess, directory: Path) -> Script:
+    return Script(url(node), directory, GOSSIP_DATA_DIR=str(node.data_dir))
+
+
+def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) -> None:
+    """Each way to copy the node fails, keeps the old file, and saves `key` to a new one."""
+    script = command(node, directory)
+    options, code = (("--url", url(node)), 5) if by_url else ((), 1)
+    old, new = directory / "old.jsonl", directory / f"new-{code}.jsonl"
+    old.write_text("last night")
+    refused = script("export", old.name, *options)
+    assert (refused.code, old.read_text()) == (code, "last night")
+    assert "name a new file" in refused.errors
+    saved = script("export", new.name, *options)
+    assert (saved.code, "may be missing" in saved.errors) == (code, True)
+    assert f'{{"key":"{key}"' in new.read_text()
+    assert new.read_text().splitlines()[-1].startswith('{"entries":')
+    if by_url:
+        assert node.client.get("/gossip/export").status == 503
+    else:
+        assert script("backup", "copy").code == 1
+        assert (directory / "copy" / "gossip.sqlite3").exists()
+
+
+def check_no_absence(node: NodeProcess, directory: Path) -> None:
+    """The node serves `held` and takes writes, but only the specified reads deny a key."""
+    script = command(node, directory)
+    assert script("set", "held", "here").code == 0
+    assert script("get", "held").output == "here\n"
+    for words in ("get", "other"), ("delete", "other"), ("list",), ("delete", "--prefix", "h"):
+        assert script(*words).code == 5, words
+    with shell(node) as beside:
+        eventually(lambda: beside("connect(), value('held')") == [True, "here"])
+        beside("from gossip.cache import GossipCache\ncache = GossipCache('', {})\nNone")
+        for call in (
+            "services.get('other')",
+            "services.get_many(['held', 'other'])",
+            "list(services.entries(limit=1))",
+            "services.delete('other')",
+            "services.delete_prefix('h')",
+            "cache.get('other', 'default')",
+            "cache.touch('other')",
+        ) * 2:
+            assert "has not caught up" in str(beside(call)), call
+    missing = node.client.read("other")
+    assert (missing.status, missing.headers["Gossip-Stale"]) == (404, mark(node))
+    assert node.client.data("held") == {"held": "here"}
+    assert "held" in node.client.get("/gossip/state").json["state"]["data"]
+    assert not node.client.is_ready()
+
+
+@pytest.fixture
+def provisional(tmp_path: Path) -> Iterator[NodeProcess]:
+    settings = {
+        "GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{CLOSED}/ws",
+        "GOSSIP_FOUND_AFTER": "never",
+    }
+    node = NodeProcess(free_port(), tmp_path / "provisional", settings=settings)
+    node.start()
+    try:
+        with Client(url(node), retries=12) as client:
+            eventually(lambda: client.health().reasons[0].startswith("provisional"))
+        yield node
+    finally:
+        node.kill()
+
+
+def test_a_provisional_node_denies_no_key(provisional: NodeProcess, tmp_path: Path) -> None:
+    check_no_absence(provisional, tmp_path)
+
+
+def test_no_copy_of_a_provisional_node_succeeds(provisional: NodeProcess, tmp_path: Path) -> None:
+    provisional.client.set("held", 1)
+    check_copies(provisional, tmp_path, "held", by_url=True)
+    provisional.stop()
+    check_copies(provisional, tmp_path, "held", by_url=False)
+
+
+def test_no_copy_of_a_damaged_node_succeeds(tmp_path: Path) -> None:
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        node.client.set("held", 1)
+        damage(node, "broken")
+        check_copies(node, tmp_path, "held", by_url=True)
+        check_copies(node, tmp_path, "held", by_url=False)
+
+
+def test_a_client_turns_to_a_node_in_the_minority(provisional: NodeProcess, tmp_path: Path) -> None:
+    with NodeProcess(free_port(), tmp_path / "last") as last:
+        settings = {"GOSSIP_BOOTSTRAP_PEERS": last.url}
+        with NodeProcess(free_port(), tmp_path / "lost", settings=settings) as lost:
+            last.client.set("k", 1)
+            lost.kill()
+        eventually(lambda: mark(last) == "minority", within=60)
+        urls = f"{url(provisional)},{url(last)}"
+        script, file = Script(urls, tmp_path), tmp_path / "old.jsonl"
+        assert (script("get", "k").output, script("list").output) == ("1\n", "k\t1\n")
+        file.write_text("last night")
+        assert script("export", file.name, "--url", urls).code == 0
+        assert '{"key":"k"' in file.read_text()
+        assert command(last, tmp_path)("backup", "copy").code == 0
+
+
+def test_a_node_that_its_quota_left_behind_lists_and_deletes_but_no_copy_succeeds(
+    tmp_path: Path,
+) -> None:
+    async def read_missing() -> object:
+        async with AsyncClient(url(small)) as client:
+            return await client.get("other")
+
+    with NodeProcess(free_port(), tmp_path / "large") as large:
+        settings = SMALL | {"GOSSIP_BOOTSTRAP_PEERS": large.url}
+        with NodeProcess(free_port(), tmp_path / "small", settings=settings) as small:
+            small.client.set("held", 1)
+            small.client.set("unwanted", 1)
+            for key, value in LARGE.items():
+                large.client.set(key, value)
+            eventually(lambda: mark(small) == "behind")
+            script = command(small, tmp_path)
+            assert small.client.is_ready()
+            assert (script("get", "other").code, asyncio.run(read_missing())) == (3, None)
+            assert script("list", "held").output == "held\t1\n"
+            assert "deleted 1 key" in script("delete", "--prefix", "unwanted").errors
+            with shell(small) as beside:
+                listed = "connect(), value('other'), len(list(services.entries(prefix='held')))"
+                eventually(lambda: beside(listed) == [True, None, 1])
+            check_copies(small, tmp_path, "held", by_url=True)
+        check_copies(small, tmp_path, "held", by_url=False)
+
+
+@pytest.mark.full
+def test_a_newcomer_whose_fetch_has_stalled_denies_no_key(tmp_path: Path) -> None:
+    async def read_missing() -> None:
+        async with AsyncClient(url(small)) as client:
+            await client.get("other")
+
+    large = NodeProcess(free_port(), tmp_path / "large")
+    fill(large, LARGE)
+    settings = SMALL | {"GOSSIP_BOOTSTRAP_PEERS": large.url}
+    small = NodeProcess(free_port(), tmp_path / "small", settings=settings)
+    with large, Client(url(small), retries=12) as client:
+        large.pause()
+        small.start()
+        try:
+            # While there is room: the check then only replaces this value.
+            client.set("held", "here")
+            large.resume()
+            eventually(lambda: client.health().reasons[0].startswith("behind"), within=120)
+            check_no_absence(small, tmp_path)
+            with pytest.raises(Unavailable, match="behind"):
+                asyncio.run(read_missing())
+            check_copies(small, tmp_path, "held", by_url=True)
+        finally:
+            small.kill()

@@ -88,7 +88,7 @@ REASONS = (
         "behind",
         "This node could not catch up",
         "This node could not fetch all of the cluster's data. It serves what it has and keeps"
-        " trying. A key that is missing here may exist on other nodes.",
+        " trying. A key that is missing here may exist on other nodes, so it is not ready.",
         "Bring back or repair the peer that has the data. If that peer is gone for good, restart"
         " this node.",
     ),
@@ -177,9 +177,9 @@ REASONS = (
     Explanation(
         "provisional",
         "This node is provisional",
-        "This node is new, and a bootstrap peer that may have the data is silent. It serves reads"
-        " and plain writes, but a key that is missing here may exist. Conditions and /readyz get"
-        " 503. It founds a cluster after GOSSIP_FOUND_AFTER.",
+        "This node is new, and a bootstrap peer that may have the data is silent. It serves its"
+        " keys and takes plain writes, but a key that is missing here may exist. Conditions,"
+        " exports and /readyz get 503. It founds a cluster after GOSSIP_FOUND_AFTER.",
         "Start the named nodes. To begin a new cluster here, start this node without"
         " GOSSIP_BOOTSTRAP_PEERS.",
     ),
@@ -249,14 +249,6 @@ REASONS = (
         " of its own in GOSSIP_PUBLIC_URL.",
     ),
     Explanation(
-        "withheld",
-        "Old keys are withheld",
-        "This node was away for longer than deletes are remembered, and has old keys that the"
-        " cluster lacks. They may have been deleted, so it keeps them to itself: a GET of such a"
-        " key shows it here, but listings do not. The log names them all.",
-        "No other node has these keys. Write one again to keep it, or delete it.",
-    ),
-    Explanation(
         "worker",
         "No worker runs the node",
         "This node is several processes, and the one that runs it is silent. Writes are refused,"
@@ -271,7 +263,7 @@ STALE = {
     "provisional": "This node is new and has met no node that has the cluster's data.",
     "behind": "This node does not have all of the cluster's data yet.",
     "minority": "At least half of the cluster is silent, or this node has no peer left.",
-    "partial": "Listings may omit keys, because some are damaged or withheld.",
+    "partial": "Listings may omit keys, because some are damaged.",
 }
 """The values of `Gossip-Stale`."""
 

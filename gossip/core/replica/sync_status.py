@@ -23,6 +23,8 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Keys that release 0.3.0 kept from its peers. A start logs them, and empties this."""
     inherited: int | None = None
     """Bytes of state that an earlier release left; None until a node has counted them."""
+    shortfall: bool = False
+    """Whether it lacks entries of peers that did not fit. Exports and backups read this."""
 
 
 NEW = SyncStatus(complete=False, together=0, inherited=0)

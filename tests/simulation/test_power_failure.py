@@ -3,12 +3,14 @@
 import pytest
 
 from gossip.core.events import ForgetRequested
+from gossip.core.members.member_table import LEAST_SEARCH
 from gossip.sim.cluster import Cluster, url_of
 from tests.support.marks import mostly_full
 
 ONE, OTHER = ("n001", "n002"), ("n003", "n004")
 LOST_FOR = 1_800.0
-YEAR = 365 * 86_400_000
+DAY = 86_400_000
+YEAR = 365 * DAY
 
 
 def dark(seed: int = 1) -> Cluster:
@@ -88,7 +90,9 @@ def test_a_wrong_clock_does_not_end_the_search(skews: tuple[int, int], restarts:
         if restarts or not step:
             cycle(cluster, *ONE, *OTHER)
         cluster.run(60)
-    assert lost(cluster, ONE[0]) == set(OTHER)
+    # By the clock of such a start the others are overdue: it dials them, but does not list them.
+    overdue = restarts and skews[0] < skews[1]
+    assert lost(cluster, ONE[0]) == (set() if overdue else set(OTHER))
     assert_they_meet(cluster)
 
 
@@ -145,3 +149,49 @@ def test_a_member_that_left_while_this_node_was_off_is_not_sought(away: float) -
     assert [lost(cluster, host.name) for host in cluster.up] == [set()] * 3
     stored = {peer.gossip_endpoint for peer in cluster.hosts[ONE[0]].disk.peers.values()}
     assert stored == {url_of(ONE[1]), url_of(OTHER[0])}
+
+
+def pass_time(cluster: Cluster, milliseconds: int) -> None:
+    """Move all clocks, as if the machines had been off for so long."""
+    for host in cluster.hosts.values():
+        host.skew += milliseconds
+
+
+@pytest.mark.parametrize("suspected", [False, True], ids=["at-once", "switch-first"])
+@pytest.mark.parametrize("off", [7 * DAY, YEAR, -YEAR], ids=["week", "ahead", "behind"])
+def test_nodes_that_start_minutes_apart_and_before_their_switch_meet(
+    off: int, suspected: bool
+) -> None:
+    cluster = dark()
+    cluster.start(*ONE, *OTHER)
+    cluster.wait_for(cluster.complete, within=90)
+    cluster.run(1)
+    for name in (*ONE, *OTHER):
+        cluster.partition([name])
+    cluster.run(30 if suspected else 0)
+    for host in cluster.up:
+        cluster.kill(host.name, dark=True)
+    pass_time(cluster, off)
+    for name in (*ONE, *OTHER):
+        cluster.start(name)
+        cluster.run(180)
+    assert_they_meet(cluster)
+
+
+@pytest.mark.parametrize("saw_it", [False, True], ids=["while-off", "while-running"])
+def test_a_survivor_that_restarts_every_other_day_forgets_its_partner(saw_it: bool) -> None:
+    cluster = Cluster(1, 2)
+    cluster.start("n000", "n001")
+    cluster.wait_for(cluster.complete, within=10)
+    cluster.run(5)
+    cluster.kill("n000")
+    cluster.run(5 if saw_it else 0)
+    named = []
+    for _ in range(3):
+        cycle(cluster, "n001")
+        cluster.run(LEAST_SEARCH + 30)
+        named.append(lost(cluster, "n001"))
+        cluster.kill("n001")
+        pass_time(cluster, 2 * DAY)
+    assert named == [{"n000"}, {"n000"}, set()]
+    assert not cluster.hosts["n001"].disk.peers

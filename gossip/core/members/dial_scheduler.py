@@ -5,7 +5,8 @@ Theory of operation. A member is dialed again at its latest address, however oft
 and less often while its dials fail, and now and then after one succeeded. Its name may stand for
 many nodes, or for the other half of a cluster that was split for days. The other targets are hints.
 Each is dialed until a node joins there. One that only a peer named is dropped after a failure, and
-a stored one after a few: its member is listed as lost, and `Overlay` goes on dialing those.
+a stored one after a few: its member is listed as lost, and `Overlay` goes on dialing those. An
+overdue member (see `missing`) is not listed, so its address is dialed here until it is forgotten.
 """
 
 from collections.abc import Iterable
@@ -16,10 +17,10 @@ import msgspec
 
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
-from gossip.core.effects import Dial, NoticeKind
+from gossip.core.effects import Dial, ForgetPeer, NoticeKind
 from gossip.core.links import SETTLED
 from gossip.core.members.member import Member
-from gossip.core.members.member_table import MemberTable
+from gossip.core.members.member_table import LEAST_SEARCH, MemberTable
 from gossip.core.members.record import PeerRecord
 from gossip.core.wire import addresses
 
@@ -40,7 +41,9 @@ class AddressSource(IntEnum):
     """A peer named it."""
     STORED = 2
     """An earlier run of this node stored it for a member."""
-    BOOTSTRAP = 3
+    OVERDUE = 3
+    """It is stored for a member that we are about to forget."""
+    BOOTSTRAP = 4
 
 
 class DialTarget(msgspec.Struct, kw_only=True):
@@ -84,6 +87,10 @@ class DialScheduler:
         self._targets: dict[str, DialTarget] = {}
         self._booked: dict[AddressSource, float] = {}
         """Monotonic seconds up to which the hints of each kind so far use up `dial_rate`."""
+        self._overdue: list[str] = []
+        """The ids of the overdue members."""
+        self._forget_at = inf
+        """Monotonic seconds from which we may forget them."""
 
     def __len__(self) -> int:
         """The number of dials under way."""
@@ -166,10 +173,15 @@ class DialScheduler:
         """Dial the bootstrap peers, and the members that an earlier run stored."""
         for url in self._config.bootstrap:
             self._add(url, AddressSource.BOOTSTRAP, loopback=True)
+        self._forget_at = self._context.now.monotonic + LEAST_SEARCH
         for peer in sorted(peers, key=lambda peer: -peer.last_seen):
+            kind = AddressSource.STORED
+            if self._table.is_overdue(peer):
+                kind = AddressSource.OVERDUE
+                self._overdue.append(peer.node_id)
             if (endpoint := peer.gossip_endpoint) is not None:
                 loopback = addresses.names_loopback(endpoint)
-                self._add(endpoint, AddressSource.STORED, peer.node_id, loopback=loopback)
+                self._add(endpoint, kind, peer.node_id, loopback=loopback)
         self.dial_due()
 
     def hint(self, url: str, node_id: str, *, loopback: bool) -> None:
@@ -213,7 +225,9 @@ class DialScheduler:
             del self._targets[url]
             return
         config, context = self._config, self._context
-        longest = min(config.dial_backoff_max * max(1, len(self._table.active())), MAX_BACKOFF)
+        overdue = len(self._overdue) if target.kind is AddressSource.OVERDUE else 0
+        sharing = max(1, len(self._table.active()) + overdue)
+        longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)
         wait = backoff(config.dial_backoff, target.failures, longest)
         target.failures += 1
         target.due = context.now.monotonic + context.rng.uniform(0, wait)
@@ -253,13 +267,20 @@ class DialScheduler:
         """Dial what is due, and drop the stored addresses once we have met the others."""
         links = self._links.best()
         if links and self._context.now.monotonic - links[0].opened >= SETTLED:
-            self._drop_stored()
+            self._drop(AddressSource.STORED)
+        if self._overdue and self._context.now.monotonic >= self._forget_at and not self.untried():
+            self._forget_overdue()
         self.dial_due()
 
-    def _drop_stored(self) -> None:
-        stored = [url for url, held in self._targets.items() if held.kind is AddressSource.STORED]
-        for url in stored:
-            del self._targets[url]
+    def _forget_overdue(self) -> None:
+        self._drop(AddressSource.OVERDUE)
+        for node_id in self._overdue:
+            if self._table.get(node_id) is None:
+                self._context.emit(ForgetPeer(node_id))
+        self._overdue = []
+
+    def _drop(self, kind: AddressSource) -> None:
+        self._targets = {url: held for url, held in self._targets.items() if held.kind is not kind}
 
     def untried(self) -> bool:
         """Whether the first dial of a target has neither failed nor led to a `join` yet."""

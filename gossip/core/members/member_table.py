@@ -33,10 +33,11 @@ from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 from gossip.core.effects import ForgetPeer, StorePeer
 from gossip.core.errors import EntryFault
+from gossip.core.events import Instant
 from gossip.core.links import Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.clock_skew import Clocks
-from gossip.core.members.member import Member, Status, Verdict, Verdicts, read_row
+from gossip.core.members.member import Member, Status, Verdict, Verdicts, read_row, read_stored
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
@@ -51,6 +52,11 @@ _SLICE_ROWS = 50
 """Rows merged before the node yields to other work: each may need a signature check."""
 _STARTUP_GRACE = 10.0
 """Seconds after a start in which no restored member changes its status by itself."""
+LEAST_SEARCH = 3_600.0
+"""Seconds after a start for which we dial every stored member, whatever the clock says. The clock
+may be wrong, or the network and the other machines may still be starting."""
+_HOUR = 3_600_000
+"""Milliseconds between two stores of the time when a legacy node was last seen."""
 RENEWED_WITHIN = 3 * RENEW_AFTER
 """Seconds without a new record or a link after which we suspect a node that nobody can dial, or
 suspect again one that refuted our suspicion."""
@@ -76,8 +82,8 @@ class MemberTable(MemberList):
         self._owned_until = BoundedDict[str, float](context.config.limits.members)
         """Ids that are the hash of a key, with the monotonic seconds until which we remember that.
         The end of a row is not signed, so any member could shorten it."""
-        self._restored = -inf
-        """Monotonic seconds when this node listed the members of an earlier run."""
+        self._restored = Instant(-inf, 0)
+        """When this node listed the members of an earlier run."""
         self._verdicts = Verdicts(context)
         self.clocks = Clocks(context, self)
         self.doubted: Callable[[str], None] = lambda _: None
@@ -234,7 +240,7 @@ class MemberTable(MemberList):
 
     def on_frame(self, member: Member) -> None:
         """Note a frame from a member itself: it has not failed."""
-        member.last_seen = self._context.now.wall
+        self._seen(member)
         was_responsive, member.responsive = member.responsive, True
         member.mark_alive(self._context.now.monotonic)
         if was_responsive:
@@ -245,6 +251,12 @@ class MemberTable(MemberList):
         elif member.verdict is not Verdict.ALIVE:
             member.verdict, member.until = Verdict.ALIVE, None
         self._changed(member, "")
+
+    def _seen(self, member: Member) -> None:
+        before, member.last_seen = member.last_seen, self._context.now.wall
+        if before // _HOUR != member.last_seen // _HOUR and not member.record.native:
+            # It has no row, so only this time tells the next start how long it has been lost.
+            self._store(member)
 
     def beat(self, link: Link, timestamp: int | None) -> None:
         """Note a heartbeat or round of the member at the other end, and its clock."""
@@ -404,19 +416,28 @@ class MemberTable(MemberList):
                 if hidden and not member.responsive and now - member.since >= RENEWED_WITHIN:
                     # Nobody can dial it to find out whether it is alive.
                     self.suspect(member, "it did not renew its record")
-            elif member.until > wall or now - self._restored < _STARTUP_GRACE:
+            elif member.until > wall or now - self._restored.monotonic < _STARTUP_GRACE:
                 # This node may have just started, and so may the member.
                 continue
             elif member.verdict is Verdict.SUSPECTED:
                 dead = member.until + self._verdicts.lost_for
                 self._set_verdict(member, Verdict.DEAD, member.silent_since, dead)
             elif not member.responsive and (
-                member.status is not Status.LOST or member.until <= self.clocks.confirmed_time()
+                member.status is not Status.LOST or self._has_passed(member.until)
             ):
                 self.drop(member)
         for row in [row for row in self._gone.values() if (row.expires_at or 0) <= wall]:
             self._discard(row)
         self._discard_surplus()
+
+    def _has_passed(self, time: int) -> bool:
+        """Whether this time has passed by the clocks of the peers, or by the time since the start.
+
+        So a step of the clock cannot make a node forget the others while it is cut off.
+        """
+        uptime = self._context.now.monotonic - self._restored.monotonic
+        by_uptime = uptime >= LEAST_SEARCH and time <= self._restored.wall + uptime * 1000
+        return by_uptime or time <= self.clocks.confirmed_time()
 
     def drop(self, member: Member) -> None:
         """Remove a member from the list. Its row stays until it expires."""
@@ -429,25 +450,35 @@ class MemberTable(MemberList):
 
     def restore(self, peers: Iterable[PeerRecord]) -> None:
         """List the members again that were silent or gone when the last run ended."""
-        self._restored = self._context.now.monotonic
+        self._restored = now = self._context.now
+        # If a row ends later, the clock was ahead or is behind. Its member could be lost for years.
+        latest = now.wall + 2 * (self._verdicts.cleanup + self._verdicts.lost_for)
         for peer in peers:
             self.clocks.expect_others()
-            if peer.row is None or peer.node_id == self._config.node_id:
+            row, record = read_stored(peer)
+            if row is None or peer.node_id == self._config.node_id:
                 continue
-            try:
-                row, record = read_row(peer.row.encode())
-            except EntryFault:
-                # A later release wrote it: we get the row from other members.
-                continue
-            ends = row.expires_at or 0
-            if row.version % 4 == Verdict.SUSPECTED:
-                ends += self._verdicts.lost_for
-            if ends > self._context.now.wall and record.node_id not in self._members:
+            lasts = now.wall < self._verdicts.last_step(row) <= latest
+            if lasts and record.node_id not in self._members:
                 loopback = addresses.names_loopback(record.gossip_endpoint or "")
                 self._merge(row, record, loopback=loopback, why="")
                 self._members[record.node_id].last_seen = peer.last_seen
                 # `_merge` stored it as seen now.
                 self._context.emit(StorePeer(peer))
+
+    def is_overdue(self, peer: PeerRecord) -> bool:
+        """Whether a stored member has been lost for `lost_for`, if our clock is right.
+
+        The `last_seen` of a native node proves nothing: it may be as old as the node's record.
+        """
+        row, record = read_stored(peer)
+        wall = self._context.now.wall
+        if record.left is not None or self._context.rules.expels(peer.node_id):
+            return False
+        if row is None:
+            return not record.native and peer.last_seen + self._verdicts.lost_for <= wall
+        silent = row.version % 4 in (Verdict.SUSPECTED, Verdict.DEAD)
+        return silent and self._verdicts.last_step(row) <= wall
 
     def add_missing(self, record: PeerRecord, last_seen: int) -> None:
         """List a member of an earlier run as lost, without a row or an end (see `missing`)."""
@@ -464,12 +495,21 @@ class MemberTable(MemberList):
 
     def publish_lost(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
         """Publish the stored row of a member with the verdict that it is lost for so long."""
-        wall, member = self._context.now.wall, self._members.get(stored.key)
-        since = wall if member is None else member.silent_since
-        row = self._verdicts.with_verdict(stored, Verdict.DEAD, since, wall + round(seconds * 1000))
+        row = self._lost(stored, seconds)
         loopback = addresses.names_loopback(record.gossip_endpoint or "")
         self._merge(row, record, loopback=loopback, why="")
         self._push(row)
+
+    def store_lost(self, stored: Entry, seconds: float) -> None:
+        """Store that verdict about a listed member for the next start, and tell no peer."""
+        self._store(self._members[stored.key], self._lost(stored, seconds))
+
+    def _lost(self, stored: Entry, seconds: float) -> Entry:
+        wall, member = self._context.now.wall, self._members.get(stored.key)
+        since = wall if member is None else member.silent_since
+        return self._verdicts.with_verdict(
+            stored, Verdict.DEAD, since, wall + round(seconds * 1000)
+        )
 
     # Legacy nodes have no row: each node lists those that it sees itself
 
@@ -480,7 +520,7 @@ class MemberTable(MemberList):
         if member is None:
             if len(self._members) >= self._config.limits.members:
                 return False
-            member = Member(record=record, since=now.monotonic)
+            member = Member(record=record, since=now.monotonic, last_seen=now.wall)
             self._members[record.node_id] = member
         elif member.record.native:
             self._end_native(record.node_id)
@@ -488,7 +528,7 @@ class MemberTable(MemberList):
         changed = member.record != record or member.notified_status is None
         member.record, member.verdict, member.until = record, Verdict.ALIVE, None
         member.loopback, member.responsive = loopback, True
-        member.last_seen = now.wall
+        self._seen(member)
         member.mark_alive(now.monotonic)
         if changed:
             self._store(member)

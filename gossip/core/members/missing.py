@@ -11,7 +11,11 @@ any other response we publish the stored row with the verdict `DEAD`. Newcomers 
 as well, the next start finds the row, and an operator can forget it for all nodes at once.
 
 The search lasts for `lost_for` by the monotonic clock. If a wrong wall clock ends our row earlier,
-we write another.
+we write another. If no peer has responded after `LEAST_SEARCH`, we only store the verdict, so that
+the next start goes on counting. The time for which this node was off before does not count.
+
+A stored member whose time has run out is *overdue*. It is not listed, but `DialScheduler` dials it
+for `LEAST_SEARCH` before it is forgotten.
 """
 
 from itertools import islice
@@ -21,11 +25,10 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.effects import ForgetPeer
-from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
 from gossip.core.links import SETTLED, Link
-from gossip.core.members.member import Status, Verdict, read_row
-from gossip.core.members.member_table import MemberTable
+from gossip.core.members.member import Status, Verdict, read_stored
+from gossip.core.members.member_table import LEAST_SEARCH, MemberTable
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import framed
@@ -58,16 +61,21 @@ class MissingMembers:
         self._request_at: dict[LinkId, float] = {}
         self._ends = 0.0
         """Monotonic seconds when the search ends."""
+        self._store_at = inf
+        """Monotonic seconds when we store the members that we still miss as lost."""
 
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
         """List the stored members that `MemberTable.restore` did not. Call it after that."""
         context = self._context
         self._ends = context.now.monotonic + context.config.lost_for
+        self._store_at = context.now.monotonic + LEAST_SEARCH
         for peer in peers:
             node_id = peer.node_id
             if node_id == context.config.node_id or self._table.get(node_id) is not None:
                 continue
-            row, record = _stored(peer)
+            if self._table.is_overdue(peer):
+                continue
+            row, record = read_stored(peer)
             verdict = None if row is None else row.version % 4
             gone = record.left is not None or verdict == Verdict.FORGOTTEN
             if gone or context.rules.expels(node_id):
@@ -88,6 +96,10 @@ class MissingMembers:
                 self._end(node_id)
             elif now >= missing.publish_at and self._table.broadcaster.state.get(node_id) is None:
                 self._publish(missing)
+            elif now >= self._store_at and missing.row is not None and not missing.published:
+                self._table.store_lost(missing.row, self._ends - now)
+        if now >= self._store_at:
+            self._store_at = inf
         self._send_requests()
 
     def _is_resolved(self, node_id: str, missing: _MissingMember) -> bool:
@@ -161,11 +173,3 @@ class MissingMembers:
                 self._end(node_id)
             else:
                 missing.publish_at = min(missing.publish_at, due)
-
-
-def _stored(peer: PeerRecord) -> tuple[Entry | None, PeerRecord]:
-    """The row of a stored member, if it has one that this release can read, and its record."""
-    try:
-        return read_row((peer.row or "").encode())
-    except EntryFault:
-        return None, msgspec.structs.replace(peer, last_seen=0, row=None)

@@ -1,0 +1,138 @@
+"""The three days of a lost member are counted across restarts."""
+
+from collections import Counter
+from collections.abc import Iterable
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from gossip.core.effects import Effect, StorePeer
+from gossip.core.events import DialFailed, Started
+from gossip.core.members.member_table import LEAST_SEARCH
+from gossip.core.members.record import PeerRecord
+from gossip.core.replica.entries import Entry
+from gossip.core.wire.encoding import encode_entry
+from tests.support.core import Subject, dials, forgotten
+from tests.support.frames import WALL, endpoint, heartbeat, record, row
+from tests.support.members import DAY, MINUTE, death, quiet, suspicion
+
+HOUR = 60 * MINUTE
+YEAR = 365 * DAY
+
+
+def kept(member: Entry, last_seen: int = WALL) -> PeerRecord:
+    """The member of this row as a run has stored it."""
+    return replace(record(member.key), last_seen=last_seen, row=encode_entry(member).decode())
+
+
+def restarted(
+    peers: Iterable[PeerRecord], after: int, **changes: Any
+) -> tuple[Subject, list[Effect]]:
+    """Start a node whose clock is so many milliseconds past `WALL`."""
+    subject = quiet(started=False, **changes)
+    subject.skew = after
+    return subject, subject.handle(Started(WALL, tuple(peers)))
+
+
+def alone(subject: Subject, effects: list[Effect], seconds: float) -> list[Effect]:
+    """Let time pass while every dial is refused. Returns these effects and all later ones."""
+    seen, end = list(effects), subject.monotonic + seconds
+    while dials(effects) or subject.monotonic < end:
+        refused = [DialFailed(url, refused=True) for url in dials(effects)]
+        effects = [each for event in refused for each in subject.handle(event)]
+        if subject.monotonic < end:
+            effects += subject.wait(1.0)
+        seen += effects
+    return seen
+
+
+def disk(effects: Iterable[Effect]) -> list[PeerRecord]:
+    """The last record that was stored of each member."""
+    peers = (effect.peer for effect in effects if isinstance(effect, StorePeer))
+    return list({peer.node_id: peer for peer in peers}.values())
+
+
+@pytest.mark.parametrize("member", [suspicion("x"), death("x", WALL + 3 * DAY)], ids=["1", "2"])
+def test_a_lost_member_is_listed_for_three_days_whatever_the_restarts(member: Entry) -> None:
+    assert "x" in restarted([kept(member)], 3 * DAY - MINUTE)[0].statuses()
+    assert restarted([kept(member)], 3 * DAY + MINUTE)[0].statuses() == {}
+
+
+def test_an_overdue_member_is_dialed_for_an_hour_and_then_forgotten() -> None:
+    subject, effects = restarted([kept(death("x"))], YEAR)
+    assert not forgotten(alone(subject, effects, LEAST_SEARCH - 30))
+    last = alone(subject, [], 32)
+    assert endpoint("x") in dials(last)
+    assert forgotten(last) == ["x"]
+    assert not dials(subject.wait(60))
+
+
+def test_an_overdue_member_is_still_dialed_after_another_peer_has_joined() -> None:
+    subject, effects = restarted([kept(death("x"))], YEAR)
+    subject.joined(1, "a")
+    alone(subject, effects, 60)
+    assert endpoint("x") in dials(alone(subject, [], 30))
+
+
+def test_an_overdue_member_that_returns_is_kept() -> None:
+    subject, effects = restarted([kept(death("x"))], YEAR)
+    alone(subject, effects, LEAST_SEARCH - 30)
+    subject.joined(1, "x", incarnation=WALL + 1)
+    assert not forgotten(alone(subject, [], 60))
+    assert subject.statuses() == {"x": "active"}
+
+
+def test_hundreds_of_overdue_members_are_all_dialed_before_any_is_forgotten() -> None:
+    ids = [f"n{number}" for number in range(300)]
+    # At this rate the first dials take longer than the search.
+    subject, effects = restarted((kept(death(each)) for each in ids), YEAR, dial_rate=0.07)
+    effects = alone(subject, effects, LEAST_SEARCH + 500)
+    assert sorted(forgotten(effects)) == sorted(ids)
+    tries = Counter(dials(effects))
+    assert tries.keys() == set(map(endpoint, ids))
+    assert max(tries.values()) < 50
+
+
+@pytest.mark.parametrize(("left", "listed"), [(MINUTE, HOUR), (HOUR + MINUTE, HOUR + MINUTE)])
+def test_a_lone_node_waits_only_for_the_rest_of_the_days_but_for_an_hour(
+    left: int, listed: int
+) -> None:
+    subject, _ = restarted([kept(death("x", WALL + left))], 0)
+    assert not forgotten(subject.wait(listed / 1000 - 2))
+    assert forgotten(subject.wait(4)) == ["x"]
+
+
+def test_a_step_of_the_clock_does_not_shorten_that_rest() -> None:
+    subject, _ = restarted([kept(death("x", WALL + DAY))], 0)
+    subject.skew = YEAR
+    subject.wait(LEAST_SEARCH + 5)
+    assert subject.statuses() == {"x": "lost"}
+
+
+@pytest.mark.parametrize(
+    ("member", "start"),
+    [(row("x"), YEAR), (row("x"), -YEAR), (death("x"), -YEAR)],
+    ids=["healthy-long-ago", "healthy-by-a-later-clock", "lost-by-a-later-clock"],
+)
+def test_the_days_count_from_the_first_start_that_misses_a_member(
+    member: Entry, start: int
+) -> None:
+    subject, _ = restarted([kept(member)], start)
+    assert not disk(subject.wait(LEAST_SEARCH - 2))
+    effects = subject.wait(60)
+    assert subject.statuses() == {"x": "lost"}
+    assert sum(isinstance(effect, StorePeer) for effect in effects) == 1
+    assert restarted(disk(effects), start + 3 * DAY - MINUTE)[0].statuses() == {"x": "lost"}
+    assert restarted(disk(effects), start + 3 * DAY + MINUTE)[0].statuses() == {}
+
+
+def test_the_days_of_a_legacy_node_count_from_its_last_frames() -> None:
+    subject = quiet()
+    effects = subject.plain(1, "p")
+    subject.skew = 10 * DAY
+    for _ in range(3):
+        effects += subject.receive(1, heartbeat("p", timestamp=subject.wall))
+    assert sum(isinstance(effect, StorePeer) for effect in effects) == 2
+    assert restarted(disk(effects), 13 * DAY - MINUTE)[0].statuses() == {"p": "lost"}
+    assert restarted(disk(effects), 13 * DAY + MINUTE)[0].statuses() == {}

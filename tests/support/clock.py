@@ -20,3 +20,6 @@ class Clock:
 
     def set(self, ahead: str) -> None:
         self._file.write_text(f"+{ahead}\n")
+
+    def set_back(self, behind: str) -> None:
+        self._file.write_text(f"-{behind}\n")

@@ -1,6 +1,7 @@
 """Gives a node a state before its first start."""
 
 import json
+import subprocess
 import sys
 import time
 from collections.abc import Mapping
@@ -20,6 +21,13 @@ def fill(node: NodeProcess, values: Mapping[str, object], *, age: float = 60.0) 
     lines.append({"entries": len(values)})
     file = node.data_dir.with_suffix(".jsonl")
     file.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
-    command = [sys.executable, "manage.py", "gossip", "import", str(file)]
-    ended = run(command, cwd=ROOT, env=node.environment(), within=120)
+    command = [*node.prefix, sys.executable, "manage.py", "gossip", "import", str(file)]
+    env = node.environment()
+    if node.prefix:
+        # It may name the code of a release, which a fork of the warm process would not run.
+        ended = subprocess.run(
+            command, cwd=ROOT, env=env, capture_output=True, timeout=120, check=False
+        )
+    else:
+        ended = run(command, cwd=ROOT, env=env, within=120)
     assert ended.returncode == 0, ended.stderr.decode()

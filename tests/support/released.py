@@ -13,6 +13,8 @@ FORMAT_2 = "50b48b6"
 """The last commit before stores knew whether they are complete."""
 UNENCRYPTED = "d9bb923b"
 """Version 0.2.0, which has cluster keys and encrypts no link."""
+WITHHOLDING = "5e61b347"
+"""Version 0.3.0, which withholds the old keys of a node that was away."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:

@@ -1,0 +1,265 @@
+"""Releases with different rules for old deletes share a cluster, and each other's directories."""
+
+from collections.abc import Iterator, Mapping
+from operator import sub
+from pathlib import Path
+from typing import TypeAlias
+
+import pytest
+
+from tests.support.clock import LIBRARY, Clock
+from tests.support.cluster import Cluster
+from tests.support.filling import fill
+from tests.support.ports import free_ports
+from tests.support.process import NodeProcess
+from tests.support.released import UNENCRYPTED, WITHHOLDING, checkout, run_from
+from tests.support.traffic import Traffic
+from tests.support.waiting import eventually
+
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.skipif(LIBRARY is None, reason="needs the Debian package libfaketime"),
+]
+
+DAY = 86_400
+SETTINGS = {"GOSSIP_MAX_STATE_BYTES": "2000000", "GOSSIP_INTERVAL": "200"}
+LEASES = dict.fromkeys(f"lease/{number}" for number in range(1_500))
+"""More deletes than a node with that quota keeps after their grace."""
+ROUNDS = 10
+"""Rounds without a pull that show that a cluster is at rest."""
+CODE = {"0.2.0": UNENCRYPTED, "0.3.0": WITHHOLDING}
+CONFIG = {f"config/{number}": number for number in range(60)}
+READINGS = {f"reading/{number}": number for number in range(25)}
+REVOKED = {f"revoked/{number}": number for number in range(25)}
+
+Values: TypeAlias = Mapping[str, object]
+
+
+class Site:
+    """Three nodes that share a clock. Each founds a cluster, unless it has a bootstrap peer."""
+
+    def __init__(self, directory: Path, code: dict[str, Path | None]) -> None:
+        self._code = code
+        self._clock = Clock(directory / "clock")
+        self.nodes = [
+            NodeProcess(port, directory / f"node-{port}", settings=SETTINGS)
+            for port in free_ports(3)
+        ]
+
+    def days_ago(self, days: int) -> None:
+        """Stop all nodes, and set their clock."""
+        self._clock.set_back(f"{days}d")
+        for node in self.nodes:
+            stop(node)
+            node.settings = SETTINGS | (self._clock.settings if days else {})
+
+    def _prepare(self, release: str, node: NodeProcess) -> None:
+        stop(node)
+        # The checks of Django 6.1 open the database before 0.2.0 has made it.
+        node.data_dir.mkdir(mode=0o700, exist_ok=True)
+        (node.data_dir / "gossip.sqlite3").touch()
+        run_from(node, self._code[release])
+
+    def start(self, release: str, *nodes: NodeProcess, joining: NodeProcess | None = None) -> None:
+        """Start these nodes, or restart them, with the code of a release or the `present` one."""
+        for node in nodes:
+            self._prepare(release, node)
+            if joining is not None:
+                node.settings["GOSSIP_BOOTSTRAP_PEERS"] = joining.url
+            node.start()
+        for node in nodes:
+            node.wait_ready()
+
+    def start_with(self, release: str, node: NodeProcess, old: Values, *, days: int) -> None:
+        """Import values or deletes of this age, and start the node."""
+        self._prepare(release, node)
+        fill(node, old, age=days * DAY)
+        self.start(release, node)
+
+    def forget_deletes(self, release: str, node: NodeProcess, *keys: str) -> None:
+        """Give a node so many deletes of three days ago that it drops them, those of `keys` too."""
+        self.start_with(release, node, LEASES | dict.fromkeys(keys), days=3)
+        eventually(lambda: not tombstones(node) & LEASES.keys())
+
+    def settle(self, expected: Values) -> None:
+        """Wait until the running nodes list these values and no others, and are at rest."""
+        running = [node for node in self.nodes if node.is_running]
+        for node in running:
+            eventually(lambda: assert_lists(node, expected))  # noqa: B023
+        Cluster.of(running).wait_equal(30)
+        if len(running) > 1:
+            eventually(lambda: assert_at_rest(running))
+        for node in running:
+            assert_lists(node, expected)
+
+
+@pytest.fixture(scope="module")
+def code(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path | None]:
+    directory = tmp_path_factory.mktemp("released")
+    return {"present": None} | {name: checkout(directory / name, CODE[name]) for name in CODE}
+
+
+@pytest.fixture
+def site(tmp_path: Path, code: dict[str, Path | None]) -> Iterator[Site]:
+    site = Site(tmp_path, code)
+    yield site
+    Cluster.of(site.nodes).kill()
+
+
+def stop(node: NodeProcess) -> None:
+    assert not node.is_running or node.stop() == 0
+
+
+def write(node: NodeProcess, values: Values) -> None:
+    for key, value in values.items():
+        node.client.set(key, value)
+
+
+def tombstones(node: NodeProcess) -> set[str]:
+    return {key for key, entry in node.client.state().items() if entry.get("deleted")}
+
+
+def logged(node: NodeProcess, event: str) -> str:
+    return "\n".join(line for line in node.output.read_text().splitlines() if event in line)
+
+
+def assert_lists(node: NodeProcess, expected: Values) -> bool:
+    answer = node.client.get("/gossip/data")
+    assert answer.status == 200, node.port
+    assert answer.json["data"] == expected, node.port
+    reasons = {reason.partition(":")[0] for reason in node.client.health()["reasons"]}
+    assert not reasons & {"withheld", "differs", "behind", "quota"}, node.port
+    return True
+
+
+def assert_at_rest(nodes: list[NodeProcess]) -> bool:
+    """Assert that no node pulls or applies entries for some rounds."""
+
+    def counted(*names: str) -> list[int]:
+        return [stats[name] for stats in (node.client.stats() for node in nodes) for name in names]
+
+    before, rounds = counted("pulls", "entriesApplied"), counted("gossipRounds")
+    eventually(lambda: min(map(sub, counted("gossipRounds"), rounds)) >= ROUNDS)
+    assert counted("pulls", "entriesApplied") == before
+    return True
+
+
+def assert_none_withheld(site: Site) -> None:
+    """Assert that no key was withheld, not even for a while."""
+    started = [node for node in site.nodes if node.output.exists()]
+    assert [logged(node, "keys_withheld") for node in started] == [""] * len(started)
+
+
+def replace_under(traffic: Traffic, site: Site, release: str, node: NodeProcess) -> None:
+    """Replace the code of a node, and wait until it has taken part in some more writes."""
+    clients = traffic.clients
+    traffic.clients = [each for each in clients if each is not node.client]
+    site.start(release, node)
+    traffic.clients = clients
+    eventually(lambda: node.client.stats()["writes"] >= 10)
+
+
+def return_after_a_week(site: Site, *, stayed: str, away: str) -> None:
+    """The edge has keys of its own, and keys whose tombstones the hub has dropped."""
+    hub, edge, _ = site.nodes
+    site.days_ago(7)
+    site.start(away, edge)
+    write(edge, READINGS | REVOKED)
+    site.days_ago(0)
+    site.forget_deletes(stayed, hub, *REVOKED)
+    write(hub, CONFIG)
+    site.start(away, edge, joining=hub)
+
+
+def wait_withheld(node: NodeProcess) -> None:
+    eventually(lambda: logged(node, "keys_withheld") and node.client.data() == CONFIG)
+
+
+def assert_named(node: NodeProcess, keys: Values) -> None:
+    named = logged(node, "old_keys_spread")
+    assert [key for key in keys if f"'{key}'" not in named] == []
+
+
+@pytest.mark.parametrize("first", [True, False], ids=["first", "last"])
+def test_withheld_keys_spread_as_soon_as_their_node_is_upgraded(site: Site, first: bool) -> None:
+    hub, edge, _ = site.nodes
+    return_after_a_week(site, stayed="0.3.0", away="0.3.0")
+    wait_withheld(edge)
+    # 0.3.0 has kept no hash of the tombstones that it dropped, so the deleted keys return too.
+    withheld = READINGS | REVOKED
+    with Traffic([hub.client, edge.client]) as traffic:
+        for node in (edge, hub) if first else (hub, edge):
+            replace_under(traffic, site, "present", node)
+            if node is edge:
+                eventually(lambda: withheld.items() <= hub.client.data().items())
+        eventually(lambda: traffic.deleted)
+    site.settle(CONFIG | withheld | traffic.expected)
+    assert_named(edge, withheld)
+
+
+@pytest.mark.parametrize("old", CODE)
+def test_an_old_node_that_was_away_withholds_until_its_upgrade_and_revives_no_key(
+    site: Site, old: str
+) -> None:
+    hub, edge, _ = site.nodes
+    return_after_a_week(site, stayed="present", away=old)
+    wait_withheld(edge)
+    site.start("present", edge)
+    site.settle(CONFIG | READINGS)
+    assert_named(hub, READINGS)
+
+
+def test_a_new_node_that_was_away_gives_its_keys_to_an_old_cluster(site: Site) -> None:
+    return_after_a_week(site, stayed="0.3.0", away="present")
+    site.settle(CONFIG | READINGS | REVOKED)
+    assert_none_withheld(site)
+
+
+@pytest.mark.parametrize("old", CODE)
+def test_a_hash_deletes_the_value_that_an_old_node_offers(site: Site, old: str) -> None:
+    hub, edge, _ = site.nodes
+    site.forget_deletes("present", hub, *REVOKED)
+    # The import is recent, so the old node does not take itself for one that was away.
+    site.start_with(old, edge, READINGS | REVOKED, days=7)
+    site.start(old, edge, joining=hub)
+    site.settle(READINGS)
+    assert_none_withheld(site)
+
+
+@pytest.mark.parametrize("old", CODE)
+def test_a_mixed_cluster_drops_old_deletes_and_keeps_older_values(site: Site, old: str) -> None:
+    hub, edge, third = site.nodes
+    site.start_with(old, hub, CONFIG, days=7)
+    site.start(old, edge, third, joining=hub)
+    with Traffic([edge.client, third.client]) as traffic:
+        site.forget_deletes("present", hub)
+        traffic.clients = [node.client for node in site.nodes]
+        replace_under(traffic, site, "present", third)
+        eventually(lambda: traffic.deleted)
+    site.settle(CONFIG | traffic.expected)
+    assert_none_withheld(site)
+
+
+def test_the_way_back_after_days_loses_no_value_and_no_hash(site: Site) -> None:
+    hub, edge, absent = site.nodes
+    site.days_ago(7)
+    site.start("present", hub)
+    write(hub, CONFIG | REVOKED)
+    site.start("present", edge, absent, joining=hub)
+    eventually(lambda: absent.client.data() == CONFIG | REVOKED)
+    stop(absent)
+    assert {hub.client.delete(key).status for key in REVOKED} == {200}
+    site.days_ago(0)
+    site.start("present", edge, joining=hub)
+    site.forget_deletes("present", hub)
+    eventually(lambda: not tombstones(hub) | tombstones(edge))
+    with Traffic([hub.client, edge.client]) as traffic:
+        for node in hub, edge:
+            replace_under(traffic, site, "0.3.0", node)
+        eventually(lambda: traffic.deleted)
+    site.settle(CONFIG | traffic.expected)
+
+    site.start("present", hub, edge)
+    site.start("present", absent, joining=hub)
+    site.settle(CONFIG | traffic.expected)
+    assert_none_withheld(site)

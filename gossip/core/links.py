@@ -8,7 +8,7 @@ import msgspec
 
 from gossip.core.events import Instant, LinkId
 from gossip.core.link_timing import LinkTiming
-from gossip.core.replica.digests import Root
+from gossip.core.replica.digests import Root, Stage
 from gossip.core.wire.ciphers import Cipher
 
 SETTLED = 10.0
@@ -111,6 +111,11 @@ class Link(msgspec.Struct, kw_only=True):
     def sync(self, name: str) -> SyncState:
         """The sync state of one set with this peer."""
         return self.syncs.setdefault(name, SyncState())
+
+    @property
+    def data_root(self) -> Root:
+        """The last root of the peer's data; before the first, that of a node without any."""
+        return self.sync("data").root or Root(0, "0", stage=Stage.SEARCHING)
 
     @property
     def encryption(self) -> Encryption:

@@ -106,14 +106,16 @@ class CatchUp:
 
     def store(self) -> None:
         """Store the time among peers, so that a restart does not make the store young again."""
-        self._context.remember(together=self._together)
+        context = self._context
+        contact = context.sync_status.contact and context.now.wall
+        context.remember(together=self._together, contact=contact)
 
     @property
     def stale(self) -> str | None:
         """`provisional` or `behind`, unless this node has the state."""
-        if self._context.phase.searching and self._context.sync_status.contact is None:
-            return "provisional"
-        return None if self._context.phase.complete else "behind"
+        if self._context.phase.complete:
+            return None
+        return "provisional" if self._context.sync_status.contact is None else "behind"
 
     # The phase
 
@@ -163,18 +165,18 @@ class CatchUp:
         self._on(Trigger.SOURCE)
         if met and self._together < ESTABLISHED and theirs.n > 2 * len(self._state):
             self._on(Trigger.FULLER)
-        self._replica.tombstones.on_peer_root(theirs.floor)
         if self._is_fetching:
             self._sources.setdefault(link.id, _Source(0)).entries = theirs.n
             self._fetch()
-        self._compare()
+        else:
+            self._replica.tombstones.on_peer_root(theirs.floor)
+            self._compare()
 
     # Comparing after a restart
 
     def _poll_comparison(self, deadline: float) -> None:
         context = self._context
-        roots = [link.sync("data").root for link in context.links.native()]
-        responds = any(root is None or root.stage is Stage.COMPLETE for root in roots)
+        responds = any(map(_is_complete, context.links.native()))
         if context.now.monotonic >= deadline or not (responds or self._reconnector.starting):
             self._on(Trigger.COMPARED)
         if context.phase is Phase.COMPARING:
@@ -265,6 +267,9 @@ class CatchUp:
         source.failed_at = self._context.now.monotonic
 
     def _end(self) -> None:
+        # Only now, or the log would name all old keys of the cluster as suspect.
+        for link in filter(_is_complete, self._context.links.native()):
+            self._replica.tombstones.on_peer_root(link.data_root.floor)
         self._context.remember(complete=True)
 
     def stored(self, sync_status: SyncStatus) -> None:
@@ -318,5 +323,4 @@ class CatchUp:
 
 def _is_complete(link: Link) -> bool:
     """Whether the last root of a native peer said that it has the state."""
-    root = link.sync("data").root
-    return root is not None and root.stage is Stage.COMPLETE
+    return link.data_root.stage is Stage.COMPLETE

@@ -30,7 +30,6 @@ HANDOVER_TIMEOUT = 1.0
 """Seconds for a hand-over, of the five for a whole stop."""
 _FANOUT = 3
 """Peers that are asked at a time: one may be frozen, or busy with another pull."""
-_UNKNOWN = Root(0, "0", stage=Stage.SEARCHING)
 
 
 class Handover:
@@ -66,7 +65,7 @@ class Handover:
             self._end()
             return
         older = [link for link in self._staying() if not confirms(self._table, link)]
-        self._received = any(_root_of(link).equals(ours) for link in older)
+        self._received = any(link.data_root.equals(ours) for link in older)
         self._context.set_timer("handover", HANDOVER_TIMEOUT, self._give_up)
         self._request()
 
@@ -108,7 +107,7 @@ class Handover:
         )
 
     def _rank(self, link: Link) -> tuple[bool, bool, bool, int]:
-        root, silent = _root_of(link), not self._broadcaster.is_responsive(link)
+        root, silent = link.data_root, not self._broadcaster.is_responsive(link)
         return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
 
     def on_response(self, link: Link, response: Pulled) -> None:
@@ -179,7 +178,3 @@ class Handover:
             links, self._storing = self._storing, []
             for link in links:
                 self._broadcaster.send_exchange(link, Pulled(stored=True))
-
-
-def _root_of(link: Link) -> Root:
-    return link.sync("data").root or _UNKNOWN

@@ -15,7 +15,7 @@ from gossip.core.effects import (
 from gossip.core.events import Resumed, Started, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
-from gossip.core.replica.entries import Entry
+from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.replica.sync_status import NEW, SyncStatus
 from tests.support.core import BOOTSTRAP, Subject, commits, pushed, sent, stored
 from tests.support.frames import WALL, exchange, root, sync
@@ -359,3 +359,14 @@ def test_keys_that_were_withheld_spread_and_are_logged_once() -> None:
     effects = subject.handle(Started(WALL, sync_status=status))
     assert (held(subject), warnings(effects)) == (["key 001"], ["'key 001'"])
     assert [it.sync_status for it in effects if isinstance(it, StoreSyncStatus)][-1].withheld == ()
+
+
+def test_a_tombstone_that_is_refused_for_another_reason_leaves_no_hash() -> None:
+    assert dropped(offered(after_dropping(), Entry("far", WALL + 2 * MOST_AHEAD, None))) == set()
+
+
+def test_an_entry_that_would_not_be_taken_does_not_count_as_lacking() -> None:
+    subject, large = after_dropping(max_state_bytes=40_000), b'"%b"' % (b"x" * 90_000)
+    subject.hold(Entry("held", WALL, b"1"))
+    offered(subject, Entry("held", 1, large), Entry("far", WALL + 2 * MOST_AHEAD, large))
+    assert subject.node.stale is None

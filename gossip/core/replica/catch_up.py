@@ -92,17 +92,16 @@ class CatchUp:
         self._pulling = False
         """Whether a pull or a fetch of ours is under way."""
 
-    def start(self, *, knows_members: bool) -> None:
-        """Search, unless the store is complete or there is nowhere to search."""
-        context, sync_status = self._context, self._context.sync_status
-        self._together = sync_status.together
-        context.phase = Phase.COMPARING if sync_status.complete else Phase.SEARCHING
-        if sync_status.complete:
+    def start(self) -> None:
+        """Search, unless the store is complete. With nowhere to search, that founds at once."""
+        context = self._context
+        self._together = context.sync_status.together
+        if context.sync_status.complete:
+            context.phase = Phase.COMPARING
             self._poll_comparison(context.now.monotonic + COMPARE_TIMEOUT)
-        elif context.config.bootstrap or (knows_members and sync_status.contact is not None):
-            self._search()
         else:
-            self._on(Trigger.FOUND)
+            context.phase = Phase.SEARCHING
+            self._search()
 
     def store(self) -> None:
         """Store the time among peers, so that a restart does not make the store young again."""
@@ -151,8 +150,9 @@ class CatchUp:
         """Take the next step of the search, however long the ticks are."""
         if self._context.phase.searching:
             self._on(Trigger.SOURCE if self._context.links.legacy() else self._bootstrap.step())
-            self._context.set_timer("search", STEP, self._search)
             self._fetch()
+        if self._context.phase.searching:
+            self._context.set_timer("search", STEP, self._search)
 
     def on_peer_root(self, link: Link, theirs: Root) -> None:
         """Handle the root of a peer's data."""

@@ -6,7 +6,7 @@ import pytest
 
 from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, Notice, NoticeKind, StoreSyncStatus
-from gossip.core.events import DialFailed, Started, SyncStatusStored
+from gossip.core.events import DialFailed, Started, StopRequested, SyncStatusStored
 from gossip.core.replica.bootstrap import LONGEST_SEARCH, SEARCH
 from gossip.core.replica.catch_up import CATCH_UP_TIMEOUT, COMPARE_TIMEOUT
 from gossip.core.replica.entries import Entry
@@ -215,8 +215,7 @@ def test_a_fetch_stalls_after_a_minute_tells_its_peers_and_goes_on_with_progress
     assert announced(stay(subject, CATCH_UP_TIMEOUT + 2, 1)) == [("searching", "silent")]
     stay(subject, 100, 1)
     assert (subject.node.unready, subject.node.catching_up) == ("behind", False)
-    while not pulls(stay(subject, 1, 1)):
-        pass
+    assert any(pulls(stay(subject, 1, 1)) for _ in range(10))
     assert announced(end_pull(subject, 1, root(9))) == [("fetching", "")]
 
 
@@ -224,8 +223,7 @@ def test_a_page_that_brings_entries_is_progress() -> None:
     subject, theirs = fetching(), StateMap()
     theirs.merge(Entry("k", WALL, b"1"))
     stay(subject, CATCH_UP_TIMEOUT - 10, 1)
-    while not pulls(stay(subject, 1, 1)):
-        pass
+    assert any(pulls(stay(subject, 1, 1)) for _ in range(10))
     subject.receive(1, exchange("", "sketch", cells=packed(theirs.summary.sketch()), root=root(9)))
     stay(subject, 6, 1)
     subject.receive(1, page("a", *theirs.entries()))
@@ -338,3 +336,19 @@ def test_a_restarted_node_sets_no_timer_for_catching_up_once_it_is_ready() -> No
     assert not subject.node.ready
     stay(subject, 2, 1)
     assert (subject.node.ready, subject.timers.keys() & {"compare", "search"}) == (True, set())
+
+
+@pytest.mark.parametrize("status", [YOUNG, NEW])
+def test_a_stop_notes_the_time_only_in_a_store_that_has_met_a_cluster(status: SyncStatus) -> None:
+    subject = started(status)
+    effects = subject.wait(5.0) + subject.handle(StopRequested())
+    *_, last = [status, *(it.sync_status for it in effects if isinstance(it, StoreSyncStatus))]
+    assert last.contact == (subject.wall if status.contact else None)
+
+
+def test_a_legacy_node_that_was_never_read_completes_nobody() -> None:
+    subject = started()
+    subject.plain(1, "p")
+    subject.handle(DialFailed(BOOTSTRAP, refused=True))
+    alive(subject, 100, 0)
+    assert subject.node.unready == "behind"

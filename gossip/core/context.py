@@ -43,14 +43,14 @@ class CloseCode:
     ENOUGH = 4430
 
 
-def next_due(due: float, period: float, now: float, periods: int = 1) -> float:
+def next_due(due: float, period: float, now: float) -> float:
     """Return when a timer that was due at `due` is due again: a whole number of periods later.
 
     That is at least half a period from now. So timers that were set together keep firing together,
     even if one of them was late.
     """
     missed = max(0, round((now - due) / period))
-    return due + (missed + periods) * period
+    return due + (missed + 1) * period
 
 
 class Context:

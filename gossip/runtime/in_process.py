@@ -115,7 +115,7 @@ class InProcessPort:
     def peek(self, key: str) -> tuple[bool, Entry | None]:
         sequence = self._driver.sequence
         entry = self._node.get(key)
-        if entry is not None and entry.lasts(instant().wall):
+        if _is_live(entry):
             # Whoever has seen one key of a batch must find the others too.
             return not self._driver.merging, entry
         # Before its first event, the node does not know that it is behind or has damaged keys.

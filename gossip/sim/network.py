@@ -71,14 +71,12 @@ class End:
 
 
 class Traffic(msgspec.Struct):
-    """The numbers of frames and bytes sent, and of frames that met a fault."""
+    """The numbers of frames and bytes sent, and of frames that were lost."""
 
     frames: int = 0
     bytes: int = 0
     lost: int = 0
     """By chance or by a partition."""
-    duplicated: int = 0
-    reordered: int = 0
 
 
 class Network:
@@ -154,7 +152,6 @@ class Network:
         else:
             self._transmit(end, frame)
         if conditions.duplication and chance() < conditions.duplication:
-            traffic.duplicated += 1
             self._transmit(end, frame)
 
     def close(self, end: End, code: int) -> None:
@@ -213,7 +210,6 @@ class Network:
             end.free = max(end.free, self._scheduler.now) + len(frame) / conditions.bandwidth
             late += end.free - self._scheduler.now
         if conditions.reordering and self._rng.random() < conditions.reordering:
-            self.traffic.reordered += 1
             late += self._travel() + conditions.reordering_delay * self._rng.random()
             arrival = max(end.usable, self._scheduler.now + late)
             self._scheduler.at(arrival, self._arrive, end.peer, frame)

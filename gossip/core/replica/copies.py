@@ -86,7 +86,6 @@ class CopyRequests:
         """`stale` says why this node may not know all members, if so."""
         self._context = context
         self._table = table
-        self._replica = replica
         self._broadcaster = replica.broadcaster
         self._stale = stale
         self._committing: dict[RequestId, _PendingWrite] = {}

@@ -48,7 +48,6 @@ class RemoteNode:
         self.client = RpcClient(find, self._end_streams)
         self._stored = StoredEntries(alias)
         self._hub = ForwardingHub(self.client)
-        self._added_reasons: dict[str, None] = {}
         self._loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
         self._listeners = RemoteListeners(self.client)
@@ -98,10 +97,11 @@ class RemoteNode:
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        return (*self._added_reasons, *self._unready)
-
-    def add_reason(self, reason: str) -> None:
-        self._added_reasons[reason] = None
+        if not self.client.connected:
+            return (f"worker: {self.client.last_error}",)
+        if self.client.last(RemotePort.vitals).ready:
+            return ()
+        return self.client.last(RemotePort.overview).reasons or ("not serving",)
 
     # `NodePort`
 
@@ -111,15 +111,7 @@ class RemoteNode:
 
     @property
     def ready(self) -> bool:
-        return not self._unready
-
-    @property
-    def _unready(self) -> tuple[str, ...]:
-        if not self.client.connected:
-            return (f"worker: {self.client.last_error}",)
-        if self.client.last(RemotePort.vitals).ready:
-            return ()
-        return self.client.last(RemotePort.overview).reasons or ("not serving",)
+        return not self.reasons
 
     @property
     def stale_for(self) -> float:

@@ -27,9 +27,6 @@ class NodeHandle(Protocol):
     def reasons(self) -> tuple[str, ...]:
         """Human-readable health problems that are known without a call to the node."""
 
-    def add_reason(self, reason: str) -> None:
-        """Add a reason to the health report until the process ends."""
-
 
 class _Lookup:
     """The places where this process looks for its node."""

@@ -102,10 +102,6 @@ class MemoryEngine:
         self._driver.start(Started(incarnation=instant().wall))
         self._running = asyncio.create_task(self._driver.run())
 
-    def add_reason(self, reason: str) -> None:
-        """Add a reason to the health of the node."""
-        self.reasons += (reason,)
-
     async def list_members(self, members: Mapping[str, MemberView]) -> None:
         """List these members, by node id, instead of those of the last call."""
         before, self.node.listed = self.node.listed, members

@@ -28,9 +28,6 @@ class FakeNode:
     def hub(self) -> Hub:
         raise NotImplementedError("nobody dials this node")
 
-    def add_reason(self, reason: str) -> None:
-        self.reasons += (reason,)
-
 
 @pytest.fixture
 async def node() -> AsyncIterator[FakeNode]:

@@ -73,9 +73,13 @@ class Subject:
             journal.held = False
             journal.release()
 
-        return cls(
-            engine.port, hold, lambda: journal.waiting, release, engine.add_reason, engine.hub
-        )
+        def add_reason(reason: str) -> None:
+            if isinstance(engine, Engine):
+                engine.add_reason(reason)
+            else:
+                engine.reasons += (reason,)
+
+        return cls(engine.port, hold, lambda: journal.waiting, release, add_reason, engine.hub)
 
 
 @asynccontextmanager
@@ -151,7 +155,7 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
         node = RemoteNode(find, "default")
         await node.client.begin()
         await node.client.wait_connected(30)
-        yield Subject(node, made.hold, made.waiting, made.release, node.add_reason)
+        yield Subject(node, made.hold, made.waiting, made.release, made.add_reason)
         made.release()
         await node.close()
 

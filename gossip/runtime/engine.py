@@ -178,7 +178,7 @@ class Engine:
             await in_thread(stored_state.sync_status),
             await in_thread(stored_state.damaged),
         )
-        if self._components.offline_dir and not sync_status.complete:
+        if self._components.offline_dir and (sync_status.shortfall or not sync_status.complete):
             self.add_reason("behind: the node had not caught up when this copy was made")
         self._started = Started(incarnation, peers, sync_status, damaged)
         self._driver = Driver(

@@ -23,6 +23,7 @@ from gossip.core.events import (
 )
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.history import Record
 from gossip.runtime.ports import EpochOver, Hub
@@ -149,6 +150,19 @@ async def test_the_overview_lists_an_added_health_reason_once(world: World) -> N
     world.engine.add_reason("unprotected server")
     world.engine.add_reason("unprotected server")
     assert (await world.engine.port.overview()).reasons == ("unprotected server",)
+
+
+@pytest.mark.parametrize(
+    ("stored", "behind"),
+    [(SyncStatus(), False), (SyncStatus(complete=False), True), (SyncStatus(shortfall=True), True)],
+)
+async def test_an_offline_node_says_if_its_copy_lacks_keys(
+    world: World, monkeypatch: pytest.MonkeyPatch, stored: SyncStatus, behind: bool
+) -> None:
+    monkeypatch.setattr(world.stored_state, "sync_status", lambda: stored)
+    world.engine = Engine(replace(world.parts, offline_dir="backup"))
+    await world.start()
+    assert any(reason.startswith("behind") for reason in world.engine.reasons) == behind
 
 
 async def test_a_second_engine_in_one_process_does_not_start(world: World) -> None:

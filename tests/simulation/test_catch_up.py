@@ -140,12 +140,15 @@ def test_no_joining_node_makes_an_established_one_unready() -> None:
     assert cluster.equal()
 
 
-def test_young_nodes_do_not_wait_for_ever_for_a_stranger_that_died() -> None:
+def test_young_nodes_whose_fuller_stranger_died_go_on_when_one_of_them_restarts() -> None:
     cluster = joined_by_a_fuller_stranger(after=10)
     cluster.wait_for(lambda: all(host.node.catching_up for host in cluster.up[:3]), within=5)
     cluster.kill("n003")
     cluster.run(CATCH_UP_TIMEOUT + 20)
-    assert [words(host) for host in cluster.up] == [["lost"]] * 3
+    assert [host.node.unready for host in cluster.up] == ["behind"] * 3
+    cluster.kill("n001")
+    cluster.restart("n001")
+    cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=80, every=1)
 
 
 def test_a_source_that_returns_without_its_disk_completes_nobody() -> None:

@@ -85,8 +85,6 @@ class CatchUp:
         """Monotonic seconds when the fetch began, or when it last made progress."""
         self._together = 0
         """See `SyncStatus`."""
-        self._may_found_again = False
-        """Whether the fetch was begun by a store that had counted as complete."""
         self._sources: dict[LinkId, _Source] = {}
         """By link, since a peer may return without its disk."""
         self._pulling = False
@@ -98,6 +96,7 @@ class CatchUp:
         self._together = context.sync_status.together
         if context.sync_status.complete:
             context.phase = Phase.COMPARING
+            self._check_room()
             self._poll_comparison(context.now.monotonic + COMPARE_TIMEOUT)
         else:
             context.phase = Phase.SEARCHING
@@ -126,7 +125,6 @@ class CatchUp:
         context.phase = phase
         if trigger in (Trigger.SOURCE, Trigger.FULLER, Trigger.FOUND):
             self._since, self._sources = context.now.monotonic, {}
-            self._may_found_again = trigger is Trigger.FULLER
             context.remember(complete=phase.complete, contact=context.now.wall)
         self._announce()
 
@@ -208,10 +206,9 @@ class CatchUp:
 
     def _fetch(self) -> None:
         """Fetch from the next source, or end if none has more for us."""
-        # If the status says complete, we have everything and wait for the store.
-        if not self._is_fetching or self._pulling or self._context.sync_status.complete:
-            return
-        if self._replica.quota.has_shortfall:
+        # If the status says complete, we have everything, though perhaps not on disk yet.
+        done = self._context.sync_status.complete
+        if done or self._pulling or self._replica.quota.has_shortfall:
             return
         links = self._responsive_links()
         if native := [link for link in links if link.native and link.id in self._sources]:
@@ -282,12 +279,15 @@ class CatchUp:
         if self._is_fetching:
             self._check_progress()
             self._fetch()
-        self._on(Trigger.NO_ROOM if self._replica.quota.has_shortfall else Trigger.ROOM)
+        self._check_room()
         self._announce()
         if self._together < ESTABLISHED and self._is_in_touch():
             self._together += 1
             if self._together % _STORE_EVERY == 0:
                 self.store()
+
+    def _check_room(self) -> None:
+        self._on(Trigger.NO_ROOM if self._replica.quota.has_shortfall else Trigger.ROOM)
 
     def _check_progress(self) -> None:
         context = self._context
@@ -296,11 +296,6 @@ class CatchUp:
         self._since = max([self._since, *(link.sync("data").gained_at for link in links)])
         waited = context.now.monotonic - self._since
         self._on(Trigger.STALL if waited >= CATCH_UP_TIMEOUT else Trigger.PROGRESS)
-        # All nodes may have waited for one unknown peer, and none could complete the others. But a
-        # node that lacks only room knows that the state is there.
-        may_found = self._may_found_again and not self._replica.quota.has_shortfall
-        if may_found and waited >= context.config.found_after:
-            self._on(Trigger.FOUND)
 
     def _is_in_touch(self) -> bool:
         """Whether a complete peer is responsive."""

@@ -91,12 +91,12 @@ TRANSITIONS: Final[dict[Phase, dict[Trigger, Phase]]] = {
     Phase.REFUSED: _FROM_SEARCH,
     Phase.PROVISIONAL: _FROM_SEARCH,
     Phase.FETCHING: {Trigger.STALL: Phase.STALLED, Trigger.STORED: Phase.COMPLETE},
-    Phase.STALLED: {
-        Trigger.PROGRESS: Phase.FETCHING,
-        Trigger.STORED: Phase.COMPLETE,
-        Trigger.FOUND: Phase.COMPLETE,
+    Phase.STALLED: {Trigger.PROGRESS: Phase.FETCHING, Trigger.STORED: Phase.COMPLETE},
+    Phase.COMPARING: {
+        Trigger.COMPARED: Phase.COMPLETE,
+        Trigger.FULLER: Phase.FETCHING,
+        Trigger.NO_ROOM: Phase.OVER_QUOTA,
     },
-    Phase.COMPARING: {Trigger.COMPARED: Phase.COMPLETE, Trigger.FULLER: Phase.FETCHING},
     Phase.COMPLETE: {Trigger.FULLER: Phase.FETCHING, Trigger.NO_ROOM: Phase.OVER_QUOTA},
     Phase.OVER_QUOTA: {Trigger.ROOM: Phase.COMPLETE},
 }

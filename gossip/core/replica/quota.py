@@ -40,6 +40,8 @@ class Quota:
 
     def start(self) -> None:
         """Leave room above a state that grew before there was a quota, unless one is set."""
+        if self._context.sync_status.shortfall and self._context.sync_status.complete:
+            self._refused_at = self._context.now.monotonic
         inherited = self._context.sync_status.inherited
         if inherited is None:
             inherited = self._state.size
@@ -47,8 +49,10 @@ class Quota:
         if self._context.config.max_state_is_default:
             self.limit = max(self.limit, int(inherited * _ABOVE_INHERITED))
 
-    def tick(self) -> None:
-        """Store whether we lack entries: an export of the database cannot ask the node."""
+    def tick(self, *, cut_off: bool) -> None:
+        """Store whether we lack entries. `cut_off`: no member can offer them again now."""
+        if cut_off and self.has_shortfall:
+            self._refused_at = self._context.now.monotonic
         self._context.remember(shortfall=self.has_shortfall)
 
     @property

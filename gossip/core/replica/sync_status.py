@@ -24,7 +24,7 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     inherited: int | None = None
     """Bytes of state that an earlier release left; None until a node has counted them."""
     shortfall: bool = False
-    """Whether it lacks entries of peers that did not fit. Exports and backups read this."""
+    """Whether it lacks entries of peers that did not fit."""
 
 
 NEW = SyncStatus(complete=False, together=0, inherited=0)

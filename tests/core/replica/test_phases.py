@@ -287,15 +287,33 @@ def test_a_young_node_fetches_again_only_when_it_first_meets_a_far_fuller_peer()
     assert not subject.node.caught_up
 
 
-@pytest.mark.parametrize(("found_after", "founds"), [(60.0, True), (inf, False)])
-def test_a_young_node_founds_again_if_the_fuller_peer_vanishes(found_after, founds) -> None:
-    subject = started(YOUNG, found_after=found_after)
+def test_a_young_node_stays_unready_if_the_fuller_peer_vanishes() -> None:
+    subject = started(YOUNG)
     meet(subject, 1, "a", root(9))
     subject.lose(1)
-    subject.wait(CATCH_UP_TIMEOUT - 2)
-    assert not subject.node.caught_up
-    subject.wait(4.0)
-    assert subject.node.caught_up == founds
+    subject.wait(5 * CATCH_UP_TIMEOUT)
+    assert subject.node.unready == "behind"
+
+
+def test_a_node_says_whether_it_will_ever_found_a_cluster() -> None:
+    soon, never = started(), started(found_after=inf)
+    for subject, end in (soon, "after 60 s of silence"), (never, "GOSSIP_FOUND_AFTER is never"):
+        subject.wait(5.0)
+        assert subject.reasons()[0].endswith(end)
+
+
+@pytest.mark.parametrize(("members", "stale"), [("a", "behind"), ("", None)])
+def test_a_node_does_not_forget_what_did_not_fit_while_it_misses_its_members(members, stale):
+    subject = started(SyncStatus(contact=WALL, shortfall=True), *members, bootstrap=())
+    assert subject.node.stale == "behind"
+    subject.wait(300.0)
+    assert (subject.node.ready, subject.node.stale) == (True, stale)
+
+
+def test_a_newcomer_that_lacked_room_tries_again_at_its_next_start() -> None:
+    subject = started(SyncStatus(complete=False, contact=WALL, shortfall=True))
+    meet(subject, 1, "a", root(9))
+    assert pulls(end_pull(subject, 1, root(9))) == [1]
 
 
 @pytest.mark.parametrize(("peer", "ages"), [("complete", True), ("legacy", True), ("new", False)])

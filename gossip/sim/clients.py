@@ -98,10 +98,8 @@ class Clients:
         node, now, history = host.node, self._world.scheduler.now, self._world.history
         seen = node.overview(host.clock())
         healthy = not seen.reasons and seen.active > 0 and seen.suspected <= seen.active
-        alone = not seen.listed
-        history.add(
-            HealthChecked(now, host.name, node.ready, healthy, seen.reasons, node.stale, alone)
-        )
+        said = node.ready, healthy, seen.reasons, node.stale, not seen.listed, node.caught_up
+        history.add(HealthChecked(now, host.name, *said))
         read = self._read(host, self._world.ledger.asked)
         if not host.process.watched and node.unsure() is None:
             host.process.watched = True

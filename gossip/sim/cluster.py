@@ -250,8 +250,7 @@ class Cluster:
                 break
             self.run(0.1)
         history = self.world.history
-        grace, quota = config.tombstone_grace, config.max_state_bytes
-        if findings := judge(history, grace=grace, found_after=config.found_after, quota=quota):
+        if findings := judge(history, found_after=config.found_after, quota=config.max_state_bytes):
             first = {finding.kind: finding for finding in reversed(findings)}
             lines = [str(finding) for finding in findings if first[finding.kind] is finding]
             lines += history.about(findings[0].key)

@@ -1,7 +1,7 @@
 """The client history: requests, responses and injected faults, in order of time.
 
-It names no version and nothing else of a node's bookkeeping, so a simulation and a test of real
-nodes can both write one. Times are seconds of true time. `gossip.sim.judge` reads it.
+It names no version, so a simulation and a test of real nodes can both write one. Times are seconds
+of true time. `gossip.sim.judge` reads it.
 """
 
 from collections.abc import Mapping
@@ -81,6 +81,7 @@ class HealthChecked(Observation):
     stale: str | None = None
     alone: bool = False
     """The node lists no other member."""
+    caught_up: bool = True
 
 
 class Logged(Observation):
@@ -88,6 +89,18 @@ class Logged(Observation):
 
     kind: NoticeKind
     text: str = ""
+
+
+class Dropped(Observation):
+    """A node replaced the tombstone of this key by its hash. No client sees that."""
+
+    key: str
+
+
+class Evicted(Observation):
+    """A node had no room for the hash of this key, and has no later entry or hash of it."""
+
+    key: str
 
 
 class ProcessStarted(Observation):
@@ -189,6 +202,8 @@ def _describe(record: Observation, key: str) -> str:  # noqa: PLR0911  # one for
             return f"is {ready}, mark {record.stale}, reasons {reasons}"
         case Logged():
             return f"logs {record.kind}" + f" for {key!r}" * (repr(key) in record.text)
+        case Dropped() | Evicted() if record.key == key:
+            return "drops the tombstone" if isinstance(record, Dropped) else "evicts the hash"
         case ProcessStarted():
             return "starts"
         case InjectedFault():

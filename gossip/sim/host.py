@@ -79,7 +79,8 @@ class Host:
         rng = random.Random(f"{world.seed}/{self.name}/{self._starts}")  # noqa: S311  # to repeat
         node = self._make_node(self.config, rng)
         disk.incarnation = max(self.clock().wall, disk.incarnation + 1)
-        process = self.process = Process(self.name, node, disk, world, self.clock)
+        hashes = self.config.limits.tombstone_hashes
+        process = self.process = Process(self.name, node, disk, world, self.clock, hashes)
         world.history.add(history.ProcessStarted(world.scheduler.now, self.name, self.seeds))
         process.feed(disk.load())
         world.network.listen(process)

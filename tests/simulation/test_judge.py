@@ -7,6 +7,8 @@ import pytest
 from gossip.core.effects import NoticeKind
 from gossip.sim.history import (
     ClientHistory,
+    Dropped,
+    Evicted,
     FaultKind,
     HealthChecked,
     InjectedFault,
@@ -20,7 +22,6 @@ from gossip.sim.history import (
 )
 from gossip.sim.judge import judge
 
-GRACE = 1_000.0
 QUOTA = 100
 
 
@@ -93,7 +94,16 @@ class Tale:
     def says(
         self, node: str, *reasons: str, ready: bool = True, stale: str | None = None
     ) -> "Tale":
-        self.history.add(HealthChecked(self.now, node, ready, not reasons, reasons, stale))
+        caught_up = not any(reason.startswith("catching-up") for reason in reasons)
+        said = ready, not reasons, reasons, stale
+        self.history.add(HealthChecked(self.now, node, *said, caught_up=caught_up))
+        return self
+
+    def drop(self, nodes: str, *, evicted: str = "") -> "Tale":
+        for node in nodes:
+            self.history.add(Dropped(self.now, node, "k"))
+        for node in evicted:
+            self.history.add(Evicted(self.now, node, "k"))
         return self
 
     def logs(self, node: str, kind: NoticeKind, text: str = "") -> "Tale":
@@ -110,7 +120,7 @@ class Tale:
         return self
 
     def found(self) -> set[str]:
-        return {finding.kind for finding in judge(self.history, grace=GRACE, quota=QUOTA)}
+        return {finding.kind for finding in judge(self.history, quota=QUOTA)}
 
 
 def spread(nodes: str = "ab", ttl: float | None = None) -> Tale:
@@ -427,21 +437,84 @@ class TestAgreement:
             tale.read("c", None, stale).wait(10).says("c", "lost: a, b", stale=stale)
         assert tale.read("c", b"1").found() == found
 
-    @pytest.mark.parametrize(
-        ("away", "reason", "named", "found"),
-        [
-            (GRACE, "withheld: 'k'", "'k'", set()),
-            (GRACE, "withheld: 'other'", "'other'", {"back", "apart"}),
-            (GRACE, "lost: a", "'k'", {"back", "apart"}),
-            (10, "withheld: 'k'", "'k'", {"withheld"}),
-        ],
-    )
-    def test_only_a_node_that_was_away_for_long_and_says_so_may_keep_a_deleted_key(
-        self, away: float, reason: str, named: str, found: set[str]
+    def test_a_node_that_catches_up_is_not_ready(self) -> None:
+        assert spread().says("b", "catching-up").says("b").found() == {"hasty"}
+
+
+def deleted_without_c(evicted: str = "") -> Tale:
+    """Node c returns with the value 1, after a and b have dropped its tombstone."""
+    tale = spread("abc").fault("c", FaultKind.CUT, 1_000).write("a", None).read("ab", None)
+    return tale.wait(900).drop("ab", evicted=evicted).wait(100).read("ab", None)
+
+
+class TestDroppedTombstones:
+    def test_the_node_that_returns_loses_the_key(self) -> None:
+        assert deleted_without_c().read("c", b"1").read("abc", None).found() == set()
+
+    def test_it_must_not_keep_the_key_to_itself(self) -> None:
+        assert deleted_without_c().read("c", b"1").found() == {"back", "apart"}
+
+    def test_it_must_not_lose_a_key_that_nobody_deleted(self) -> None:
+        tale = Tale().fault("b", FaultKind.CUT, 10**6).write("b", b"1").wait(10**6)
+        assert tale.read("ab", None).found() == {"lost"}
+
+    @pytest.mark.parametrize(("evicted", "found"), [("", {"back"}), ("a", {"back"}), ("ab", set())])
+    def test_the_key_returns_only_if_no_node_has_the_hash(
+        self, evicted: str, found: set[str]
     ) -> None:
-        tale = spread().fault("b", FaultKind.KILLED).write("a", None).wait(away).start("b")
-        tale.logs("b", NoticeKind.KEYS_WITHHELD, named).says("b", reason)
-        assert tale.read("a", None).read("b", b"1").found() == found
+        tale = deleted_without_c(evicted).logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'")
+        assert tale.read("abc", b"1").found() == found
+
+    def test_a_node_without_the_hash_may_show_the_key_until_the_delete_reaches_it(self) -> None:
+        tale = deleted_without_c("a").logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'").read("a", b"1")
+        assert tale.read("abc", None).found() == set()
+
+    @pytest.mark.parametrize("named", ["", "'other'"])
+    def test_a_log_must_name_the_key_that_returns(self, named: str) -> None:
+        tale = deleted_without_c("ab").logs("a", NoticeKind.OLD_KEYS_SPREAD, named)
+        assert tale.read("abc", b"1").found() == {"silent"}
+
+    @pytest.mark.parametrize(("after", "found"), [(0.5, set()), (2.0, {"silent"})])
+    def test_a_kill_takes_only_the_warnings_of_its_last_second(
+        self, after: float, found: set[str]
+    ) -> None:
+        tale = deleted_without_c("ab").read("abc", b"1").wait(after).restart("a").restart("b")
+        assert tale.read("abc", b"1").found() == found
+
+    @pytest.mark.parametrize(("caught_up", "found"), [(True, {"silent"}), (False, set())])
+    def test_a_new_node_has_no_hash_and_warns_once_it_has_caught_up(
+        self, caught_up: bool, found: set[str]
+    ) -> None:
+        tale = spread("abc").fault("c", FaultKind.KILLED).write("a", None).read("ab", None)
+        tale.wait(900).drop("ab").wait(10).restart("b", FaultKind.WIPED)
+        if caught_up:
+            tale.says("b").read("b", None)
+        tale.wait(1).fault("a", FaultKind.KILLED).wait(10).start("c").wait(1).says("b")
+        assert tale.read("bc", b"1").found() == found
+
+    @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("a", {"lost"})])
+    def test_only_a_fast_majority_raises_the_floor_above_later_writes(
+        self, nodes: str, found: set[str]
+    ) -> None:
+        tale = Tale("abc")
+        for node in nodes:
+            tale.fault(node, FaultKind.CLOCK, 5, amount=180)
+        tale.drop("a").wait(100).write("a", b"1").wait(5).write("b", b"2")
+        assert tale.read("abc", b"1").found() == found
+
+
+class TestRestarts:
+    @pytest.mark.parametrize(
+        ("after", "cut", "found"), [(1, False, {"lost"}), (1, True, set()), (10, False, set())]
+    )
+    def test_a_ready_node_has_what_it_missed_if_a_peer_responded_in_time(
+        self, after: float, cut: bool, found: set[str]
+    ) -> None:
+        tale = spread().fault("b", FaultKind.KILLED).copy("a", b"2", "all", 1).wait(60)
+        if cut:
+            tale.fault("b", FaultKind.CUT, 5)
+        tale.start("b").says("b", "starting", ready=False).read("b", b"1").wait(after)
+        assert tale.says("b").read("b", b"1").read("ab", b"2").found() == found
 
 
 def test_a_history_tells_what_happened_to_a_key() -> None:

@@ -9,16 +9,18 @@ if it knew all that any running node knows.
     faults ──▶ writes ──▶ memory ──▶ reads       lost, back, early, late, denied, …
                                      watchers    unheard, twice
                                      copies      dropped, copies
-                                     agreement   apart, healthy, unmarked, unready, withheld
+                                     agreement   apart, healthy, unmarked, unready
+                                     old_keys    silent
 
 Each tolerated anomaly is a limit that `docs/reference/guarantees.md` names, and needs an injected
-fault that explains it.
+fault that explains it. A node may forget a delete only with its disk, or when it evicts the hash.
 """
 
 from gossip.sim.history import ClientHistory
 from gossip.sim.judge.agreement import AgreementChecker
 from gossip.sim.judge.checker_state import CheckerState, Finding
 from gossip.sim.judge.copies import CopyChecker
+from gossip.sim.judge.old_keys import OldKeyChecker
 from gossip.sim.judge.reads import ReadChecker
 from gossip.sim.judge.watchers import WatchChecker
 
@@ -28,7 +30,6 @@ __all__ = ["Finding", "judge"]
 def judge(
     history: ClientHistory,
     *,
-    grace: float = 86_400.0,
     found_after: float = 60.0,
     quota: int = 2**31,
     slack: float = 1.1,
@@ -36,18 +37,19 @@ def judge(
     """Return the broken promises: the first of each kind for each key.
 
     The history must end with reads of all keys at all running nodes, after the faults and the
-    writes have ended and the nodes have had time to agree. `grace`, `found_after` and `quota` are
-    the settings `tombstone_grace`, `found_after` and `max_state_bytes`. `slack`: seconds by which
-    times may be inexact; nodes take clocks within a second for equal.
+    writes have ended and the nodes have had time to agree. `found_after` and `quota` are the
+    settings `found_after` and `max_state_bytes`. `slack`: seconds by which times may be inexact;
+    nodes take clocks within a second for equal.
     """
-    state = CheckerState(history, grace=grace, quota=quota, slack=slack)
+    state = CheckerState(history, quota=quota, slack=slack)
     reads, copies = ReadChecker(state, found_after), CopyChecker(state)
-    agreement = AgreementChecker(state)
-    parts = (state, reads, WatchChecker(state), copies, agreement)
+    agreement, old_keys = AgreementChecker(state), OldKeyChecker(state)
+    parts = (state, reads, WatchChecker(state), copies, agreement, old_keys)
     for record in history.records:
         for part in parts:
             part.take(record)
     reads.finish()
     copies.finish()
     agreement.finish()
+    old_keys.finish()
     return list(state.findings.values())

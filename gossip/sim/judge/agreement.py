@@ -4,11 +4,10 @@ healthy    a node says so for long, while it differs from all peers that it can 
 unmarked   a node reports a key missing, not marked stale, that most nodes have shown for a minute
 apart      nodes differ at the end
 unready    a node is not ready at the end, or newcomers make the only complete one unready
-withheld   a node withholds keys although it was not away beyond the grace
+hasty      a node is ready before it has caught up
 """
 
-from gossip.core.effects import NoticeKind
-from gossip.sim.history import FaultKind, HealthChecked, Logged, Observation, ProcessStarted
+from gossip.sim.history import FaultKind, HealthChecked, Observation, ProcessStarted
 from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
 
 _LONG = 150.0
@@ -47,8 +46,6 @@ class AgreementChecker:
             case HealthChecked():
                 self._check_readiness(record)
                 self._check(record)
-            case Logged(kind=NoticeKind.KEYS_WITHHELD) if not self._was_away(node):
-                self._state.find("withheld", node, "", f"it was not away: {record.text:.80}")
 
     def finish(self) -> None:
         """Require that all running nodes are ready and give the same answers."""
@@ -59,22 +56,23 @@ class AgreementChecker:
             if health and not (health.ready if state.says(node, "quota") else is_complete(health)):
                 state.find("unready", node, "", f"its health says {health.reasons}")
         for key in state.writes:
-            nodes = [node for node in state.running if not state.keeps_to_itself(node, key)]
             # A damaged row answers 503 for good if no other node has the key.
-            results = {node: state.values[node].get(key) for node in nodes}
+            results = {node: state.values[node].get(key) for node in state.running}
             if len(set(results.values())) > 1:
                 text = ", ".join(f"{node} {value!r:.30}" for node, value in results.items())
-                state.find("apart", nodes[0], key, text)
+                state.find("apart", next(iter(results)), key, text)
 
     def _check_readiness(self, health: HealthChecked) -> None:
         state, node = self._state, health.node
+        if health.ready and not health.caught_up:
+            state.find("hasty", node, "", f"it is ready, and its health says {health.reasons}")
         if is_complete(health):
             self._complete.add(node)
         elif node in self._complete:
             self._complete.remove(node)
             peers = [state.health.get(peer) for peer in state.running if peer != node]
             only = peers and all(each and each.stale in INCOMPLETE for each in peers)
-            if only and not (state.says(node, "quota") or self._was_away(node)):
+            if only and not state.says(node, "quota"):
                 state.find("unready", node, "", f"no peer has the state: {health.reasons}")
 
     def _check(self, health: HealthChecked) -> None:
@@ -103,7 +101,6 @@ class AgreementChecker:
             for peer in state.running
             if peer in self._complete
             and faults.runs(peer, *span)
-            and not state.says(peer, "withheld")
             and not faults.during(peer, *span, FaultKind.WRONG_KEY)
         ]
         for key in [key for key, value in state.values[node].items() if value is None]:
@@ -115,12 +112,6 @@ class AgreementChecker:
                 since = self._lacking[node][key] = before.get(key, now)
                 if now - since >= _UNMARKED:
                     state.find("unmarked", node, key, f"it denies {write}, since {since:.3f} s")
-
-    def _was_away(self, node: str) -> bool:
-        """Return whether the node was away beyond the grace, or may have copied one that was."""
-        state, faults = self._state, self._state.faults
-        copied = faults.nodes if faults.during(node, 0.0, state.now, FaultKind.WIPED) else (node,)
-        return any(faults.away(each, state.now, state.grace) for each in copied)
 
     def _compare(self, node: str) -> None:
         state, now = self._state, self._state.now
@@ -145,7 +136,7 @@ class AgreementChecker:
         state = self._state
         mine = state.values[node][key]
         theirs = state.values[peer].get(key, mine)
-        if mine == theirs or state.keeps_to_itself(peer, key):
+        if mine == theirs:
             return False
         # Each node hides an expired entry by its own clock.
         clocks = {state.faults.ahead(each, state.now, state.now) for each in (node, peer)}

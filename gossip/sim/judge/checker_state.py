@@ -1,16 +1,17 @@
 """The state that all checkers share while they read a history, and their findings."""
 
 from collections import defaultdict
+from functools import reduce
 from math import inf
 from typing import NamedTuple
 
-from gossip.core.effects import NoticeKind
 from gossip.sim.history import (
     ClientHistory,
+    Dropped,
+    Evicted,
     FaultKind,
     HealthChecked,
     InjectedFault,
-    Logged,
     Observation,
     ProcessStarted,
     Read,
@@ -19,7 +20,7 @@ from gossip.sim.history import (
 )
 from gossip.sim.judge.faults import STOPS_WITHIN, Faults
 from gossip.sim.judge.memory import Memory
-from gossip.sim.judge.writes import KeyWrites, TrackedWrite
+from gossip.sim.judge.writes import KeyWrites, Knowledge, TrackedWrite
 
 INCOMPLETE = ("provisional", "behind")
 """The staleness markers of a node that lacks the state."""
@@ -47,8 +48,8 @@ def is_complete(health: HealthChecked) -> bool:
 class CheckerState:
     """The state of a history up to the record that is being judged."""
 
-    def __init__(self, history: ClientHistory, *, grace: float, quota: int, slack: float) -> None:
-        self.grace, self.quota, self.slack = grace, quota, slack
+    def __init__(self, history: ClientHistory, *, quota: int, slack: float) -> None:
+        self.quota, self.slack = quota, slack
         self.faults = Faults(history.records)
         self.now = 0.0
         self.writes: dict[str, KeyWrites] = defaultdict(KeyWrites)
@@ -60,8 +61,8 @@ class CheckerState:
         """By node and key: the latest answer of the running process, unless that was 503."""
         self.health: dict[str, HealthChecked] = {}
         """The latest of each running process."""
-        self._withheld: dict[str, str] = defaultdict(str)
-        """By node: the lines of its log that name withheld keys."""
+        self._floor = -inf
+        """The latest time to which fast clocks may have raised a floor. Versions are above it."""
         self.findings: dict[tuple[str, str], Finding] = {}
         self._completions = {r.write: r for r in history.records if isinstance(r, WriteCompleted)}
 
@@ -74,20 +75,15 @@ class CheckerState:
         health = self.health.get(node)
         return health is not None and any(each.startswith(beginning) for each in health.reasons)
 
-    def named(self, node: str, key: str) -> bool:
-        """Return whether the node's log has named this key as withheld."""
-        return repr(key) in self._withheld[node]
-
-    def withholds(self, node: str, key: str) -> bool:
-        """Return whether the node's health says that it withholds keys, and its log names this."""
-        return self.named(node, key) and self.says(node, "withheld")
-
-    def keeps_to_itself(self, node: str, key: str) -> bool:
-        """Return whether the node withholds a value that only such nodes show."""
-        if self.values[node].get(key) is None or not self.withholds(node, key):
-            return False
-        others = (other for other in self.running if not self.withholds(other, key))
-        return all(self.values[other].get(key) is None for other in others)
+    def offers(self, node: str, key: str, at: float) -> Knowledge:
+        """Return what a peer gets from this node of all that it knew then. No hash is sent."""
+        memory = self.memories[node][key]
+        knowledge = memory.as_of(at)._replace(replaced=0)
+        if memory.dropped_at == -inf:
+            return knowledge
+        known = self.writes[key].among(knowledge.known)
+        later = (write.knowledge for write in known if write.invoked.at > memory.dropped_at)
+        return reduce(Knowledge.plus, later, Knowledge(old=knowledge.old))
 
     def take(self, record: Observation) -> None:
         """Advance to this record."""
@@ -99,13 +95,20 @@ class CheckerState:
                     self.values[node].pop(key, None)
             case HealthChecked():
                 self.health[node] = record
-            case Logged(kind=NoticeKind.KEYS_WITHHELD):
-                self._withheld[node] += record.text
+            case Dropped():
+                self.memories[node][record.key].drop(record.at)
+                span = node, record.at, record.at
+                if (ahead := self.faults.ahead(*span)[1]) > 0:
+                    ahead = min(ahead, self.faults.most_ahead(*span)[1])
+                    self._floor = max(self._floor, record.at + ahead)
+            case Evicted():
+                self.memories[node][record.key].evict(record.at)
             case WriteInvoked():
                 writes = self.writes[record.key]
                 bit = 1 << len(writes.all)
                 write = TrackedWrite(record, self._completions.get(record), bit, self.faults)
                 writes.add(write, self.memories[node][record.key].now, self.slack)
+                writes.from_the_future |= record.at < self._floor
                 self.write_of[record] = write
             case ProcessStarted():
                 self.running[node] = record

@@ -39,9 +39,9 @@ class CopyChecker:
                 self._written(record)
             case InjectedFault(kind=FaultKind.STOPPED) if self._must_hand_over(record):
                 self._promises += (
-                    _Promise("dropped", record.at, record.node, key, memory.now, 2)
-                    for key, memory in self._state.memories[record.node].items()
-                    if memory.now.known and not self._state.withholds(record.node, key)
+                    _Promise("dropped", record.at, record.node, key, offered, 2)
+                    for key in self._state.memories[record.node]
+                    if (offered := self._state.offers(record.node, key, record.at)).known
                 )
             case Logged(kind=NoticeKind.NOT_HANDED_OVER):
                 stop = "dropped", record.node
@@ -61,7 +61,9 @@ class CopyChecker:
             lost = {
                 each
                 for each in state.faults.nodes
-                if each not in state.running or state.faults.lost_disk(each, key, at, inf)
+                if each not in state.running
+                or state.faults.lost_disk(each, key, at, inf)
+                or state.memories[each][key].evicted_at >= at
             }
             if len(lost) < disks:
                 text = f"on {disks} disks at {at:.3f} s, but lost with those of {sorted(lost)}"

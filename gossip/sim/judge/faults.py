@@ -7,7 +7,6 @@ from math import inf
 from gossip.sim.history import FaultKind, InjectedFault, Observation, ProcessStarted
 
 DOWN = (FaultKind.KILLED, FaultKind.STOPPED)
-_AWAY = (*DOWN, FaultKind.STALLED, FaultKind.WRONG_KEY, FaultKind.RESTORED, FaultKind.CUT)
 STOPS_WITHIN = 5.0
 """Seconds from the request to stop until the process has ended."""
 _BLIP = 1.0
@@ -62,12 +61,11 @@ class Faults:
         both = self.runs(one, since, until) and self.runs(other, since, until)
         return both and not self.cuts(one, other, since, until)
 
-    def linked(self, one: str, other: str, since: float, until: float) -> bool:
-        """Return whether two nodes must have had a sound and fast link all this time."""
+    def accepts(self, one: str, other: str, since: float, until: float) -> bool:
+        """Return whether one node ran all this time, and would have answered the other at once."""
         before = since - _LINKED
         return (
             self.runs(one, before, until)
-            and self.runs(other, before, until)
             and not self.during("", before, until, FaultKind.LOSS, FaultKind.SLOW)
             and not any(
                 self.during(node, before, until, FaultKind.WRONG_KEY) for node in (one, other)
@@ -76,19 +74,9 @@ class Faults:
             and all(cut.until - cut.at <= _BLIP for cut in self.cuts(one, other, before, since))
         )
 
-    def away(self, node: str, until: float, seconds: float) -> bool:
-        """Return whether the node may have missed so many seconds of its cluster in one piece."""
-        spans = [
-            (fault.at - fault.amount, fault.until)
-            for name in (node, "")
-            for fault in self.during(name, -inf, until, *_AWAY)
-        ]
-        begun = ended = -inf
-        for since, to in sorted(spans):
-            begun, ended = (since if since > ended + _LINKED else begun), max(ended, to)
-            if min(ended, until) + _LINKED - begun >= seconds:
-                return True
-        return False
+    def linked(self, one: str, other: str, since: float, until: float) -> bool:
+        """Return whether two nodes must have had a sound and fast link all this time."""
+        return self.runs(other, since - _LINKED, until) and self.accepts(one, other, since, until)
 
     def lost_disk(self, node: str, key: str, since: float, until: float) -> bool:
         """Return whether the node may have lost its stored row of this key in this time."""

@@ -1,5 +1,7 @@
 """What one node must remember of one key, and what a fault lets it forget."""
 
+from math import inf
+
 from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 
@@ -14,6 +16,8 @@ class Memory:
         """Its row was damaged, and the node has not answered for the key since."""
         self.inherited = False
         """The node knows the key only because it said that it had caught up."""
+        self.dropped_at = self.evicted_at = -inf
+        """When the node last dropped a tombstone of the key, and when it evicted the hash."""
         self._gains: list[tuple[float, bool, Knowledge]] = []
 
     def gain(self, at: float, knowledge: Knowledge, *, durable: bool = False) -> None:
@@ -30,6 +34,16 @@ class Memory:
             if gained <= at:
                 knowledge = knowledge.plus(part)
         return knowledge
+
+    def drop(self, at: float) -> None:
+        """Note that the node has dropped a tombstone, which had beaten all that it knows."""
+        self.dropped_at = at
+        self.gain(at, Knowledge(old=self.now.known | self.now.followed))
+
+    def evict(self, at: float) -> None:
+        """Forget all but which writes are old."""
+        self._gains = [(when, kept, Knowledge(old=part.old)) for when, kept, part in self._gains]
+        self.now, self.shown, self.evicted_at = Knowledge(old=self.now.old), None, at
 
     def forget(self, since: float, *, durable: bool) -> None:
         """Drop what the node has gained since this time; the durable parts only if `durable`."""

@@ -7,15 +7,18 @@ back       the same value after a delete, or after the node had replaced it
 early      a key is absent while its ttl runs
 late       a key is present after its ttl
 lease      "only if absent" succeeded although the key had a value
-denied     a new node calls a key absent that its cluster had, and is not marked stale
+denied     a new node calls a key absent that its cluster had, and is ready or not marked stale
 unsure     a ready node that is not marked stale returns 503 for a key whose row is sound
 quota      a node holds far more than its quota, or refuses to delete
+
+A restarted node that says it is ready must know what all its peers knew, if one has responded.
 """
 
 from collections import defaultdict
 from functools import reduce
 from math import inf
 
+from gossip.core.replica.catch_up import COMPARE_TIMEOUT
 from gossip.sim.history import (
     FaultKind,
     HealthChecked,
@@ -54,6 +57,8 @@ class ReadChecker:
         """When a node first showed a write."""
         self._new = set(state.faults.nodes)
         """Nodes that have not been complete on their present disk."""
+        self._restarted: set[str] = set()
+        """The others, from a start until they are ready."""
         self._began: dict[str, ProcessStarted] = {}
         """The first start of each node on its present disk."""
         self._claims: dict[WriteInvoked, Knowledge] = {}
@@ -69,7 +74,7 @@ class ReadChecker:
             case WatchNotified(key=key, value=bytes(value)):
                 if (write := self._written(node, key, value)) is not None:
                     self._learn(node, write)
-            case HealthChecked() if node in self._new and is_complete(record):
+            case HealthChecked() if node in self._new and record.ready:
                 for key in list(self._state.writes):
                     memory = self._state.memories[node][key]
                     owed = self._owed(node, key)
@@ -77,6 +82,8 @@ class ReadChecker:
                     memory.gain(record.at, owed, durable=True)
                 self._new.discard(node)
                 self._settled[node] = {}
+            case HealthChecked() if node in self._restarted and record.ready:
+                self._on_compared(node)
             case WriteInvoked():
                 self._on_invoked(record)
             case WriteCompleted():
@@ -84,15 +91,17 @@ class ReadChecker:
             case ProcessStarted():
                 self._settled[node] = {}
                 self._began.setdefault(node, record)
+                if node not in self._new:
+                    self._restarted.add(node)
             case InjectedFault(kind=FaultKind.WIPED):
                 self._new.add(node)
+                self._restarted.discard(node)
                 self._began.pop(node, None)
 
     def finish(self) -> None:
         """Check the last responses as if each node knew all that any running node knows."""
-        state = self._state
+        state, nodes = self._state, self._state.running
         for key, writes in state.writes.items():
-            nodes = [node for node in state.running if not state.keeps_to_itself(node, key)]
             knowledge = reduce(
                 Knowledge.plus, (state.memories[node][key].now for node in nodes), Knowledge()
             )
@@ -260,14 +269,36 @@ class ReadChecker:
             if not self._faults.lost_disk(member, invoked.key, invoked.at, completed.at):
                 self._learn(member, write, durable=True)
 
-    # New nodes
+    # New and restarted nodes
+
+    def _on_compared(self, node: str) -> None:
+        """Let a restarted node know what its peers knew, if it must have pulled from one."""
+        state, faults, started = self._state, self._faults, self._state.running[node]
+        self._restarted.remove(node)
+        responded = any(
+            (health := state.health.get(seed))
+            and is_complete(health)
+            and faults.runs(node, started.at, state.now)
+            and faults.accepts(seed, node, started.at, state.now)
+            for seed in started.seeds
+        )
+        if responded and state.now < started.at + COMPARE_TIMEOUT:
+            peers = [peer for peer in faults.nodes if peer != node]
+            for key in list(state.writes):
+                offered = self._offered(node, key, peers, started.at)
+                state.memories[node][key].gain(state.now, offered)
+            self._settled[node] = {}
 
     def _owed(self, node: str, key: str) -> Knowledge:
         """Return what a new node must have fetched: all that each of its possible sources knew."""
-        state, began = self._state, self._began[node].at
         if self._may_found(node):
             return Knowledge()
         peers = [peer for peer in self._faults.nodes if peer not in self._new]
+        return self._offered(node, key, peers, self._began[node].at)
+
+    def _offered(self, node: str, key: str, peers: list[str], began: float) -> Knowledge:
+        """Return what the node gets from any of these peers, in a pull after `began`."""
+        state = self._state
         sources = [
             peer
             for peer in peers
@@ -276,12 +307,11 @@ class ReadChecker:
                 for fault in self._faults.during(peer, began, state.now, *DOWN)
             )
         ] or peers
-        if any(
-            state.withholds(peer, key) or state.says(peer, "quota") for peer in (*sources, node)
-        ):
+        if any(state.says(peer, "quota") for peer in (*sources, node)):
             return Knowledge()
-        known = (state.memories[peer][key].as_of(began) for peer in sources)
-        return reduce(Knowledge.shared, known)._replace(replaced=0)
+        offered = reduce(Knowledge.shared, (state.offers(peer, key, began) for peer in sources))
+        evicted = state.memories[node][key].evicted_at >= began
+        return Knowledge(old=offered.old) if evicted else offered
 
     def _may_found(self, node: str) -> bool:
         """Return whether no bootstrap peer has the state, or all that do were silent for long."""

@@ -49,7 +49,7 @@ class WatchChecker:
             if seen != value or not state.faults.runs(node, since, read.at):
                 since = read.at
             self._lagging[node, key] = since, value
-            if read.at - since > _PROMPTLY and not state.named(node, key):
+            if read.at - since > _PROMPTLY:
                 text = (
                     f"readers see {value!r:.30} since {since:.3f} s, watchers {view.get(key)!r:.30}"
                 )
@@ -74,7 +74,7 @@ class WatchChecker:
                 state.writes[key].gone(followed, notified.at + state.slack, ahead) if count else []
             )
             # A node that has dropped a tombstone takes it for news if it comes again.
-            dropped = any(notified.at - each.invoked.at >= state.grace for each in causes)
+            dropped = state.memories[node][key].dropped_at >= state.running[node].at
             if count and count >= len(causes) and not dropped:
                 state.find("twice", node, key, "the watcher heard the same delete again")
         view[key] = notified.value

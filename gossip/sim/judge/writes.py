@@ -21,6 +21,8 @@ class Knowledge(NamedTuple):
     """A known write follows these."""
     replaced: int = 0
     """It has shown these, and then something else."""
+    old: int = 0
+    """A dropped tombstone beat these, so the node can tell that they are old."""
 
     def plus(self, other: "Knowledge") -> "Knowledge":
         return Knowledge(*(mine | theirs for mine, theirs in zip(self, other, strict=True)))
@@ -75,16 +77,16 @@ class KeyWrites:
     def __init__(self) -> None:
         self.all: list[TrackedWrite] = []
         self.by_value: dict[bytes, TrackedWrite] = {}
-        self._from_the_future = False
+        self.from_the_future = False
 
     def add(self, write: TrackedWrite, knowledge: Knowledge, slack: float) -> None:
         """Add a write whose node had this knowledge."""
         write.follows = knowledge.known | knowledge.followed
-        if not self._from_the_future and not write.slow:
+        if not self.from_the_future and not write.slow:
             for earlier in self.all:
                 if earlier.acknowledged < write.invoked.at - slack:
                     write.follows |= earlier.bit | earlier.follows
-        self._from_the_future |= write.fast > 0 and not write.refused
+        self.from_the_future |= write.fast > 0 and not write.refused
         self.all.append(write)
         if write.invoked.value is not None:
             self.by_value[write.invoked.value] = write

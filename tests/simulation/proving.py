@@ -3,6 +3,8 @@
 import time
 from collections.abc import Callable
 
+from gossip.core.effects import NoticeKind
+from gossip.sim.history import Dropped, Evicted
 from gossip.sim.invariants import InvariantBroken
 from gossip.sim.scenario import Scenario
 from tests.support import proof
@@ -25,6 +27,11 @@ class Run(proof.Run, frozen=True, kw_only=True):
     acknowledged: int = 0
     """The number of acknowledged writes."""
     keys: int = 0
+    dropped: int = 0
+    """Tombstones that nodes replaced by hashes."""
+    evicted: int = 0
+    warnings: int = 0
+    """Lines of the logs that name old keys."""
     trace: str = ""
 
 
@@ -51,6 +58,9 @@ def prove(make: Callable[[int], Scenario], seed: int, at: str) -> Run:
         frames=world.network.traffic.frames,
         acknowledged=world.ledger.answers - world.ledger.refused.total(),
         keys=len(world.ledger.acknowledged),
+        dropped=sum(isinstance(record, Dropped) for record in world.history.records),
+        evicted=sum(isinstance(record, Evicted) for record in world.history.records),
+        warnings=len(cluster.notices(NoticeKind.OLD_KEYS_SPREAD)),
         trace=world.trace.digest,
         seconds=_since(begun),
     )

@@ -3,13 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import Reply
-from gossip.core.events import WriteRequested
+from gossip.core.effects import Notice, NoticeKind, Reply
+from gossip.core.events import Restored, WriteRequested
+from gossip.core.limits import Limits
 from gossip.core.node import Node
 from gossip.sim import scenario
 from gossip.sim.cluster import Cluster
+from gossip.sim.conditions import Conditions
+from gossip.sim.host import MakeNode
 from gossip.sim.invariants import InvariantBroken
-from tests.simulation.troubles import SIZES, STORIES, troubles
+from tests.simulation.troubles import HASHES, SIZES, STORIES, troubles
 from tests.support.marks import mostly_full
 
 SEEDS = range(1, 31)
@@ -28,6 +31,11 @@ def test_these_seeds_have_every_size_story_and_operation() -> None:
     assert len(SEEDS) >= len(STORIES)
     used = {type(operation) for each in scenarios for operation in each.operations}
     assert set(scenario.Operation.__subclasses__()) - used == {scenario.Converge, scenario.Settle}
+
+
+def test_these_seeds_have_every_number_of_hashes() -> None:
+    limits = filter(None, (troubles(seed).settings.get("limits") for seed in SEEDS))
+    assert {each.tombstone_hashes for each in limits} == set(HASHES)
 
 
 def test_the_same_seed_takes_the_same_course() -> None:
@@ -53,6 +61,88 @@ class Boastful(Node):
             event = replace(event, copies=1)
         effects = super().handle(event, now)
         return [replace(each, copies=2) if isinstance(each, Reply) else each for each in effects]
+
+
+class Amnesic(Node):
+    """A node that does not load its hashes."""
+
+    def handle(self, event, now):
+        if isinstance(event, Restored):
+            event = replace(event, hashes=b"")
+        return super().handle(event, now)
+
+
+class Silent(Node):
+    """A node that names no old key."""
+
+    def handle(self, event, now):
+        return [
+            each
+            for each in super().handle(event, now)
+            if not (isinstance(each, Notice) and each.kind is NoticeKind.OLD_KEYS_SPREAD)
+        ]
+
+
+class Impatient(Node):
+    """A node that is ready before it has compared its state with a peer's."""
+
+    @property
+    def ready(self) -> bool:
+        return self.caught_up and not self.starting
+
+
+def return_after_a_delete(make_node: MakeNode, hashes: int) -> Cluster:
+    """A node returns with a key whose tombstone its peer has dropped before a restart."""
+    limits = Limits(tombstones=0, tombstone_hashes=hashes)
+    settings = {"tombstone_grace": 10.0, "tombstone_look": 5.0, "limits": limits}
+    cluster = Cluster(1, 2, bootstraps=2, settings=settings, make_node=make_node)
+    scenario.Establish().apply(cluster)
+    cluster.clients.begin()
+    cluster.start()
+    cluster.write("n000", "key", b"1")
+    cluster.run(5)
+    cluster.kill("n001")
+    cluster.write("n000", "key", None)
+    cluster.run(30)
+    cluster.kill("n000")
+    for name in cluster.hosts:
+        cluster.restart(name)
+        cluster.run(15)
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("faulty", "hashes", "kind"), [(Amnesic, 1, "back"), (Silent, 0, "silent")]
+)
+def test_the_judge_fails_if_a_key_returns_despite_a_hash_or_without_a_warning(
+    faulty: MakeNode, hashes: int, kind: str
+) -> None:
+    return_after_a_delete(Node, hashes).judge()
+    with pytest.raises(InvariantBroken, match=rf"{kind}: 'key' at n000"):
+        return_after_a_delete(faulty, hashes).judge()
+
+
+def return_after_writes(make_node: MakeNode) -> Cluster:
+    """A node returns, and needs several round trips to fetch what it missed."""
+    cluster = Cluster(1, 2, bootstraps=2, conditions=Conditions(latency=0.4), make_node=make_node)
+    scenario.Establish().apply(cluster)
+    cluster.clients.begin()
+    cluster.start()
+    cluster.run(5)
+    cluster.kill("n001")
+    cluster.clients.fill("n000", 50, 10)
+    cluster.run(40)
+    cluster.restart("n001")
+    for _ in range(50):
+        cluster.run(0.2)
+        cluster.clients.poll_all()
+    return cluster
+
+
+def test_the_judge_fails_if_a_restarted_node_is_ready_with_its_old_state() -> None:
+    return_after_writes(Node).judge()
+    with pytest.raises(InvariantBroken, match=r"lost: 'ballast/\d+' at n001"):
+        return_after_writes(Impatient).judge()
 
 
 def test_the_judge_fails_if_a_copy_is_only_in_memory() -> None:

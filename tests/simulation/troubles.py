@@ -56,6 +56,9 @@ STORM = 120.0
 CALM = 60.0
 """Seconds from the last fault until all nodes must agree."""
 GRACE = 90.0
+SHORT_GRACE = 15.0
+"""Seconds. Many faults of a storm last longer."""
+HASHES = (0, 3, 20, Limits().tombstone_hashes, Limits().tombstone_hashes)
 QUOTA = 150_000
 BAD_LINES = (
     Conditions(loss=0.2, resend=0.2),
@@ -76,15 +79,14 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
     settings = dict(SETTINGS.get(story, {}))
     if rng.random() < 0.3:
         settings["found_after"] = inf
-    if "limits" in settings:
-        # A majority of fast clocks may forget deletes early.
-        faults = ["clock" if fault == "clocks" else fault for fault in faults]
+    if story in FORGETFUL or (story is nothing and rng.random() < 0.7):
+        settings |= _forgetful(rng, GRACE if story in FORGETFUL else SHORT_GRACE)
     if "clocks" in faults:
         faults = [fault for fault in faults if fault != "clock"]
     storm, story_part = _storm(rng, names, faults), story(rng, names)
     parts: list[Iterable[Operation]] = [storm, story_part]
-    if "limits" in settings and rng.random() < 0.7:
-        # After a storm, nodes may keep all tombstones for ten minutes.
+    if story in FORGETFUL and rng.random() < 0.5:
+        # The storm then hits nodes that have only hashes.
         parts = [story_part, [Run(10.0), Load(1.0)], storm]
     operations = (
         *(map(SetKey, names) if story is wrong_key else ()),
@@ -106,6 +108,12 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
         judged=True,
         operations=operations,
     )
+
+
+def _forgetful(rng: Random, grace: float) -> dict[str, Any]:
+    """Return settings with which nodes drop most tombstones, and may evict their hashes."""
+    limits = Limits(tombstones=4, tombstone_hashes=rng.choice(HASHES))
+    return {"tombstone_grace": grace, "tombstone_look": 10.0, "limits": limits}
 
 
 # The storm
@@ -364,8 +372,7 @@ STORIES: tuple[Story, ...] = (
     *(nothing, replacement, absence, wrong_key, blackout, lone_node, full_disks),
     *(nothing, runaway, absence, restart_of_all, slow_newcomer, lost_disks),
 )
-FORGETFUL = {"tombstone_grace": GRACE, "tombstone_look": 10.0, "limits": Limits(tombstones=4)}
+FORGETFUL = (absence, lone_node, restart_of_all)
 SETTINGS: dict[Story, dict[str, Any]] = {
-    **dict.fromkeys((absence, lone_node, restart_of_all), FORGETFUL),
     runaway: {"max_state_bytes": QUOTA, "max_state_is_default": False},
 }

@@ -168,9 +168,9 @@ def test_a_damaged_row_is_named_until_its_key_has_a_sound_row(
     disk.upsert(entry)
     disk.damage("key", random.Random(seed))
     for _ in range(2):
-        assert (disk.load(), disk.damaged) == ((sound,), {"key"})
+        assert (disk.load().entries, disk.damaged) == ((sound,), {"key"})
     disk.upsert(entry)
-    assert (disk.load(), disk.damaged) == ((sound, entry), set())
+    assert (disk.load().entries, disk.damaged) == ((sound, entry), set())
 
 
 def test_a_backup_does_not_change_with_its_disk() -> None:

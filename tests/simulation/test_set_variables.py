@@ -14,7 +14,7 @@ LAST = "n003"
 
 
 def four(settings: dict[str, Any], **options: Any) -> Cluster:
-    cluster = Cluster(1, 4, settings=settings, **options)
+    cluster = Cluster(3, 4, settings=settings, **options)
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=60, every=0.5)
     cluster.run(6)

@@ -469,6 +469,15 @@ class TestDroppedTombstones:
         tale = deleted_without_c("a").logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'").read("a", b"1")
         assert tale.read("abc", None).found() == set()
 
+    def test_the_rest_of_its_batch_does_not_prove_that_a_node_still_has_a_delete(self) -> None:
+        tale = spread().fault("b", FaultKind.CUT, 1_000)
+        for key, value in ("k", None), ("other", b"2"):
+            tale.history.add(WriteInvoked(tale.now, "a", key, value, batch=1))
+        tale.wait(1_000).drop("a", evicted="a").logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'")
+        for node in "ab":
+            tale.history.add(Read(tale.now, node, {"other": b"2", "k": b"1"}))
+        assert tale.found() == set()
+
     @pytest.mark.parametrize("named", ["", "'other'"])
     def test_a_log_must_name_the_key_that_returns(self, named: str) -> None:
         tale = deleted_without_c("ab").logs("a", NoticeKind.OLD_KEYS_SPREAD, named)

@@ -75,6 +75,11 @@ class CheckerState:
         health = self.health.get(node)
         return health is not None and any(each.startswith(beginning) for each in health.reasons)
 
+    def may_have_lost(self, node: str, key: str, since: float) -> bool:
+        """Return whether the node has lost its row of this key, or its hash, since this time."""
+        evicted = self.memories[node][key].evicted_at >= since
+        return evicted or self.faults.lost_disk(node, key, since, self.now)
+
     def offers(self, node: str, key: str, at: float) -> Knowledge:
         """Return what a peer gets from this node of all that it knew then. No hash is sent."""
         memory = self.memories[node][key]

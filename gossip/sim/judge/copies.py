@@ -4,7 +4,6 @@ copies     a write with n copies has fewer, or is lost with fewer than n disks
 dropped    a node stopped without a warning, and what it had is lost with its disk alone
 """
 
-from math import inf
 from typing import NamedTuple
 
 from gossip.core.effects import NoticeKind
@@ -61,9 +60,7 @@ class CopyChecker:
             lost = {
                 each
                 for each in state.faults.nodes
-                if each not in state.running
-                or state.faults.lost_disk(each, key, at, inf)
-                or state.memories[each][key].evicted_at >= at
+                if each not in state.running or state.may_have_lost(each, key, at)
             }
             if len(lost) < disks:
                 text = f"on {disks} disks at {at:.3f} s, but lost with those of {sorted(lost)}"

@@ -119,7 +119,7 @@ class ReadChecker:
         state, invoked = self._state, write.invoked
         for each in self._batches.get(invoked.batch, [write]) if node == invoked.node else [write]:
             key = each.invoked.key
-            if each is write or not self._faults.lost_disk(node, key, invoked.at, state.now):
+            if each is write or not state.may_have_lost(node, key, invoked.at):
                 memory = state.memories[node][key]
                 memory.gain(state.now, each.knowledge, durable=durable)
                 memory.damaged = memory.inherited = False
@@ -266,7 +266,7 @@ class ReadChecker:
                     self._claims[rival] = known.plus(write.knowledge)
         self._learn(node, write, durable=True)
         for member in completed.members if completed.confirmed else ():
-            if not self._faults.lost_disk(member, invoked.key, invoked.at, completed.at):
+            if not state.may_have_lost(member, invoked.key, invoked.at):
                 self._learn(member, write, durable=True)
 
     # New and restarted nodes

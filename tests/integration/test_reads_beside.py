@@ -284,7 +284,7 @@ def test_nothing_is_read_or_created_where_no_node_has_run(node: NodeProcess) -> 
     assert not list(node.data_dir.glob("*.sqlite3"))
 
 
-def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
+def test_no_miss_is_reported_or_kept_until_a_new_node_finds_its_cluster(
     node: NodeProcess, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "peer", settings=SETTINGS) as peer:
@@ -294,60 +294,33 @@ def test_a_miss_is_not_kept_once_a_new_node_finds_its_cluster(
         with shell(node) as reader:
             reader("None")
             node.start()
-            keep(reader, "k", None)
-            keep(reader, "absent", None)
-            assert reader("port.stale") == "provisional"
-            reader("block()")
+            eventually(lambda: "(provisional)" in str(reader("connect(), value('k')")))
+            assert reader("kept('k'), port.stale") == [False, "provisional"]
             peer.resume()
-            eventually(lambda: "Gossip-Stale" not in node.client.read("k").headers)
-            eventually(lambda: reader("kept('k'), kept('absent')") == [False, False])
-            assert reader("unblocked.set(), value('k'), port.stale") == [None, 1, None]
+            eventually(lambda: reader("value('k'), value('absent'), port.stale") == [1, None, None])
 
 
-WITHHOLD = """
-from gossip.core.replica.sync_status import SyncStatus
-from gossip.stores.sync_status import write_sync_status
+DAMAGE = """
 from django.db import connection
-write_sync_status("default", SyncStatus(contact=time.time_ns() // 1_000_000, withheld=("k",)))
 connection.cursor().execute("UPDATE gossip_entry SET version = version + 1 WHERE key = 'damaged'")
 connection.close()
 """
 
 
 @pytest.mark.full
-def test_withheld_and_damaged_keys_are_read_as_the_node_has_them(
-    node: NodeProcess, reader: Shell
-) -> None:
+def test_damaged_keys_are_read_as_the_node_has_them(node: NodeProcess, reader: Shell) -> None:
     node.client.set("damaged", 1)
     keep(reader, "damaged", 1)
     node.stop()
-    assert reader(WITHHOLD) is None
+    assert reader(DAMAGE) is None
     node.bring_up()
-    assert {"withheld", "damaged"} <= {it.split(":")[0] for it in node.client.health()["reasons"]}
+    assert "damaged" in {it.split(":")[0] for it in node.client.health()["reasons"]}
     keep(reader, "k", 1)
     for read in ("value('damaged')", "services.get_many(['k', 'damaged'])") * 2:
         assert reader(read).startswith("Unsure")
     assert reader("services.delete('k').deleted, value('k')") == [True, None]
     node.client.set("damaged", 2)
     assert reader("value('damaged')") == 2
-
-
-EXPIRED = """
-from gossip.services import Entry
-services.merge([Entry("k", services.get("k").version + 1, b"2", expires_at=1, timestamp=1)])
-"""
-
-
-@pytest.mark.full
-def test_an_expired_entry_ends_a_withheld_value(node: NodeProcess, reader: Shell) -> None:
-    node.stop()
-    assert reader(WITHHOLD) is None
-    node.bring_up()
-    keep(reader, "k", 1)
-    # The first event after a reader has come raises all counters.
-    node.client.set("other", 1)
-    keep(reader, "k", 1)
-    assert reader(f"{EXPIRED}value('k')") is None
 
 
 ATTACH = """

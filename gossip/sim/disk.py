@@ -124,6 +124,8 @@ class SimJournal:
         """Write behind, coalesced by key."""
         if entry.supersedes(self._behind_entries.get(entry.key)):
             self._behind_entries[entry.key] = entry
+        if not entry.supersedes(self._behind_forgotten.get(entry.key)):
+            del self._behind_forgotten[entry.key]
         self._schedule_behind()
 
     def forget_entry(self, tombstone: Entry) -> None:

@@ -63,6 +63,10 @@ class Backlog:
     def add_entry(self, entry: Entry) -> None:
         """Queue the current entry of its key."""
         self._waiting.entries[entry.key] = entry
+        # The row of a dropped tombstone would beat this entry. If it went too, none would be left.
+        dropped = self._waiting.dropped.get(entry.key)
+        if dropped is not None and not entry.supersedes(dropped):
+            del self._waiting.dropped[entry.key]
 
     def forget_entry(self, tombstone: Entry) -> None:
         """Queue the removal of a tombstone."""

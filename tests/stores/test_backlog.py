@@ -57,6 +57,14 @@ def test_a_tombstone_is_removed_after_entries_that_were_queued_before() -> None:
     assert (list(second.entries), list(second.dropped)) == (["y"], ["x"])
 
 
+def test_a_tombstone_stays_if_an_entry_that_it_beats_is_queued_after_its_removal() -> None:
+    backlog = Backlog()
+    for key, version in ("older", 4), ("newer", 6):
+        backlog.forget_entry(Entry(key, 5, None))
+        backlog.add_entry(entry(key, version))
+    assert list(backlog.take(9).dropped) == ["newer"]
+
+
 def test_putting_back_a_tombstone_removal_keeps_the_later_one() -> None:
     backlog = Backlog()
     backlog.forget_entry(Entry("x", 1, None))

@@ -12,7 +12,7 @@ from gossip.core.effects import (
     ScheduleResume,
     StoreSyncStatus,
 )
-from gossip.core.events import Resumed, Started, TimerFired
+from gossip.core.events import Resumed, Started, StopRequested, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
 from gossip.core.replica.entries import MOST_AHEAD, Entry
@@ -370,3 +370,9 @@ def test_an_entry_that_would_not_be_taken_does_not_count_as_lacking() -> None:
     subject.hold(Entry("held", WALL, b"1"))
     offered(subject, Entry("held", 1, large), Entry("far", WALL + 2 * MOST_AHEAD, large))
     assert subject.node.stale is None
+
+
+def test_a_stop_logs_the_old_keys_of_its_last_second() -> None:
+    subject = after_dropping()
+    subject.receive(1, sync("a", Entry("old", 1, b"1")))
+    assert warnings(subject.handle(StopRequested())) == ["'old'"]

@@ -22,7 +22,7 @@ NODE_VARIABLES := $(filter GOSSIP_% P2P_% DJANGO_%,$(.VARIABLES)) \
 CLEAN := env $(addprefix -u ,$(NODE_VARIABLES))
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-replacement prove-sizes prove-split prove-state clean
+.PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-members prove-replacement prove-sizes prove-split prove-state clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
@@ -106,6 +106,9 @@ prove-convergence: venv-dev ## Run the long simulations
 
 prove-state: venv-dev ## Judge 1,000 simulated clusters with all kinds of faults by what clients saw
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_state $(ARGS)
+
+prove-members: venv-dev ## Judge the member lists and the health of 200 large simulated clusters
+	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_members $(ARGS)
 
 prove-crash: venv-dev ## Kill nodes at random instants
 	@$(CLEAN) $(BIN)/python -m tests.crash.prove_crash $(ARGS)

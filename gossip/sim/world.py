@@ -1,7 +1,7 @@
 """The parts of a simulation that all hosts share."""
 
 import random
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 
 import msgspec
 
@@ -42,6 +42,8 @@ class World:
         self.ledger = Ledger()
         self.history = ClientHistory()
         self.notices: list[Noticed] = []
+        self.noticed: Callable[[float, str, Notice], None] | None = None
+        """Called with the time, the host and each notice, whether or not its kind is kept."""
         self._keep_notices = frozenset(keep_notices)
         self.set_conditions(conditions)
 
@@ -57,6 +59,8 @@ class World:
 
     def note(self, host: str, notice: Notice) -> None:
         """Record a notice that a node gives its operator, if its kind is kept."""
+        if self.noticed is not None:
+            self.noticed(self.scheduler.now, host, notice)
         if notice.kind in _JUDGED:
             self.history.add(Logged(self.scheduler.now, host, notice.kind, notice.detail))
         if notice.kind in self._keep_notices:

@@ -1,0 +1,142 @@
+"""The judge of members: finds false statements in notices, member lists and health reasons.
+
+Theory of operation. A notice tells the watchers of each change of a member's status. So the judge
+follows the notices, and needs the lists themselves only a few times in a run. Its rules:
+
+    suspected   a node showed another as silent, though both ran and could reach each other
+    unlisted    half a minute after the last fault, a node does not list one that runs as active
+    named       then a health reason names one that runs
+    ghost       a node lists one as active that has been down or cut off for half a minute
+    unisolated  the same for a node that reaches nobody, after `ISOLATED_WITHIN`
+    untold      the notices of a node do not add up to its list
+
+A fault excuses a suspicion only between the nodes that it affects, and only for half a minute after
+its end. Packet loss excuses all. The rules assume the default timeouts.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+from math import inf
+from typing import NamedTuple
+
+from gossip.core.effects import Notice, NoticeKind
+from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
+from gossip.sim.judge.checker_state import Finding
+
+RECOVERY = 30.0
+"""Seconds after a fault in which the lists must become right."""
+ISOLATED_WITHIN = 15.0
+"""Seconds in which a node must notice that it reaches nobody: two dials take ten to time out."""
+_ACTIVE = (NoticeKind.PEER_JOINED, NoticeKind.PEER_REFUTED)
+_SILENT = (NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED)
+_DOWN = (FaultKind.KILLED, FaultKind.STOPPED, FaultKind.STALLED)
+_WORD = re.compile(r"[^\s,()]*[^\s,():]")
+
+
+class MemberReport(NamedTuple):
+    """What a running node says when it is asked."""
+
+    host: str
+    node_id: str
+    url: str | None
+    active: Collection[str]
+    """The ids of the members that it lists as active."""
+    reasons: tuple[str, ...] = ()
+
+
+class MemberJudge:
+    """Takes the notices of all nodes as they come, and their reports now and then."""
+
+    def __init__(self, history: ClientHistory) -> None:
+        """`history` has the faults. It may still grow."""
+        self.findings: dict[str, Finding] = {}
+        """The first finding of each kind."""
+        self.false_suspicions = 0
+        self._records = history.records
+        self._read = 0
+        self._faults = defaultdict[str, list[InjectedFault]](list)
+        """By host; those of the network under the empty name."""
+        self._hosts: dict[str, str] = {}
+        """By node id. A node that was replaced has none."""
+        self._told: dict[str, set[str]] = {}
+        """By host: the ids of the members that are active according to its notices."""
+
+    def started(self, host: str, node_id: str) -> None:
+        """Note that a process is about to start on this host, with this id."""
+        self._hosts = {each: at for each, at in self._hosts.items() if at != host}
+        self._hosts[node_id] = host
+        self._told[host] = set()
+
+    def noticed(self, at: float, host: str, notice: Notice) -> None:
+        """Judge one notice of the node on this host."""
+        if notice.kind in _ACTIVE:
+            self._told[host].add(notice.subject)
+        elif notice.kind in _SILENT or notice.kind is NoticeKind.PEER_LEFT:
+            self._told[host].discard(notice.subject)
+        other = self._hosts.get(notice.subject)
+        if notice.kind not in _SILENT or other is None:
+            return
+        if not any(fault.until + RECOVERY >= at for fault in self._between(host, other)):
+            self.false_suspicions += 1
+            self._find("suspected", at, host, notice.subject, f"{notice.kind}, {notice.detail}")
+
+    def reported(self, at: float, reports: Collection[MemberReport]) -> None:
+        """Judge what all nodes that run, and are not paused, say at this time."""
+        faults = [fault for each in self._all_faults().values() for fault in each]
+        calm = all(_end_of(fault) + RECOVERY <= at for fault in faults)
+        names = {name for each in reports for name in (each.node_id, each.url)}
+        for report in reports:
+            host, active = report.host, set(report.active)
+            self._first("untold", at, host, active ^ self._told[host])
+            gone = (each for each in active if self._apart_since(at, host, each) + RECOVERY <= at)
+            self._first("ghost", at, host, gone)
+            others = [each.node_id for each in reports if each is not report]
+            if all(self._apart_since(at, host, each) + ISOLATED_WITHIN <= at for each in others):
+                self._first("unisolated", at, host, active if others else ())
+            if calm:
+                self._first("unlisted", at, host, set(others) - active)
+                for reason in report.reasons:
+                    self._first("named", at, host, names & set(_WORD.findall(reason)), reason)
+
+    def _all_faults(self) -> dict[str, list[InjectedFault]]:
+        for record in self._records[self._read :]:
+            if isinstance(record, InjectedFault):
+                self._faults[record.node].append(record)
+        self._read = len(self._records)
+        return self._faults
+
+    def _between(self, host: str, other: str) -> Iterator[InjectedFault]:
+        """The faults so far that may have kept these two hosts from hearing each other."""
+        faults = self._all_faults()
+        yield from (fault for fault in (*faults[host], *faults[other]) if fault.kind in _DOWN)
+        for fault in faults[""]:
+            if fault.kind is FaultKind.LOSS or (fault.sides and _separates(fault, host, other)):
+                yield fault
+
+    def _apart_since(self, at: float, host: str, node_id: str) -> float:
+        """Since when this node is surely out of the host's reach; `inf` if it is not."""
+        if (other := self._hosts.get(node_id)) is None:
+            return -inf
+        faults = (fault for fault in self._between(host, other) if fault.kind is not FaultKind.LOSS)
+        return min((fault.at for fault in faults if fault.until > at), default=inf)
+
+    def _first(
+        self, kind: str, at: float, host: str, members: Iterable[str | None], text: str = ""
+    ) -> None:
+        if found := sorted(filter(None, members)):
+            self._find(kind, at, host, found[0], text or f"{len(found)} such members")
+
+    def _find(self, kind: str, at: float, host: str, member: str, text: str) -> None:
+        self.findings.setdefault(kind, Finding(kind, at, host, member, text))
+
+
+def _separates(cut: InjectedFault, host: str, other: str) -> bool:
+    here, there = cut.sides
+    return (host in here and other in there) or (host in there and other in here)
+
+
+def _end_of(fault: InjectedFault) -> float:
+    """When a fault stops disturbing the nodes that run. One that stays down does so at once."""
+    gone = fault.until == inf and fault.kind in (FaultKind.KILLED, FaultKind.STOPPED)
+    return fault.at if gone else fault.until

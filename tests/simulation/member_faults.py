@@ -1,0 +1,174 @@
+"""Large clusters under one kind of fault each, before the judge of members."""
+
+import gc
+import random
+import time
+from collections.abc import Callable
+from functools import partial
+
+from msgspec.structs import replace
+
+from gossip.sim.cluster import Cluster
+from gossip.sim.conditions import Conditions
+from gossip.sim.judge.members import ISOLATED_WITHIN, RECOVERY, MemberJudge, MemberReport
+from tests.simulation.clusters import CALM
+from tests.support import proof
+
+RIGHT = "right"
+_SIZES = {(40, 64): 15, (66, 80): 60, (81, 110): 21, (111, 250): 4}
+"""Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
+_RESTARTED = 16
+"""Nodes that a rolling restart covers. Each costs every other node two rows."""
+
+
+class Run(proof.Run, frozen=True, kw_only=True):
+    """The result of one seed. The outcome is `right`, or the first finding of each kind."""
+
+    fault: str
+    nodes: int
+    false_suspicions: int
+    virtual_seconds: float
+    frames: int
+
+
+class Trial:
+    """A cluster that starts through one seed, and the judge that listens to it."""
+
+    def __init__(self, seed: int, nodes: int | None = None) -> None:
+        self.rng = rng = random.Random(f"members/{seed}")  # noqa: S311  # a run must be repeatable
+        [sizes] = rng.choices(list(_SIZES), list(_SIZES.values()))
+        drawn, conditions = rng.randint(*sizes), rng.choice([Conditions(), CALM])
+        self.cluster = Cluster(seed, nodes or drawn, conditions=conditions, keep_notices=())
+        self.names = list(self.cluster.hosts)
+        self.judge = MemberJudge(self.cluster.world.history)
+        self.cluster.world.noticed = self.judge.noticed
+
+    def start(self, name: str) -> None:
+        self.judge.started(name, self.cluster.hosts[name].config.node_id)
+        self.cluster.start(name)
+
+    def form(self) -> None:
+        """Start all nodes, and wait until they have their links."""
+        for name in self.names:
+            self.start(name)
+            self.cluster.run(2 / len(self.names))
+        self.cluster.wait_for(self._all_listed, within=RECOVERY, every=1.0)
+        self.cluster.run(self.rng.uniform(2, 5))
+
+    def _all_listed(self) -> bool:
+        return all(host.node.listed == len(self.names) - 1 for host in self.cluster.up)
+
+    def ask(self) -> None:
+        """Put the lists and the health of all nodes before the judge."""
+        reports = []
+        for host in self.cluster.up:
+            node, config = host.node, host.config
+            active = [each.record.node_id for each in node.members() if each.status == "active"]
+            reasons = node.overview(host.clock()).reasons
+            reports.append(
+                MemberReport(host.name, config.node_id, config.gossip_endpoint, active, reasons)
+            )
+        self.judge.reported(self.cluster.now, reports)
+
+
+def _cut(trial: Trial, *, half: bool, shortest: float, longest: float) -> None:
+    cluster, rng = trial.cluster, trial.rng
+    trial.form()
+    away = rng.sample(trial.names, len(trial.names) // 2 if half else 1)
+    cluster.partition(away, reset=rng.random() < 0.25)
+    # Short cuts end while probes and dials are under way, so they get more of the seeds.
+    seconds = shortest * (longest / shortest) ** rng.random()
+    for due in ISOLATED_WITHIN, RECOVERY - ISOLATED_WITHIN:
+        if seconds > due:
+            cluster.run(due + 0.001)
+            seconds -= due
+            trial.ask()
+    cluster.run(seconds)
+    cluster.heal()
+
+
+def _pause(trial: Trial) -> None:
+    trial.form()
+    seconds = trial.rng.choice([2, 8, 35, 70]) * trial.rng.uniform(0.8, 1.2)
+    for name in trial.rng.sample(trial.names, trial.rng.randint(1, 3)):
+        trial.cluster.stall(name, seconds)
+    trial.cluster.run(seconds)
+
+
+def _rolling_restart(trial: Trial) -> None:
+    cluster = trial.cluster
+    trial.form()
+    for name in trial.names[:_RESTARTED]:
+        process = cluster.hosts[name].process
+        assert process is not None
+        cluster.stop(name)
+        while process.alive:
+            cluster.run(0.05)
+        cluster.run(trial.rng.uniform(0, 1))
+        trial.start(name)
+        cluster.run(trial.rng.uniform(0, 1))
+
+
+def _replacements(trial: Trial) -> None:
+    """Nodes crash, and new ones with empty disks take their addresses, most with new ids."""
+    cluster, rng = trial.cluster, trial.rng
+    trial.form()
+    # The seed stays, or the new nodes would know nobody.
+    crashed = rng.sample(trial.names[1:], rng.randint(1, 5))
+    for name in crashed:
+        cluster.kill(name, dark=rng.random() < 0.5)
+        cluster.run(rng.uniform(0, 1))
+    cluster.run(rng.uniform(0, 15))
+    for name in crashed:
+        host = cluster.hosts[name]
+        host.lose_disk()
+        if rng.random() < 0.75:
+            host.config = replace(host.config, node_id=f"new-{name}")
+        trial.start(name)
+        cluster.run(rng.uniform(0, 1))
+
+
+def _cold_start(trial: Trial) -> None:
+    """All start within a moment, the seed at any place among them."""
+    spread = trial.rng.choice([0.0, 1.0, 5.0])
+    for name in trial.rng.sample(trial.names, len(trial.names)):
+        trial.start(name)
+        trial.cluster.run(spread / len(trial.names))
+
+
+FAULTS: dict[str, Callable[[Trial], None]] = {
+    "one-for-seconds": partial(_cut, half=False, shortest=1, longest=45),
+    "one-for-minutes": partial(_cut, half=False, shortest=70, longest=130),
+    "half-for-seconds": partial(_cut, half=True, shortest=1, longest=45),
+    "half-for-minutes": partial(_cut, half=True, shortest=70, longest=130),
+    "pause": _pause,
+    "rolling-restart": _rolling_restart,
+    "replacements": _replacements,
+    "cold-start": _cold_start,
+}
+
+
+def prove(seed: int, at: str, *, fault: str | None = None, nodes: int | None = None) -> Run:
+    """Run one seed. It chooses the fault and the size, unless they are given."""
+    begun, trial = time.monotonic(), Trial(seed, nodes)
+    fault = fault or list(FAULTS)[(seed - 1) % len(FAULTS)]
+    # The nodes make little cyclic garbage, and each collection would scan all their tables.
+    gc.collect()
+    gc.disable()
+    try:
+        FAULTS[fault](trial)
+        trial.cluster.run(RECOVERY + 0.001)
+        trial.ask()
+    finally:
+        gc.enable()
+    return Run(
+        revision=at,
+        seed=seed,
+        outcome="; ".join(map(str, trial.judge.findings.values())) or RIGHT,
+        seconds=round(time.monotonic() - begun, 1),
+        fault=fault,
+        nodes=len(trial.names),
+        false_suspicions=trial.judge.false_suspicions,
+        virtual_seconds=round(trial.cluster.now, 1),
+        frames=trial.cluster.world.network.traffic.frames,
+    )

@@ -13,7 +13,7 @@ the same seed gives the same trace.
     links, link_timing       the open connections, and their latency and throughput
     config, limits           settings and resource limits
     errors, stats            exceptions; counters and status snapshots
-    abbreviation, bounded, spelling      small helpers
+    abbreviation, bounded, due_queue, spelling      small helpers
 
     members/         membership: SWIM failure detection, joining, admission, the overlay
     replica/         replication: the key-value state, broadcast, anti-entropy

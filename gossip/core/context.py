@@ -20,7 +20,7 @@ from gossip.core.effects import (
 )
 from gossip.core.events import Instant
 from gossip.core.links import Link, Links
-from gossip.core.members.record import CONFIRMS, NATIVE, PeerRecord
+from gossip.core.members.record import CONFIRMS, MESH, NATIVE, PeerRecord
 from gossip.core.replica.phases import Phase
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
@@ -70,7 +70,7 @@ class Context:
             gossip_endpoint=config.gossip_endpoint,
             api_endpoint=config.api_endpoint,
             region=config.region,
-            capabilities=(NATIVE, CAPABILITY, CONFIRMS),
+            capabilities=(NATIVE, CAPABILITY, CONFIRMS, MESH),
             version="1.0.0",  # As TypeScript nodes have it.
             name=config.name,
             software=config.software,

@@ -6,7 +6,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from gossip.core.members.overlay import FULL_MESH_DEGREE, TOPOLOGY_MAX_LINKS
+from gossip.core.members.member_list import OLDER_MESH_DEGREE
+from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import display_name
@@ -110,7 +111,7 @@ def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
         linked = other in links.get(one, ()) or one in links.get(other, ())
         # A link can only be missing if both nodes report their links.
         known = one in links and other in links
-        missing = known and not linked and len(others) <= FULL_MESH_DEGREE
+        missing = known and not linked and len(others) <= OLDER_MESH_DEGREE
         if linked or missing:
             lines.append(TopologyEdge(*dots[one][2:4], *dots[other][2:4], missing))
         if missing:

@@ -249,7 +249,8 @@ class LegacyNodes:
         nodes: the receiver could not tell that we know the others only by hearsay.
         """
         self._forget_unnamed(record)
-        others = [member.record for member in self._table.active() if member.responsive]
+        peers = (self._table.get(each.peer or "") for each in self._context.links.best())
+        others = [member.record for member in peers if member is not None and member.responsive]
         others = [other for other in others if not (link.native and other.native)]
         self._send_peer_list([link], [other for other in others if other.node_id != record.node_id])
         if new:

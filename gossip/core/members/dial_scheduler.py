@@ -76,7 +76,8 @@ class DialScheduler:
         self._config = context.config
         self._links = context.links
         self._table = table
-        self.own_urls = BoundedDict[str, None](_MAX_URLS)
+        self.own_urls = BoundedDict[str, tuple[int, float]](_MAX_URLS)
+        """URLs that led to this node itself: how often, and until when we pause their dials."""
         self.refused = BoundedDict[str, str](_MAX_URLS)
         """URLs at which one end refused the other, and no node has joined since; with the cause."""
         self._in_flight: dict[str, bool] = {}
@@ -119,10 +120,16 @@ class DialScheduler:
         return (
             url is not None
             and url not in self._in_flight
-            and url not in self.own_urls
+            and self.own_urls.get(url, (0, -inf))[1] <= self._context.now.monotonic
             and member.record.node_id not in self._members
             and not self._links.known(member.record.node_id)
         )
+
+    def led_back(self, url: str) -> None:
+        """Pause the dials of a URL that led to this node: a relay or a stale name may be mended."""
+        times, _ = self.own_urls.get(url, (0, -inf))
+        wait = backoff(self._config.dial_backoff_max, times, MAX_BACKOFF)
+        self.own_urls[url] = times + 1, self._context.now.monotonic + wait
 
     # Later
 
@@ -226,7 +233,8 @@ class DialScheduler:
             return
         config, context = self._config, self._context
         overdue = len(self._overdue) if target.kind is AddressSource.OVERDUE else 0
-        sharing = max(1, len(self._table.active()) + overdue)
+        # No cluster is founded until each node has reached its bootstrap peers itself.
+        sharing = 1 if context.phase.searching else max(1, len(self._table.active()) + overdue)
         longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)
         wait = backoff(config.dial_backoff, target.failures, longest)
         target.failures += 1

@@ -1,6 +1,7 @@
 """The member list: queries by id and status, and the notices and stored rows for each change."""
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, ValuesView
 from datetime import UTC, datetime
 
 import msgspec
@@ -9,24 +10,44 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
 from gossip.core.members.member import Member, Status, Verdict
+from gossip.core.members.record import MESH
 from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
+FULL_MESH_DEGREE = 63
+"""With up to so many other members, all nodes are linked to all."""
+OLDER_MESH_DEGREE = 30
+"""The same while a member of an earlier release is active: it would close further links."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
+_SILENT = Status.SUSPECTED, Status.LOST
 
 
 class MemberList:
-    """All other members. Its subclass `MemberTable` changes it."""
+    """All other members. Its subclass `MemberTable` changes it.
+
+    Indexes follow each change, so that no query has to scan. The collections that queries return
+    are live views: copy one before you change members in a loop over it.
+    """
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._config = context.config
         self._members: dict[str, Member] = {}
-        self._of_status: dict[Status, list[Member]] = {}
-        """Results of `with_status` since the last change."""
-        self._native: list[Member] | None = None
+        self._of_status: dict[Status, dict[str, Member]] = {status: {} for status in Status}
+        self._native: dict[str, Member] = {}
+        self._older: dict[str, Member] = {}
+        """The active native members without `MESH`."""
+        self._unreachable: dict[str, Member] = {}
+        self._lately: dict[str, Member] = {}
+        """The silent members, less some that have been so for long."""
+        self._at = defaultdict[str | None, dict[str, Member]](dict)
+        """By gossip endpoint."""
+        self._indexed_at: dict[str, str | None] = {}
+        self._reasons: list[str] | None = None
+        """None if a lost member has changed since they were made."""
+        self._followers: list[dict[str, None]] = []
 
     def __iter__(self) -> Iterator[Member]:
         return iter(list(self._members.values()))
@@ -38,42 +59,77 @@ class MemberList:
         """The member of this id, whatever its status."""
         return self._members.get(node_id)
 
-    def active(self) -> list[Member]:
-        """The members that seem to be alive. The list is shared."""
+    def active(self) -> ValuesView[Member]:
+        """The members that seem to be alive."""
         return self.with_status(Status.ACTIVE)
 
-    def with_status(self, status: Status) -> list[Member]:
-        """The members of this status. The list is shared."""
-        found = self._of_status.get(status)
-        if found is None:
-            found = [member for member in self._members.values() if member.status is status]
-            self._of_status[status] = found
-        return found
+    def with_status(self, status: Status) -> ValuesView[Member]:
+        """The members of this status, in the order in which they got it."""
+        return self._of_status[status].values()
 
-    def native(self) -> list[Member]:
-        """The native members that seem to be alive. The list is shared."""
-        if self._native is None:
-            self._native = [member for member in self.active() if member.record.native]
-        return self._native
+    def native(self) -> ValuesView[Member]:
+        """The native members that seem to be alive."""
+        return self._native.values()
 
-    def silent(self) -> list[Member]:
-        """The members that are suspected or lost."""
-        return self.with_status(Status.SUSPECTED) + self.with_status(Status.LOST)
+    def unreachable(self) -> ValuesView[Member]:
+        """The members that seem to be alive, but that we cannot reach."""
+        return self._unreachable.values()
+
+    def at(self, url: str | None) -> list[Member]:
+        """The members with this gossip endpoint."""
+        return list(self._at.get(url, {}).values())
+
+    def any_silent(self) -> bool:
+        """Whether a member is suspected or lost."""
+        return bool(self._of_status[Status.SUSPECTED] or self._of_status[Status.LOST])
 
     def in_minority(self) -> bool:
         """Whether half of the cluster has fallen silent lately, or all members but this node."""
-        if not (silent := self.silent()):
+        if not self._context.links.best():
+            return self.any_silent()
+        if len(self._lately) <= len(self.active()):
             return False
         since = self._context.now.wall - (self._config.cleanup_timeout + _LOST_LATELY) * 1000
-        lately = sum(member.silent_since >= since for member in silent)
-        return lately > len(self.active()) or not self._context.links.best()
+        self._lately = {key: it for key, it in self._lately.items() if it.silent_since >= since}
+        return sum(not self._is_replaced(it) for it in self._lately.values()) > len(self.active())
+
+    def _is_replaced(self, member: Member) -> bool:
+        """Whether another node has run at the address of a silent member since it fell silent.
+
+        Nodes that share an address, as behind a balancer, run at the same time.
+        """
+        url, me = member.record.gossip_endpoint, self._context.me
+        if url is None or not member.record.native:
+            return False
+        running = [it.record for it in self._at[url].values() if it.status is Status.ACTIVE]
+        running += [me] if me.gossip_endpoint == url else []
+        # The successor may start before anybody has noticed the silence.
+        earliest = member.silent_since - self._config.suspicion_timeout * 1000
+        return len(running) == 1 and running[0].started > max(earliest, member.record.started)
+
+    def reasons(self) -> list[str]:
+        """One reason while members are lost. It names the latest first."""
+        if self._reasons is None:
+            lost = sorted(self.with_status(Status.LOST), key=lambda member: -member.silent_since)
+            self._reasons = [f"lost: {abbreviate(lost, _describe_lost)}"] if lost else []
+        return self._reasons
+
+    def follow(self) -> dict[str, None]:
+        """Return a set that gets the id of each member that changes or goes. Empty it as you go."""
+        self._followers.append({})
+        return self._followers[-1]
 
     # How far an update travels
+
+    @property
+    def mesh_degree(self) -> int:
+        """The number of other members up to which all nodes are linked to all."""
+        return OLDER_MESH_DEGREE if self._older else FULL_MESH_DEGREE
 
     def linked_to_all(self) -> bool:
         """Whether we have a link to every member that seems to be alive."""
         linked = self._context.links.linked
-        return all(linked(member.record.node_id) for member in self.active())
+        return all(map(linked, self._of_status[Status.ACTIVE]))
 
     def full_hops(self) -> int:
         """The hops of an update that starts at this node: 0 while we are linked to every member.
@@ -91,13 +147,35 @@ class MemberList:
 
     # Changes
 
-    def _clear_caches(self) -> None:
-        """Drop cached lists: a status changed, or a record of another kind took over."""
-        self._of_status.clear()
-        self._native = None
+    def index(self, node_id: str) -> None:
+        """Bring the indexes up to date with a member that has changed or gone."""
+        member = self._members.get(node_id)
+        status = member and member.status
+        if status is Status.LOST or node_id in self._of_status[Status.LOST]:
+            self._reasons = None
+        for each, members in self._of_status.items():
+            _list(members, node_id, member if status is each else None)
+        active = member if status is Status.ACTIVE else None
+        native = active if active and active.record.native else None
+        _list(self._native, node_id, native)
+        older = native and MESH not in native.record.capabilities
+        _list(self._older, node_id, native if older else None)
+        unreachable = active and active.unreachable and not active.responsive
+        _list(self._unreachable, node_id, active if unreachable else None)
+        _list(self._lately, node_id, member if status in _SILENT else None)
+        before = self._indexed_at.pop(node_id, None)
+        self._at[before].pop(node_id, None)
+        if not self._at[before]:
+            del self._at[before]
+        if member is not None:
+            self._indexed_at[node_id] = member.record.gossip_endpoint
+            self._at[member.record.gossip_endpoint][node_id] = member
+        for changed in self._followers:
+            changed[node_id] = None
 
     def _changed(self, member: Member, why: str) -> None:
         """Emit a notice if the status or the tags of a member have changed."""
+        self.index(member.record.node_id)
         self._notify_status(member, why)
         before, member.notified_tags = member.notified_tags, member.record.tags
         if before is not None:
@@ -108,7 +186,6 @@ class MemberList:
         if after is before:
             return
         member.notified_status = after
-        self._clear_caches()
         node_id, url = member.record.node_id, member.record.gossip_endpoint or "no endpoint"
         detail = f"{why} ({url})" if why else url
         match before, after:
@@ -143,11 +220,11 @@ class MemberList:
             self._context.emit(StorePeer(seen))
 
 
-def reasons(table: MemberList) -> Iterator[str]:
-    """One reason while members are lost. It names the latest first."""
-    lost = sorted(table.with_status(Status.LOST), key=lambda member: -member.silent_since)
-    if lost:
-        yield f"lost: {abbreviate(lost, _describe_lost)}"
+def _list(index: dict[str, Member], node_id: str, member: Member | None) -> None:
+    if member is None:
+        index.pop(node_id, None)
+    else:
+        index[node_id] = member
 
 
 def _describe_lost(member: Member) -> str:

@@ -31,6 +31,7 @@ import msgspec
 
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
+from gossip.core.due_queue import DueQueue
 from gossip.core.effects import ForgetPeer, StorePeer
 from gossip.core.errors import EntryFault
 from gossip.core.events import Instant
@@ -38,18 +39,20 @@ from gossip.core.links import Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.clock_skew import Clocks
 from gossip.core.members.member import Member, Status, Verdict, Verdicts, read_row, read_stored
-from gossip.core.members.member_list import MemberList
+from gossip.core.members.member_list import FULL_MESH_DEGREE, MemberList
 from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.members.row_delta import from_delta, to_delta
 from gossip.core.members.tags import OwnTags
-from gossip.core.replica.broadcast import Broadcaster
+from gossip.core.replica.broadcast import FOLLOWERS_OF_WRITES, Broadcaster
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
 from gossip.core.wire.encoding import encode_entry
 
 _SLICE_ROWS = 50
 """Rows merged before the node yields to other work: each may need a signature check."""
+_MOST_PUSHES = FULL_MESH_DEGREE + 10
+"""Links up to which a new row starts on all. A seed that all newcomers dial has more."""
 _STARTUP_GRACE = 10.0
 """Seconds after a start in which no restored member changes its status by itself."""
 LEAST_SEARCH = 3_600.0
@@ -82,6 +85,9 @@ class MemberTable(MemberList):
         self._owned_until = BoundedDict[str, float](context.config.limits.members)
         """Ids that are the hash of a key, with the monotonic seconds until which we remember that.
         The end of a row is not signed, so any member could shorten it."""
+        self._touched = self.follow()
+        self._due = DueQueue()
+        """When `tick` must look at a member or an unlisted row again, by the wall clock."""
         self._restored = Instant(-inf, 0)
         """When this node listed the members of an earlier run."""
         self._verdicts = Verdicts(context)
@@ -140,7 +146,7 @@ class MemberTable(MemberList):
             until = self._verdicts.next_step(row, record)
             if until is not None and (until <= wall or rules.expels(row.key)):
                 self.broadcaster.state.merge(row)
-                self._gone[row.key] = row
+                self._unlist(row)
                 self._discard_surplus()
                 return row.key in self._gone
             if not self._has_room(row):
@@ -152,6 +158,9 @@ class MemberTable(MemberList):
         self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
         return True
 
+    def _unlist(self, row: Entry) -> None:
+        self._gone[row.key], self._touched[row.key] = row, None
+
     def _discard(self, row: Entry) -> None:
         del self._gone[row.key]
         self.broadcaster.state.forget(row)
@@ -162,7 +171,8 @@ class MemberTable(MemberList):
         If several end together, all nodes choose the same. Otherwise they would exchange them for
         ever.
         """
-        surplus = len(self._gone) - self._config.limits.gone
+        if (surplus := len(self._gone) - self._config.limits.gone) <= 0:
+            return
         rows = self._gone.values()
         for row in nsmallest(surplus, rows, key=lambda row: (row.expires_at or 0, row.key)):
             self._discard(row)
@@ -284,6 +294,7 @@ class MemberTable(MemberList):
         """
         if not proven and self._may_be_silent(member):
             member.doubt = why
+            self.index(member.record.node_id)
             return
         member.responsive, member.doubt = False, ""
         ends = self._verdicts.end_of_suspicion()
@@ -344,7 +355,7 @@ class MemberTable(MemberList):
                 held, Verdict.FORGOTTEN, wall, held.expires_at or wall
             )
             self.broadcaster.state.merge(row)
-            self._gone[node_id] = row
+            self._unlist(row)
             self._push(row)
 
     def absent(self) -> list[PeerRecord]:
@@ -373,8 +384,6 @@ class MemberTable(MemberList):
             member.since, member.failures = now.monotonic, 0
             member.mark_alive(now.monotonic)
         changed = first or member.since == now.monotonic or row.version % 4 != member.verdict
-        if not member.record.native:
-            self._clear_caches()
         member.record = record
         member.loopback = member.loopback or loopback
         member.verdict = Verdict(row.version % 4)
@@ -399,6 +408,8 @@ class MemberTable(MemberList):
 
     def _push(self, row: Entry, text: bytes | None = None, but: str | None = None) -> None:
         links = [link for link in self._context.links.native() if link.peer != but]
+        if len(links) > _MOST_PUSHES:
+            links = self._context.rng.sample(links, FOLLOWERS_OF_WRITES)
         # Always forwarded: the members that it is about may not be linked to all, as after a split.
         self.broadcaster.push(row, links, self._most_hops(), text)
 
@@ -407,28 +418,48 @@ class MemberTable(MemberList):
     def tick(self) -> None:
         """Apply the timeouts that are due. Every node does so by itself, with the same result."""
         self.own.refute()
-        now, wall = self._context.now
-        for member in self:
-            if member.doubt:
-                self.suspect(member, member.doubt)
-            if member.until is None:
-                hidden = member.record.gossip_endpoint is None and member.record.native
-                if hidden and not member.responsive and now - member.since >= RENEWED_WITHIN:
-                    # Nobody can dial it to find out whether it is alive.
-                    self.suspect(member, "it did not renew its record")
-            elif member.until > wall or now - self._restored.monotonic < _STARTUP_GRACE:
-                # This node may have just started, and so may the member.
-                continue
-            elif member.verdict is Verdict.SUSPECTED:
-                dead = member.until + self._verdicts.lost_for
-                self._set_verdict(member, Verdict.DEAD, member.silent_since, dead)
-            elif not member.responsive and (
-                member.status is not Status.LOST or self._has_passed(member.until)
-            ):
-                self.drop(member)
-        for row in [row for row in self._gone.values() if (row.expires_at or 0) <= wall]:
-            self._discard(row)
+        for node_id in self._touched:
+            self._schedule(node_id)
+        self._touched.clear()
+        wall = self._context.now.wall
+        for node_id in list(self._due.due(wall)):
+            if (member := self._members.get(node_id)) is not None:
+                self._time_out(member)
+            if (row := self._gone.get(node_id)) is not None and (row.expires_at or 0) <= wall:
+                self._discard(row)
+            self._touched[node_id] = None
         self._discard_surplus()
+
+    def _schedule(self, node_id: str) -> None:
+        member, row = self._members.get(node_id), self._gone.get(node_id)
+        times: list[float] = [] if row is None else [row.expires_at or 0]
+        if member is not None and (member.doubt or member.until is not None):
+            times.append(0 if member.doubt else member.until or 0)
+        elif member is not None and _is_hidden(member):
+            now, wall = self._context.now
+            times.append(wall + (member.since + RENEWED_WITHIN - now) * 1000)
+        if times:
+            self._due.add(node_id, min(times))
+        else:
+            self._due.drop(node_id)
+
+    def _time_out(self, member: Member) -> None:
+        now, wall = self._context.now
+        if member.doubt:
+            self.suspect(member, member.doubt)
+        if member.until is None:
+            if _is_hidden(member) and now - member.since >= RENEWED_WITHIN:
+                self.suspect(member, "it did not renew its record")
+        elif member.until > wall or now - self._restored.monotonic < _STARTUP_GRACE:
+            # This node may have just started, and so may the member.
+            return
+        elif member.verdict is Verdict.SUSPECTED:
+            dead = member.until + self._verdicts.lost_for
+            self._set_verdict(member, Verdict.DEAD, member.silent_since, dead)
+        elif not member.responsive and (
+            member.status is not Status.LOST or self._has_passed(member.until)
+        ):
+            self.drop(member)
 
     def _has_passed(self, time: int) -> bool:
         """Whether this time has passed by the clocks of the peers, or by the time since the start.
@@ -444,8 +475,8 @@ class MemberTable(MemberList):
         node_id = member.record.node_id
         del self._members[node_id]
         if (row := self.broadcaster.state.get(node_id)) is not None:
-            self._gone[node_id] = row
-        self._clear_caches()
+            self._unlist(row)
+        self.index(node_id)
         self._context.emit(ForgetPeer(node_id))
 
     def restore(self, peers: Iterable[PeerRecord]) -> None:
@@ -524,7 +555,6 @@ class MemberTable(MemberList):
             self._members[record.node_id] = member
         elif member.record.native:
             self._end_native(record.node_id)
-            self._clear_caches()
         changed = member.record != record or member.notified_status is None
         member.record, member.verdict, member.until = record, Verdict.ALIVE, None
         member.loopback, member.responsive = loopback, True
@@ -544,7 +574,7 @@ class MemberTable(MemberList):
             row = self._verdicts.forgotten(row)
             self.broadcaster.state.merge(row)
             self._push(row)
-        self._gone[node_id] = row
+        self._unlist(row)
 
     def left(self, member: Member) -> None:
         """Note that a legacy node leaves."""
@@ -553,3 +583,8 @@ class MemberTable(MemberList):
         # The next start must not miss it.
         self._context.emit(ForgetPeer(member.record.node_id))
         self._changed(member, "")
+
+
+def _is_hidden(member: Member) -> bool:
+    """Whether it has no link to us, and nobody can dial it to find out whether it is alive."""
+    return member.record.gossip_endpoint is None and member.record.native and not member.responsive

@@ -1,10 +1,10 @@
 """The overlay network: how many links a node keeps (its degree), and to whom.
 
-Theory of operation. A node wants links to `target_degree(N)` members. In clusters of up to some
-thirty that is all of them, so that a write needs one hop and one copy; in larger ones it is a dozen
-random ones. Now and then we dial a random member without a link, so that every member is watched
-and the graph of links stays random. To probe all those members would cost each node a request a
-second. It would help only if a member fails together with all nodes that are linked to it.
+Theory of operation. In clusters of up to 64 a node wants links to all members (`mesh_degree`), so
+that a write needs one hop and one copy; in larger ones it wants a dozen random ones. Now and then
+we dial a random member without a link, so that every member is watched and the graph of links stays
+random. To probe all those members would cost each node a request a second. It would help only if a
+member fails together with all nodes that are linked to it.
 
 A node with enough links still accepts a new one, and closes another later. So a new node needs no
 second try, and cannot be kept out.
@@ -12,6 +12,7 @@ second try, and cannot be kept out.
 `Topology` collects the links of the peers, so that the overlay can be drawn.
 """
 
+from collections.abc import Collection
 from math import inf
 
 from gossip.core.bounded import BoundedDict
@@ -19,19 +20,18 @@ from gossip.core.context import CloseCode, Context
 from gossip.core.links import SETTLED, Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.dial_scheduler import DialScheduler
-from gossip.core.members.member import Status
+from gossip.core.members.member import Member, Status
 from gossip.core.members.member_list import MemberList
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
 
-FULL_MESH_DEGREE = 30
-"""The most links that a node wants. With up to so many other members, all nodes are linked to
-all."""
 SPARSE_DEGREE = 12
 """Links that a node wants in a larger cluster: it then stays connected even if half of it is
 gone."""
 SLACK = 6
 """Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
+_SAMPLE = 100
+"""Members among which a node seeks some to dial: more than a full mesh has."""
 SHUFFLE_INTERVAL = 30.0
 """Average seconds between two dials to random members without a link."""
 UNREACHABLE_INTERVAL = 10.0
@@ -43,11 +43,6 @@ TOPOLOGY_INTERVAL = 10.0
 """Seconds between two requests for links, however many users view the graph."""
 TOPOLOGY_TTL = 30.0
 """Seconds after which the links that a member named are out of date."""
-
-
-def target_degree(others: int) -> int:
-    """The number of links that a node wants if there are so many other members."""
-    return others if others <= FULL_MESH_DEGREE else SPARSE_DEGREE
 
 
 class Overlay:
@@ -71,34 +66,43 @@ class Overlay:
 
     def _deficit(self) -> int:
         """How many more links we want than we have or are about to open; it may be negative."""
-        return (
-            target_degree(len(self._table.native())) - len(self._links.native()) - len(self._dials)
-        )
+        return self._degree - len(self._links.native()) - len(self._dials)
+
+    @property
+    def _degree(self) -> int:
+        """The number of links that we want."""
+        others = len(self._table.native())
+        return others if others <= self._table.mesh_degree else SPARSE_DEGREE
+
+    def _candidates(self, members: Collection[Member]) -> list[Member]:
+        """Those of these members that we may dial; of very many, only a random sample."""
+        if len(members) > _SAMPLE:
+            members = self._context.rng.sample(list(members), _SAMPLE)
+        return list(filter(self._dials.may_dial, members))
 
     def _grow(self) -> None:
         """Dial random members if we have fewer links than we want, but none that just failed."""
         deficit = self._deficit()
         if deficit <= 0:
             return
-        active = self._table.native()
-        members = [each for each in active if not each.failures and self._dials.may_dial(each)]
+        members = [each for each in self._candidates(self._table.native()) if not each.failures]
         for member in self._context.rng.sample(members, min(deficit, len(members))):
             self._dials.dial_member(member)
 
     def _dial_lost(self) -> None:
         """Dial a lost member now and then: the whole cluster dials about one a second."""
-        lost = list(filter(self._dials.may_dial, self._table.with_status(Status.LOST)))
-        if lost and self._context.rng.random() * (len(self._table.active()) + 1) < 1:
-            self._dials.dial_member(self._context.rng.choice(lost))
+        rng, lost = self._context.rng, self._table.with_status(Status.LOST)
+        due = lost and rng.random() * (len(self._table.active()) + 1) < 1
+        if due and (members := self._candidates(lost)):
+            self._dials.dial_member(rng.choice(members))
 
     def _shuffle(self) -> None:
         """Dial a random member without a link, and close a random link if we have too many."""
-        rng, others = self._context.rng, self._table.native()
-        unlinked = list(filter(self._dials.may_dial, others))
-        if unlinked:
+        rng = self._context.rng
+        if unlinked := self._candidates(self._table.native()):
             self._dials.dial_member(rng.choice(unlinked))
             links = self._closable()
-            if len(self._links.native()) > target_degree(len(others)) and links:
+            if len(self._links.native()) > self._degree and links:
                 self._context.close(rng.choice(links), CloseCode.ENOUGH, "exchanged")
 
     def _closable(self) -> list[Link]:
@@ -106,6 +110,9 @@ class Overlay:
 
         A node that cannot be dialed has to open all its links itself, so the others keep them.
         """
+        if self._context.phase.searching:
+            # No cluster is founded until its nodes are linked to all their bootstrap peers.
+            return []
         before = self._context.now.monotonic - SETTLED
         hidden = self._context.config.gossip_endpoint is None
         settled = [
@@ -119,11 +126,14 @@ class Overlay:
 
     def _prune(self) -> None:
         """Close some links if there are too many."""
-        most = target_degree(max(FULL_MESH_DEGREE, len(self._table.native()) - SLACK)) + SLACK
-        surplus = len(self._links.native()) - most
+        # A full mesh stays one until the cluster has grown well beyond it.
+        sparse = len(self._table.native()) > self._table.mesh_degree + SLACK
+        surplus = len(self._links.native()) - SPARSE_DEGREE - SLACK
+        if not sparse or surplus <= 0:
+            return
         links = self._closable()
         # Close half of the surplus: the other ends may close some as well.
-        for link in self._context.rng.sample(links, min(max(0, (surplus + 1) // 2), len(links))):
+        for link in self._context.rng.sample(links, min((surplus + 1) // 2, len(links))):
             self._context.close(link, CloseCode.ENOUGH, "enough links")
 
     def make_room(self) -> None:

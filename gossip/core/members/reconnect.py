@@ -67,10 +67,12 @@ class Reconnector:
             )
 
     def knows_members(self) -> bool:
-        """Whether we have as many rows as each peer, and a link to every active member."""
+        """Whether we have as many rows as each peer, and in a full mesh a link to every member."""
         roots = (link.sync("members").root for link in self._links.native())
         most = max((root.n for root in roots if root is not None), default=0)
-        return len(self._table.broadcaster.state) >= most and self._table.linked_to_all()
+        table = self._table
+        sparse = len(table.native()) > table.mesh_degree
+        return len(table.broadcaster.state) >= most and (sparse or table.linked_to_all())
 
     # Failed dials
 
@@ -92,13 +94,9 @@ class Reconnector:
         this once. `proven`: see `MemberTable.suspect`. A connection that closes before a `join`
         proves nothing: a proxy or a web process does that for a node that is only paused.
         """
-        for member in self._table:
+        for member in self._table.at(url):
             node_id = member.record.node_id
-            if (
-                member.record.gossip_endpoint != url
-                or node_id == but
-                or self._links.linked(node_id)
-            ):
+            if node_id == but or self._links.linked(node_id):
                 continue
             member.failures += 1
             if not refused and member.failures == 1:
@@ -167,6 +165,7 @@ class Reconnector:
         member = self._table.get(link.peer or "")
         if self._config.suspicion_timeout_is_set and link.joined and member is not None:
             member.doubt = member.doubt or "it is silent"
+            self._table.index(member.record.node_id)
 
     def closed(self, link: Link, code: int | None) -> None:
         """Handle a link that is gone: redial the peer at once if it has no other.
@@ -220,7 +219,7 @@ class Reconnector:
         """Note that this URL leads to this node itself."""
         if url not in self._dials.own_urls:
             self._context.notice(NoticeKind.OWN_URL, url, _OURSELVES)
-        self._dials.own_urls[url] = None
+        self._dials.led_back(url)
         # Other nodes may be behind this name too. While we are alone, finding them is urgent.
         if self._table.active():
             self._dials.joined(url, self._config.node_id)
@@ -229,9 +228,10 @@ class Reconnector:
 
     def _on_not_admitted(self, url: str) -> None:
         """Dial the members at this address less and less often, since they do not admit us."""
-        for member in self._table:
-            if member.record.gossip_endpoint == url and not member.responsive:
+        for member in self._table.at(url):
+            if not member.responsive:
                 member.unreachable, member.failures = True, member.failures + 1
+                self._table.index(member.record.node_id)
                 wait = backoff(UNREACHABLE_INTERVAL, member.failures, MAX_BACKOFF)
                 self._dials.again(member.record.node_id, self._context.rng.uniform(0.5, 1) * wait)
 
@@ -240,10 +240,7 @@ class Reconnector:
     def reasons(self) -> Iterator[str]:
         """Health reasons about our links to the other members."""
         silent = self._dials.failing_bootstrap()
-        unreachable = [
-            each for each in self._table.active() if each.unreachable and not each.responsive
-        ]
-        urls = sorted({each.url for each in unreachable if each.url})
+        urls = sorted({each.url for each in self._table.unreachable() if each.url})
         if silent and not self._links.best():
             named = ", ".join(f"{url} ({cause})" for url, cause in silent[:3])
             yield f"bootstrap: nobody to join at {named}"

@@ -24,6 +24,9 @@ NATIVE = "gx2"
 and count as legacy nodes."""
 CONFIRMS = "keep1"
 """The capability of nodes that confirm what they have stored: copies, and hand-overs."""
+MESH = "mesh64"
+"""The capability of nodes that keep links to all members in a cluster of up to 64. Earlier releases
+do so up to 31."""
 
 SIGNATURE = 88
 """Characters of the signature before a record."""

@@ -53,7 +53,7 @@ class Bootstrap:
         """Why this node may not found a cluster yet: the value for `Root.waits`."""
         if self._dials.refusals():
             return REFUSED
-        missed = self._met_cluster and self._table.silent()
+        missed = self._met_cluster and self._table.any_silent()
         return SILENT if missed or self._dials.silent_bootstrap() else ""
 
     def step(self) -> Trigger:

@@ -97,7 +97,7 @@ class Handover:
         context, links = self._context, self._context.links
         # A member whose link has just broken is not suspected yet.
         member_unlinked = any(not links.linked(it.record.node_id) for it in self._table.native())
-        member_silent = bool(self._table.silent())
+        member_silent = self._table.any_silent()
         # Members that left gracefully before this run may be back, behind a partition.
         no_peer_reached = bool(context.config.bootstrap) and not (self._had_peer or links.best())
         # A store that is not complete may never have met its cluster.

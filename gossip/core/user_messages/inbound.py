@@ -128,8 +128,8 @@ class InboundStreams:
         """The streams that lack a frame."""
         self._held = 0
         """Bytes of the early frames of all streams."""
-        self._rows: object = None
-        """What the member table looked like when we last read it."""
+        self._changed = table.follow()
+        """The members that we have not looked at since they changed."""
 
     def deliver(self, items: Iterable[DeliveredMessage | DeliveryGap]) -> None:
         """Give these to the listeners."""
@@ -234,22 +234,17 @@ class InboundStreams:
         """Give up overdue frames, and notice members that restarted or are gone."""
         for stream in list(self._waiting):
             self._advance(stream, stream.tick)
-        rows = self._table.broadcaster.state.root, len(self._table), len(self._table.active())
-        if rows == self._rows:
-            return
-        self._rows = rows
-        for member in self._table:
-            if CAPABILITY in member.record.capabilities or member.record.node_id in self._senders:
-                self._of(member)
         # The sender's clock may have been ahead by as much as a frame may be old.
         before = self._context.now.monotonic - 2 * FRESH
-        for node_id, sender in list(self._senders.items()):
-            if self._table.get(node_id) is not None:
-                continue
-            if sender.last_received_at > before:
-                self._rows = None
-            else:
+        for node_id in list(self._changed):
+            member, sender = self._table.get(node_id), self._senders.get(node_id)
+            if member is None and sender is not None:
+                if sender.last_received_at > before:
+                    continue
                 self._end(node_id, self._senders.pop(node_id))
+            elif member is not None and (sender or CAPABILITY in member.record.capabilities):
+                self._of(member)
+            del self._changed[node_id]
 
 
 def is_borrowed(node_id: str, node_key: str) -> bool:

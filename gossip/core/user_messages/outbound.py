@@ -69,6 +69,7 @@ class OutboundStreams:
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._table = table
+        self._changed = table.follow()
         self._streams: dict[str, OutboundStream] = {}
         """The one that was used last comes last."""
         self._forgotten = OutboundStream()
@@ -111,15 +112,15 @@ class OutboundStreams:
         return [to for to in due[:_AT_ONCE] if to not in self._silent]
 
     def _detect_returns(self) -> None:
-        now, before = self._context.now.monotonic, self._silent
-        silent = *self._table.with_status(Status.SUSPECTED), *self._table.with_status(Status.LOST)
-        ids = (member.record.node_id for member in silent)
-        self._silent = {node_id: before.get(node_id, now) for node_id in ids}
-        for node_id, since in before.items():
-            if node_id not in self._silent:
+        for node_id in self._changed:
+            member = self._table.get(node_id)
+            if member is not None and member.status in (Status.SUSPECTED, Status.LOST):
+                self._silent.setdefault(node_id, self._context.now.monotonic)
+            elif (since := self._silent.pop(node_id, None)) is not None:
                 for to in "", node_id:
                     if to in self._streams and self._streams[to].marks_from > since - MARKS[-1]:
                         self._mark_again(to)
+        self._changed.clear()
         if self._refutations != self._context.stats.refutations:
             self._refutations = self._context.stats.refutations
             for to in self._streams:

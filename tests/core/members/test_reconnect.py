@@ -8,7 +8,8 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
-from gossip.core.members.overlay import FULL_MESH_DEGREE, SLACK, SPARSE_DEGREE
+from gossip.core.members.member_list import OLDER_MESH_DEGREE
+from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from tests.support import frames
 from tests.support.core import (
     BOOTSTRAP,
@@ -47,7 +48,7 @@ def crowded(count: int, **changes: Any) -> Subject:
 # How many links
 
 
-@pytest.mark.parametrize("others", [1, 5, FULL_MESH_DEGREE - 1])
+@pytest.mark.parametrize("others", [1, 5, OLDER_MESH_DEGREE - 1])
 def test_a_newcomer_dials_every_member_of_a_cluster_of_some_thirty(others: int) -> None:
     _, effects = among(others)
     assert sorted(dials(effects)) == sorted(map(endpoint, names(others)))
@@ -56,7 +57,7 @@ def test_a_newcomer_dials_every_member_of_a_cluster_of_some_thirty(others: int) 
 def test_a_newcomer_dials_a_dozen_random_members_of_a_larger_cluster() -> None:
     chosen = []
     for seed in (1, 2):
-        subject, effects = among(FULL_MESH_DEGREE + 20, seed=seed)
+        subject, effects = among(OLDER_MESH_DEGREE + 20, seed=seed)
         chosen.append(set(dials(effects + subject.wait(8.0))))
         # The link to its first peer completes the dozen. One or two more are dialed by chance.
         assert SPARSE_DEGREE - 1 <= len(chosen[-1]) <= SPARSE_DEGREE + 1
@@ -64,7 +65,7 @@ def test_a_newcomer_dials_a_dozen_random_members_of_a_larger_cluster() -> None:
 
 
 def test_a_node_with_too_many_links_closes_some_and_does_not_redial_them() -> None:
-    subject = crowded(FULL_MESH_DEGREE + SLACK + 11)
+    subject = crowded(OLDER_MESH_DEGREE + SLACK + 11)
     effects = subject.wait(20.0)
     assert set(closed(effects).values()) == {4430}
     assert SPARSE_DEGREE <= len(subject.open) <= SPARSE_DEGREE + SLACK
@@ -75,7 +76,7 @@ def test_a_node_with_too_many_links_closes_some_and_does_not_redial_them() -> No
 
 
 def test_a_node_at_its_link_limit_closes_no_link() -> None:
-    assert closed(crowded(FULL_MESH_DEGREE + SLACK).wait(25.0)) == {}
+    assert closed(crowded(OLDER_MESH_DEGREE + SLACK).wait(25.0)) == {}
 
 
 # Redials
@@ -196,7 +197,7 @@ def test_health_names_the_address_of_an_active_but_unreachable_member() -> None:
 def test_members_without_a_link_to_this_node_are_dialed_now_and_then() -> None:
     """So every member is watched, however large the cluster."""
     subject = crowded(SPARSE_DEGREE)
-    tell(subject, *(row(f"far{number}") for number in range(FULL_MESH_DEGREE)), link=1)
+    tell(subject, *(row(f"far{number}") for number in range(OLDER_MESH_DEGREE)), link=1)
     subject.wait(5.0)
     dialed = dials(subject.wait(600.0))
     # One about every half minute.
@@ -205,7 +206,7 @@ def test_members_without_a_link_to_this_node_are_dialed_now_and_then() -> None:
 
 def test_a_member_that_refuses_a_random_dial_is_suspected() -> None:
     subject = crowded(SPARSE_DEGREE)
-    tell(subject, *(row(record(f"far{number}")) for number in range(FULL_MESH_DEGREE)), link=1)
+    tell(subject, *(row(record(f"far{number}")) for number in range(OLDER_MESH_DEGREE)), link=1)
     effects: list[Effect] = []
     while not dials(effects):
         effects = subject.wait(1.0)

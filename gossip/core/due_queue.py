@@ -1,0 +1,35 @@
+"""A priority queue of keys, so that a tick need not scan for what is due."""
+
+import heapq
+from collections.abc import Iterator
+
+_SPARE = 1_000
+"""Outdated items that a heap may have in any case before it is rebuilt."""
+
+
+class DueQueue:
+    """A priority queue with one due time for each key."""
+
+    def __init__(self) -> None:
+        self._due_times: dict[str, float] = {}
+        self._heap: list[tuple[float, str]] = []
+        """Moments and keys. Those of replaced entries are outdated and skipped."""
+
+    def drop(self, key: str) -> bool:
+        """Remove a key. Returns whether it had a moment."""
+        return self._due_times.pop(key, None) is not None
+
+    def add(self, key: str, due_at: float) -> None:
+        self._due_times[key] = due_at
+        heapq.heappush(self._heap, (due_at, key))
+        if len(self._heap) > 2 * len(self._due_times) + _SPARE:
+            self._heap = [(due_at, key) for key, due_at in self._due_times.items()]
+            heapq.heapify(self._heap)
+
+    def due(self, now: float) -> Iterator[str]:
+        """Remove and yield the keys that are due."""
+        while self._heap and self._heap[0][0] <= now:
+            due_at, key = heapq.heappop(self._heap)
+            if self._due_times.get(key) == due_at:
+                del self._due_times[key]
+                yield key

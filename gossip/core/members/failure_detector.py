@@ -38,7 +38,7 @@ import msgspec
 from gossip.core.context import Context
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
-from gossip.core.members.member import Status, Verdict
+from gossip.core.members.member import Member, Status, Verdict
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.slow_links import SlowLinks
 from gossip.core.wire.encoding import framed
@@ -55,6 +55,8 @@ LOSSY_FACTOR = 3
 packet loss makes few living members suspected."""
 ISOLATION_PENALTY = 3
 """Added to the self-doubt if all helpers are silent as well."""
+_SEEK_CHANCE = 0.1
+"""The share of periods in which an isolated node dials a member. Each failure accuses one more."""
 MAX_SELF_DOUBT = 8
 """The greatest self-doubt (Lifeguard)."""
 ROUND_TRIPS = 4
@@ -219,10 +221,19 @@ class FailureDetector:
                 # All members send something without being pinged.
                 self._adjust_self_doubt(-1)
             self._schedule.plan(self.self_doubt + 1)
+            self._seek_way_out()
         for node_id, probe in list(self._probes.items()):
             if now >= probe.deadline:
                 self._on_deadline(node_id, probe)
         self._set_timer()
+
+    def _seek_way_out(self) -> None:
+        """While isolated, dial any member now and then: perhaps only our own peers are gone."""
+        rng, suspected = self._context.rng, self._table.with_status(Status.SUSPECTED)
+        if self._table.isolated and suspected and rng.random() < _SEEK_CHANCE:
+            member = rng.choice(list(suspected))
+            if self._dials.may_dial(member):
+                self._dials.dial_member(member)
 
     # Probes
 
@@ -318,14 +329,21 @@ class FailureDetector:
                 self._dials.dial(member.url, loopback=member.loopback, anew=True)
         else:
             del self._probes[node_id]
-            if probe.helpers and not any(
-                self._received_since(helper, probe.indirect_at) for helper in probe.helpers
-            ):
-                # This node may be the one that is cut off.
-                self._adjust_self_doubt(ISOLATION_PENALTY)
-            if member.status is Status.ACTIVE and not member.doubt:
-                self._context.stats.probes_failed += 1
-                self._table.suspect(member, "it does not answer")
+            self._on_failure(member, probe)
+
+    def _on_failure(self, member: Member, probe: _Probe) -> None:
+        helpers = probe.helpers or ()
+        silent = [each for each in helpers if not self._received_since(each, probe.indirect_at)]
+        if helpers and len(silent) == len(helpers):
+            # This node may be the one that is cut off.
+            self._adjust_self_doubt(ISOLATION_PENALTY)
+            for link in (link for helper in silent for link in self._links.to(helper)):
+                link.doubted = probe.indirect_at
+        if member.status is Status.ACTIVE and not member.doubt:
+            self._context.stats.probes_failed += 1
+            # A record that is newer than our ping suggests that a partition has just healed.
+            doubtful = bool(silent) or member.since > probe.sent_at
+            self._table.suspect(member, "it does not answer", doubtful=doubtful)
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:
         """Whether a long frame may be in the way of the response, on this link or beside it."""

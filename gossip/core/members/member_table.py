@@ -17,6 +17,12 @@ that it left is listed as inactive for a minute as well. Local observation overr
 member that responds on one of our links is active in our list. We send it the verdict, and forward
 only its refutation.
 
+A partition makes each side accuse healthy members of the other, and the verdicts cross when it
+heals. So a *late* verdict, one that is some seconds old when it arrives, leaves an active member
+time to refute it. A node that may be behind a partition dates its verdicts back, so that they are
+late even if it heals in that moment. A node that hears nobody at all is *isolated*: it shows every
+member as suspected until the next frame, and writes no rows for that.
+
 The rows of members that left or were forgotten stay for three days after they are unlisted. If
 a node was asleep or cut off meanwhile, its older rows cannot bring these members back as lost.
 
@@ -53,6 +59,14 @@ _SLICE_ROWS = 50
 """Rows merged before the node yields to other work: each may need a signature check."""
 _MOST_PUSHES = FULL_MESH_DEGREE + 10
 """Links up to which a new row starts on all. A seed that all newcomers dial has more."""
+_LATE = 2.0
+"""Seconds of age from which a verdict is late. A push reaches all nodes much sooner."""
+_BACKDATED = 3.0
+"""Seconds by which a doubtful verdict is dated back: it is late even by a clock a second behind."""
+_MOST_TRUST = 15.0
+"""The most seconds that a member has to refute a late verdict: three rounds of anti-entropy."""
+_ISOLATION_PERIODS = 3
+"""Probe periods without any frame before a node is isolated, so that a hiccup changes no list."""
 _STARTUP_GRACE = 10.0
 """Seconds after a start in which no restored member changes its status by itself."""
 LEAST_SEARCH = 3_600.0
@@ -90,6 +104,9 @@ class MemberTable(MemberList):
         """When `tick` must look at a member or an unlisted row again, by the wall clock."""
         self._restored = Instant(-inf, 0)
         """When this node listed the members of an earlier run."""
+        self._heard_at = -inf
+        """Monotonic seconds of the last frame of any member."""
+        self.isolated = False
         self._verdicts = Verdicts(context)
         self.clocks = Clocks(context, self)
         self.doubted: Callable[[str], None] = lambda _: None
@@ -155,8 +172,21 @@ class MemberTable(MemberList):
             raise EntryFault("record")
         sender = self._members.get(link.peer or "")
         who = link.peer if sender is None else sender.record.called
+        if known is not None:
+            known.trusted_until = self._trust(known, row)
         self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
         return True
+
+    def _trust(self, member: Member, row: Entry) -> float:
+        """Until when a member stays active against this row of a peer; 0: the row counts at once.
+
+        The refutation has as long as the verdict was under way, since it takes the same paths.
+        """
+        now, wall = self._context.now
+        age = (wall - row.timestamp) / 1000
+        if age < _LATE or member.status is not Status.ACTIVE or not member.record.native:
+            return 0.0
+        return member.trusted_until or now + min(age, _MOST_TRUST)
 
     def _unlist(self, row: Entry) -> None:
         self._gone[row.key], self._touched[row.key] = row, None
@@ -253,6 +283,7 @@ class MemberTable(MemberList):
         self._seen(member)
         was_responsive, member.responsive = member.responsive, True
         member.mark_alive(self._context.now.monotonic)
+        self._end_isolation()
         if was_responsive:
             return
         member.accused = member.unreachable = False
@@ -263,6 +294,7 @@ class MemberTable(MemberList):
         self._changed(member, "")
 
     def _seen(self, member: Member) -> None:
+        self._heard_at = self._context.now.monotonic
         before, member.last_seen = member.last_seen, self._context.now.wall
         if before // _HOUR != member.last_seen // _HOUR and not member.record.native:
             # It has no row, so only this time tells the next start how long it has been lost.
@@ -284,11 +316,14 @@ class MemberTable(MemberList):
         member.responsive, member.clock = False, None
         self._changed(member, "")
 
-    def suspect(self, member: Member, why: str, *, proven: bool = False) -> None:
+    def suspect(
+        self, member: Member, why: str, *, proven: bool = False, doubtful: bool = False
+    ) -> None:
         """Suspect a silent member. It is dead after `cleanup_timeout`, unless it refutes that.
 
         If the operator set `suspicion_timeout`, `tick` does so once the silence has lasted that
-        long. `proven`: its process is gone, so there is nothing to wait for.
+        long. `proven`: its process is gone, so there is nothing to wait for. `doubtful`: a
+        partition would explain the silence as well.
 
         Of two suspicions the one that ends first counts: the clock of the other node may be ahead.
         """
@@ -296,7 +331,13 @@ class MemberTable(MemberList):
             member.doubt = why
             self.index(member.record.node_id)
             return
-        member.responsive, member.doubt = False, ""
+        member.responsive, member.doubt, member.trusted_until = False, "", 0.0
+        alone = self._hears_nobody()
+        self._accuse(member, why, backdated=_BACKDATED if doubtful or alone else 0.0)
+        if alone:
+            self._isolate()
+
+    def _accuse(self, member: Member, why: str, *, backdated: float) -> None:
         ends = self._verdicts.end_of_suspicion()
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
         # It may have failed since, together with all others that could reach it.
@@ -305,7 +346,33 @@ class MemberTable(MemberList):
             self._changed(member, why)
             return
         member.accused = member.record.native
-        self._set_verdict(member, Verdict.SUSPECTED, self._context.now.wall, ends, why)
+        since = self._context.now.wall - round(backdated * 1000)
+        self._set_verdict(member, Verdict.SUSPECTED, since, ends, why)
+
+    def _hears_nobody(self) -> bool:
+        """Whether every peer has left a ping unanswered, and no frame has come for a while."""
+        config = self._config
+        patience = _ISOLATION_PERIODS * config.probe_interval
+        if config.suspicion_timeout_is_set:
+            patience = config.suspicion_timeout
+        return self._context.now.monotonic - self._heard_at >= patience and all(
+            link.doubted > link.received for link in self._context.links.best()
+        )
+
+    def _isolate(self) -> None:
+        self.isolated = True
+        for member in list(self.active()):
+            member.unheard, member.silent_since = True, self._context.now.wall
+            self._changed(member, "no peer responds")
+
+    def _end_isolation(self) -> None:
+        if not self.isolated:
+            return
+        self.isolated = False
+        for member in self:
+            if member.unheard:
+                member.unheard = False
+                self._changed(member, "a peer responds again")
 
     def _may_be_silent(self, member: Member) -> bool:
         if not self._config.suspicion_timeout_is_set or member.status is not Status.ACTIVE:
@@ -379,7 +446,9 @@ class MemberTable(MemberList):
             member = Member(record=record, since=now.monotonic, last_seen=now.wall)
             self._members[row.key] = member
         if record.incarnation > member.record.incarnation:
-            member.unreachable = member.unreachable or member.accused
+            # A member that was lost did not hear the others either, so they were no better off.
+            in_time = member.verdict is not Verdict.DEAD
+            member.unreachable = in_time and (member.unreachable or member.accused)
             member.accused = False
             member.since, member.failures = now.monotonic, 0
             member.mark_alive(now.monotonic)
@@ -387,6 +456,8 @@ class MemberTable(MemberList):
         member.record = record
         member.loopback = member.loopback or loopback
         member.verdict = Verdict(row.version % 4)
+        if member.verdict in (Verdict.ALIVE, Verdict.FORGOTTEN):
+            member.trusted_until = 0.0
         member.until = self._verdicts.next_step(row, record)
         if member.verdict is not Verdict.ALIVE:
             # The writer's clock may be ahead.
@@ -434,7 +505,7 @@ class MemberTable(MemberList):
         member, row = self._members.get(node_id), self._gone.get(node_id)
         times: list[float] = [] if row is None else [row.expires_at or 0]
         if member is not None and (member.doubt or member.until is not None):
-            times.append(0 if member.doubt else member.until or 0)
+            times.append(0 if member.doubt or member.trusted_until else member.until or 0)
         elif member is not None and _is_hidden(member):
             now, wall = self._context.now
             times.append(wall + (member.since + RENEWED_WITHIN - now) * 1000)
@@ -446,7 +517,10 @@ class MemberTable(MemberList):
     def _time_out(self, member: Member) -> None:
         now, wall = self._context.now
         if member.doubt:
-            self.suspect(member, member.doubt)
+            self.suspect(member, member.doubt, doubtful=True)
+        if 0 < member.trusted_until <= now:
+            member.trusted_until = 0.0
+            self._changed(member, "it did not refute the verdict of another node")
         if member.until is None:
             if _is_hidden(member) and now - member.since >= RENEWED_WITHIN:
                 self.suspect(member, "it did not renew its record")
@@ -557,9 +631,10 @@ class MemberTable(MemberList):
             self._end_native(record.node_id)
         changed = member.record != record or member.notified_status is None
         member.record, member.verdict, member.until = record, Verdict.ALIVE, None
-        member.loopback, member.responsive = loopback, True
+        member.loopback, member.responsive, member.trusted_until = loopback, True, 0.0
         self._seen(member)
         member.mark_alive(now.monotonic)
+        self._end_isolation()
         if changed:
             self._store(member)
         self._changed(member, "")

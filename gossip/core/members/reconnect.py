@@ -104,7 +104,7 @@ class Reconnector:
                 self._dials.again(node_id, 0.0)
                 continue
             if not self._is_between_keys(member):
-                self._table.suspect(member, why, proven=proven)
+                self._table.suspect(member, why, proven=proven, doubtful=not proven)
             if member.doubt or member.status not in (Status.ACTIVE, Status.LOST):
                 config = self._config
                 wait = backoff(config.dial_backoff, member.failures, config.dial_backoff_max)

@@ -331,7 +331,7 @@ REFUSED = {
     "exchange": "Unknown kinds of exchange",
     "expiry": "Updates with an impossible expiry",
     "fetch": "Answers over HTTP that could not be used",
-    "floor": "Deletions so old that they were forgotten",
+    "floor": "Old deletions, and values that they had deleted",
     "heartbeat": "Heartbeats that were too many, too large or unsafe to forward",
     "id-taken": "Connections of legacy nodes with the id of a living member",
     "json": "Frames that are not JSON",

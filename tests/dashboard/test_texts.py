@@ -11,7 +11,7 @@ COUNTED = re.compile(
     r"""(?: \.refuse\( | \bfault\(link,\s | \bwhy\s=\s | [A-Z][a-z]+Fault\( ) "([a-z-]+)\"""",
     re.VERBOSE,
 )
-COMPUTED = {"entry", "data", "json", "owner", "quota"}
+COMPUTED = {"entry", "data", "floor", "json", "owner", "quota"}
 """Reasons that are not written where they are counted."""
 
 

@@ -14,13 +14,15 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
 from gossip.host.workers import snapshot_cache
 from gossip.runtime.engine import Engine, EngineComponents
+from gossip.runtime.timers import instant
 from tests.host.workers.test_lease_election import nobody
 from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
 
 
 class Past(EmptyPast):
     def peers(self) -> tuple[PeerRecord, ...]:
-        return (PeerRecord(node_id="other", gossip_endpoint="ws://localhost:1/ws"),)
+        url = "ws://localhost:1/ws"
+        return (PeerRecord(node_id="other", gossip_endpoint=url, last_seen=instant().wall),)
 
 
 @pytest.fixture

@@ -15,12 +15,13 @@ class Unit(Enum):
     MILLISECONDS = ("ms", 1e3)
     MICROSECONDS = ("µs", 1e6)
     PER_SECOND = ("a second", 1.0)
+    COUNT = ("", 1.0)
     MEGABYTES = ("MB", 1e-6)
 
     def write(self, value: float) -> str:
         """The value in this unit, with at most two significant digits: runs differ by more."""
         symbol, factor = self.value
-        return f"{float(f'{value * factor:.2g}'):,.12g} {symbol}"
+        return f"{float(f'{value * factor:.2g}'):,.12g} {symbol}".rstrip()
 
 
 class Figure(NamedTuple):

@@ -3,8 +3,10 @@
 from collections import defaultdict
 from collections.abc import Iterator, ValuesView
 from datetime import UTC, datetime
+from math import inf
 
 import msgspec
+from sortedcontainers import SortedList
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
@@ -42,11 +44,15 @@ class MemberList:
         self._unreachable: dict[str, Member] = {}
         self._lately: dict[str, Member] = {}
         """The silent members, less some that have been so for long."""
+        self._missed = 0
+        """How many of them no other node has replaced."""
+        self._count_at = -inf
         self._at = defaultdict[str | None, dict[str, Member]](dict)
         """By gossip endpoint."""
-        self._indexed_at: dict[str, str | None] = {}
-        self._reasons: list[str] | None = None
-        """None if a lost member has changed since they were made."""
+        self._indexed: dict[str, tuple[str | None, int]] = {}
+        """The endpoint and the `silent_since` by which each member stands in the indexes."""
+        self._lost = SortedList()
+        """The negative `silent_since` and the id of each lost member: the latest come first."""
         self._followers: list[dict[str, None]] = []
 
     def __iter__(self) -> Iterator[Member]:
@@ -89,9 +95,14 @@ class MemberList:
             return self.any_silent()
         if len(self._lately) <= len(self.active()):
             return False
-        since = self._context.now.wall - (self._config.cleanup_timeout + _LOST_LATELY) * 1000
-        self._lately = {key: it for key, it in self._lately.items() if it.silent_since >= since}
-        return sum(not self._is_replaced(it) for it in self._lately.values()) > len(self.active())
+        # Each read asks for this, so count at most once a second unless a member changes.
+        now, wall = self._context.now
+        if now >= self._count_at:
+            since = wall - (self._config.cleanup_timeout + _LOST_LATELY) * 1000
+            self._lately = {key: it for key, it in self._lately.items() if it.silent_since >= since}
+            self._missed = sum(not self._is_replaced(it) for it in self._lately.values())
+            self._count_at = now + 1
+        return self._missed > len(self.active())
 
     def _is_replaced(self, member: Member) -> bool:
         """Whether another node has run at the address of a silent member since it fell silent.
@@ -107,12 +118,10 @@ class MemberList:
         earliest = member.silent_since - self._config.suspicion_timeout * 1000
         return len(running) == 1 and running[0].started > max(earliest, member.record.started)
 
-    def reasons(self) -> list[str]:
+    def reasons(self) -> Iterator[str]:
         """One reason while members are lost. It names the latest first."""
-        if self._reasons is None:
-            lost = sorted(self.with_status(Status.LOST), key=lambda member: -member.silent_since)
-            self._reasons = [f"lost: {abbreviate(lost, _describe_lost)}"] if lost else []
-        return self._reasons
+        if self._lost:
+            yield f"lost: {abbreviate(self._lost, lambda it: _describe_lost(self._members[it[1]]))}"
 
     def follow(self) -> dict[str, None]:
         """Return a set that gets the id of each member that changes or goes. Empty it as you go."""
@@ -125,6 +134,11 @@ class MemberList:
     def mesh_degree(self) -> int:
         """The number of other members up to which all nodes are linked to all."""
         return OLDER_MESH_DEGREE if self._older else FULL_MESH_DEGREE
+
+    @property
+    def sparse(self) -> bool:
+        """Whether the cluster is too large for that."""
+        return len(self._native) > self.mesh_degree
 
     def linked_to_all(self) -> bool:
         """Whether we have a link to every member that seems to be alive."""
@@ -150,9 +164,7 @@ class MemberList:
     def index(self, node_id: str) -> None:
         """Bring the indexes up to date with a member that has changed or gone."""
         member = self._members.get(node_id)
-        status = member and member.status
-        if status is Status.LOST or node_id in self._of_status[Status.LOST]:
-            self._reasons = None
+        status, self._count_at = member and member.status, -inf
         for each, members in self._of_status.items():
             _list(members, node_id, member if status is each else None)
         active = member if status is Status.ACTIVE else None
@@ -163,13 +175,16 @@ class MemberList:
         unreachable = active and active.unreachable and not active.responsive
         _list(self._unreachable, node_id, active if unreachable else None)
         _list(self._lately, node_id, member if status in _SILENT else None)
-        before = self._indexed_at.pop(node_id, None)
+        before, since = self._indexed.pop(node_id, (None, 0))
+        self._lost.discard((-since, node_id))
         self._at[before].pop(node_id, None)
         if not self._at[before]:
             del self._at[before]
         if member is not None:
-            self._indexed_at[node_id] = member.record.gossip_endpoint
+            self._indexed[node_id] = member.record.gossip_endpoint, member.silent_since
             self._at[member.record.gossip_endpoint][node_id] = member
+            if status is Status.LOST:
+                self._lost.add((-member.silent_since, node_id))
         for changed in self._followers:
             changed[node_id] = None
 

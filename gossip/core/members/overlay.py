@@ -71,8 +71,7 @@ class Overlay:
     @property
     def _degree(self) -> int:
         """The number of links that we want."""
-        others = len(self._table.native())
-        return others if others <= self._table.mesh_degree else SPARSE_DEGREE
+        return SPARSE_DEGREE if self._table.sparse else len(self._table.native())
 
     def _candidates(self, members: Collection[Member]) -> list[Member]:
         """Those of these members that we may dial; of very many, only a random sample."""

@@ -71,8 +71,7 @@ class Reconnector:
         roots = (link.sync("members").root for link in self._links.native())
         most = max((root.n for root in roots if root is not None), default=0)
         table = self._table
-        sparse = len(table.native()) > table.mesh_degree
-        return len(table.broadcaster.state) >= most and (sparse or table.linked_to_all())
+        return len(table.broadcaster.state) >= most and (table.sparse or table.linked_to_all())
 
     # Failed dials
 

@@ -37,10 +37,12 @@ _COALESCE = 0.003
 _FRAME_COST = 0.003
 """Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
 frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
-_MAX_FLUSH_COST = 0.05
+_MAX_FLUSH_COST = 0.25
 """The most that one flush costs, and so the longest that a write waits."""
 _BURST = 0.25
-"""The burst allowance of the rate limit, in seconds of cost: a few writes in a row do not wait."""
+"""The least burst allowance of the rate limit, in seconds of cost."""
+_BURST_FLUSHES = 5
+"""Flushes that the allowance covers in any cluster: a few writes in a row do not wait."""
 _BYTES_PER_COST = 512
 """Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
 guess."""
@@ -269,7 +271,7 @@ class Broadcaster:
         """Send what was queued now, or a little later if flushes follow each other closely."""
         if not self._unflushed:
             return
-        due = max(self._flushed_at + _COALESCE, self._paid_at - _BURST)
+        due = max(self._flushed_at + _COALESCE, self._paid_at - self._burst)
         wait = due - self._context.now.monotonic
         if wait <= 0:
             self.flush()
@@ -295,6 +297,9 @@ class Broadcaster:
         for batch in self._queue.take(writable):
             self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
             frames += len(batch.links)
+            if self._members.sparse and batch.hops == self._members.full_hops():
+                # It starts here, and costs every member, not only our peers.
+                frames += len(self._members.active())
         if not self._forward_delay:
             self._charge(frames)
 
@@ -302,8 +307,13 @@ class Broadcaster:
         """Count a flush in the rate limit."""
         now = self._flushed_at
         # A link that drains causes a flush before its time. That must not add up to a long wait.
-        owed = min(max(self._paid_at - now, 0.0), _BURST)
+        owed = min(max(self._paid_at - now, 0.0), self._burst)
         self._paid_at = now + owed + min(frames * _FRAME_COST, _MAX_FLUSH_COST)
+
+    @property
+    def _burst(self) -> float:
+        cost = min(len(self._members.active()) * _FRAME_COST, _MAX_FLUSH_COST)
+        return max(_BURST, _BURST_FLUSHES * cost)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""

@@ -1,0 +1,173 @@
+"""Fifty and a hundred real nodes, judged by what a watcher at each of them hears."""
+
+import asyncio
+import random
+import tempfile
+import time
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from statistics import median
+
+import msgspec
+
+from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.http import Connection
+from tests.benchmarks.nodes import PATIENCE, cpu
+from tests.benchmarks.spreading import write_once
+from tests.benchmarks.streams import following
+from tests.support.cluster import Cluster
+from tests.support.process import NodeProcess
+
+WRITES = 20
+IN_A_ROW = 500
+VICTIMS = 3
+RESTARTS = 10
+REST = 15.0
+"""Seconds after the start in which the nodes close their surplus links."""
+PAUSE = 0.5
+"""Seconds between single writes, so that the copies of one do not delay the next."""
+
+
+class Watchers:
+    """An event stream at each node, and when each event came."""
+
+    def __init__(self) -> None:
+        self.heard: dict[tuple[str, str], dict[int, float]] = {}
+        """By the kind of the event and its key or member: the time at each port."""
+        self._news = asyncio.Event()
+        self._tasks: list[asyncio.Task[None]] = []
+
+    async def watch(self, node: NodeProcess) -> None:
+        begun = asyncio.Event()
+        self._tasks.append(asyncio.create_task(self._read(node.port, begun)))
+        await asyncio.wait_for(begun.wait(), PATIENCE)
+
+    async def _read(self, port: int, begun: asyncio.Event) -> None:
+        # The stream ends when its node does.
+        with suppress(AssertionError, ValueError, OSError, EOFError):
+            async with following(port, "/gossip/events") as stream:
+                begun.set()
+                while events := await stream.events():
+                    for kind, data in events:
+                        said = msgspec.json.decode(data)
+                        event = kind.decode(), said.get("key") or said.get("nodeId")
+                        self.heard.setdefault(event, {})[port] = time.perf_counter()
+                    self._news.set()
+
+    async def all_heard(self, kind: str, subject: str, nodes: Collection[NodeProcess]) -> float:
+        """Wait until the event has come at all these nodes; return the time of the last."""
+        times = self.heard.setdefault((kind, subject), {})
+        async with asyncio.timeout(PATIENCE):
+            while len(times) < len(nodes):
+                await self._news.wait()
+                self._news.clear()
+        return max(times.values())
+
+
+def many(size: int, checkout: Path | None = None) -> Values:
+    """Start the nodes of this checkout or of another, write, and let some of them fail."""
+    with tempfile.TemporaryDirectory() as directory:
+        nodes = Cluster(Path(directory), size)
+        seed, *others = nodes
+        for node in nodes:
+            node.prefix = () if checkout is None else ("env", "-C", str(checkout))
+            node.settings["GOSSIP_BOOTSTRAP_PEERS"] = "" if node is seed else seed.url
+        try:
+            seed.bring_up()
+            began = time.perf_counter()
+            for node in others:
+                node.start()
+            nodes.wait_whole(PATIENCE * 2)
+            started = time.perf_counter() - began
+            time.sleep(REST)
+            return {"start": started} | asyncio.run(_measure(nodes))
+        finally:
+            nodes.kill()
+
+
+async def _measure(cluster: Cluster) -> Values:
+    watchers, nodes = Watchers(), cluster.nodes
+    for node in nodes:
+        await watchers.watch(node)
+    values = {"write": median([await _write(watchers, nodes, turn) for turn in range(WRITES)])}
+    before = sum(map(cpu, nodes))
+    values["row"] = await _write(watchers, nodes, WRITES, IN_A_ROW)
+    values["cpu"] = sum(map(cpu, nodes)) - before
+    values["false"] = await _restart(watchers, cluster)
+    for name, fail in ("frozen", NodeProcess.pause), ("killed", NodeProcess.kill):
+        values[name] = median([await _fail(watchers, cluster, fail) for _ in range(VICTIMS)])
+    return values
+
+
+async def _write(watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1) -> float:
+    """Seconds from the first of so many writes at one node until all watchers have them all."""
+    await asyncio.sleep(PAUSE)
+    keys = [f"{turn}/{number}" for number in range(count)]
+    writer = await Connection.open(nodes[turn].port)
+    began = time.perf_counter()
+    for key in keys:
+        await write_once(writer, key, 1)
+    writer.close()
+    return max([await watchers.all_heard("data_set", key, nodes) for key in keys]) - began
+
+
+async def _restart(watchers: Watchers, nodes: Cluster) -> int:
+    """Restart some nodes in turn, the seed first; return how many suspicions the watchers heard."""
+    watchers.heard.clear()
+    for node in nodes.nodes[:RESTARTS]:
+        await asyncio.to_thread(node.stop)
+        await asyncio.to_thread(node.bring_up)
+        await watchers.watch(node)
+    await asyncio.to_thread(nodes.wait_whole)
+    return sum(len(at) for (kind, _), at in watchers.heard.items() if kind == "peer_suspected")
+
+
+async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess], None]) -> float:
+    """Seconds until the watchers of all other nodes hear that a node is suspected."""
+    # Without a pause, each failure would begin at the same point of the probes' period.
+    await asyncio.sleep(3 + random.random())
+    victim = nodes.nodes.pop()
+    try:
+        victim_id = victim.client.node_id()
+        watchers.heard.clear()
+        began = time.perf_counter()
+        fail(victim)
+        return await watchers.all_heard("peer_suspected", victim_id, nodes.nodes) - began
+    finally:
+        victim.kill()
+
+
+def _case(size: int, words: str, links: str) -> Case:
+    return Case(
+        f"{words} nodes",
+        f"They share the cores, and {links}. Each has a watcher, and a time ends when the last"
+        " watcher has the event.",
+        partial(many, size),
+        {
+            "start": Figure(
+                "all start through one seed",
+                Unit.SECONDS,
+                "from the launch of all others at once until each is ready and lists all; once",
+            ),
+            "write": Figure("a write is on all", Unit.MILLISECONDS, f"median of {WRITES}"),
+            "row": Figure(
+                f"{IN_A_ROW} writes in a row are on all",
+                Unit.SECONDS,
+                "one client awaits each response; once",
+            ),
+            "cpu": Figure("their processor time", Unit.SECONDS, "of all nodes together"),
+            "killed": Figure("all suspect a crashed node", Unit.SECONDS, f"median of {VICTIMS}"),
+            "frozen": Figure("all suspect a frozen node", Unit.SECONDS, "likewise"),
+            "false": Figure(
+                "false suspicions in a rolling restart",
+                Unit.COUNT,
+                f"at all watchers, while {RESTARTS} nodes restart in turn, the seed first",
+            ),
+        },
+    )
+
+
+FIFTY = _case(50, "Fifty", "all are linked to all")
+HUNDRED = _case(100, "A hundred", "each is linked to a dozen or more")

@@ -1,0 +1,183 @@
+"""What changes beyond the full mesh, and what must not grow with the members."""
+
+import sys
+from collections.abc import Callable
+from math import inf
+
+import pytest
+
+from gossip.core.context import CloseCode
+from gossip.core.events import DialFailed, Started
+from gossip.core.members.member_list import FULL_MESH_DEGREE, OLDER_MESH_DEGREE
+from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
+from gossip.core.members.record import MESH, NATIVE
+from gossip.core.replica.sync_status import NEW
+from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, sent
+from tests.support.frames import WALL, endpoint, join, record, root, row
+from tests.support.members import death, listening, quiet, suspicion, tell, told
+
+CURRENT = {"capabilities": (NATIVE, MESH)}
+HOUR = 3_600_000
+
+
+def among(count: int, *, older: int = 0) -> Subject:
+    """A node with one link, which has heard of so many further members."""
+    subject = quiet()
+    subject.joined(1, "teller", **CURRENT)
+    members = [record(f"n{number}", **CURRENT) for number in range(count - older)]
+    members += [record(f"old{number}") for number in range(older)]
+    for first in range(0, count, 100):
+        tell(subject, *map(row, members[first : first + 100]))
+    return subject
+
+
+def linked(count: int, subject: Subject | None = None) -> Subject:
+    subject = subject or quiet()
+    for link in range(1, count + 1):
+        frame = join(f"n{link}", **CURRENT)
+        frame["data"]["root"] = root(0, 0) | {"stage": "searching"}
+        subject.accept(link)
+        subject.receive(link, frame)
+    return subject
+
+
+@pytest.mark.parametrize(
+    ("others", "older", "links"),
+    [
+        (FULL_MESH_DEGREE, 0, FULL_MESH_DEGREE),
+        (FULL_MESH_DEGREE + 1, 0, SPARSE_DEGREE),
+        (OLDER_MESH_DEGREE, 1, OLDER_MESH_DEGREE),
+        (OLDER_MESH_DEGREE + 1, 1, SPARSE_DEGREE),
+    ],
+)
+def test_the_full_mesh_is_smaller_beside_an_earlier_release(others, older, links) -> None:
+    assert 1 + len(dials(among(others - 1, older=older).wait(1.0))) in (links, links + 1)
+
+
+def test_a_full_mesh_is_pruned_only_well_beyond_its_size() -> None:
+    assert not closed(linked(FULL_MESH_DEGREE + SLACK).wait(15.0))
+    assert closed(linked(FULL_MESH_DEGREE + SLACK + 1).wait(15.0))
+
+
+def searching() -> Subject:
+    subject = Subject(started=False, bootstrap=(BOOTSTRAP,), found_after=inf, suspicion_timeout=1e6)
+    subject.handle(Started(WALL, sync_status=NEW))
+    return subject
+
+
+def test_a_node_that_may_still_found_closes_no_link_and_keeps_dialing_its_bootstrap_peer() -> None:
+    subject, effects = linked(80, searching()), []
+    for _ in range(30):
+        subject.handle(DialFailed(BOOTSTRAP, refused=True))
+        effects += (latest := subject.wait(5.0))
+        assert BOOTSTRAP in dials(latest)
+    assert not closed(effects)
+
+
+def test_a_node_of_a_large_cluster_founds_without_a_link_to_every_member() -> None:
+    subject = Subject(started=False, bootstrap=(endpoint("n1"),), found_after=inf)
+    subject.handle(Started(WALL, sync_status=NEW))
+    tell(linked(1, subject), *(row(record(f"far{n}", **CURRENT)) for n in range(80)))
+    subject.wait(0.5)
+    assert subject.node.caught_up
+
+
+@pytest.mark.parametrize(("links", "told_of_it"), [(FULL_MESH_DEGREE - 1, 62), (200, 12)])
+def test_a_seed_pushes_the_row_of_a_newcomer_to_few_of_many_links(links, told_of_it) -> None:
+    subject = linked(links)
+    subject.wait(0.5)
+    effects = subject.joined(999, "new", **CURRENT) + subject.wait(0.2)
+    assert sum("new" in told(effects, link) for link in range(1, links + 1)) == told_of_it
+
+
+@pytest.mark.parametrize("others", [49, 99])
+def test_a_stream_of_writes_shares_frames_although_its_client_is_slow(others: int) -> None:
+    subject = linked(min(others, 49))
+    tell(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(others - 49)))
+    subject.wait(2.0)
+    for link in list(subject.open)[12:] if others > 49 else ():
+        subject.lose(link, CloseCode.ENOUGH)
+    link, effects = min(subject.open), []
+    for number in range(100):
+        latest = subject.write(f"k{number}", b"1")
+        assert number > 3 or pushed(latest, link)
+        effects += latest + subject.wait(0.05)
+    effects += subject.wait(0.25)
+    frames = [frame for frame in sent(effects, link) if isinstance(frame["data"], list)]
+    assert (len(pushed(effects, link)), len(frames) < 50) == (100, True)
+
+
+def calls(action: Callable[[], object]) -> int:
+    """The functions that an action calls: a measure of work that no busy machine changes."""
+    count = 0
+
+    def note(*_: object) -> None:
+        nonlocal count
+        count += 1
+
+    sys.setprofile(note)
+    try:
+        action()
+    finally:
+        sys.setprofile(None)
+    return count
+
+
+def test_the_work_of_a_second_a_change_and_a_health_check_does_not_grow_with_the_members() -> None:
+    def work(count: int) -> int:
+        subject = among(count)
+        for first in range(0, count // 2, 100):
+            tell(subject, *(death(f"lost{number}") for number in range(first, first + 100)))
+        subject.wait(2.0)
+        subject.reasons()
+
+        def live() -> None:
+            for number in range(5):
+                tell(subject, suspicion(record(f"n{number}", **CURRENT)))
+                subject.handle(DialFailed(endpoint(f"lost{number}"), refused=True))
+                subject.wait(1.0)
+                subject.reasons()
+
+        return calls(live)
+
+    assert work(600) < 1.3 * work(200)
+
+
+# Members whose address another node has now
+
+
+def with_silent(*running: int, at: str = endpoint("shared")) -> Subject:
+    """A node that has lost three members at one address, where nodes run that started then."""
+    subject = listening(suspicion_timeout=30.0)
+    lost = (record(f"old{n}", gossip_endpoint=at, started=WALL - 9 * HOUR) for n in range(3))
+    tell(subject, *map(death, lost))
+    for number, started in enumerate(running):
+        tell(subject, row(record(f"new{number}", gossip_endpoint=at, started=started)))
+    return subject
+
+
+def test_members_in_whose_place_another_runs_make_no_minority() -> None:
+    assert with_silent().node.stale == "minority"
+    assert with_silent(WALL + 1).node.stale is None
+    assert with_silent(at=endpoint("me")).node.stale is None
+
+
+def test_nodes_that_shared_an_address_replace_nobody() -> None:
+    assert with_silent(WALL - HOUR).node.stale == "minority"
+    subject = with_silent(WALL + 1, WALL + 2)
+    tell(subject, death(record("old3", gossip_endpoint=endpoint("shared"))))
+    assert subject.node.stale == "minority"
+
+
+def test_an_address_that_led_back_to_this_node_is_dialed_again_less_and_less_often() -> None:
+    subject, times = listening(), []
+    tell(subject, row("x"))
+    for second in range(200):
+        if endpoint("x") in dials(subject.wait(1.0)):
+            times.append(second)
+            [own_join] = sent(subject.reach(out := 100 + 2 * second, endpoint("x")))
+            subject.accept(out + 1)
+            subject.receive(out + 1, own_join)
+            subject.lose(out + 1, CloseCode.OWN_ID)
+            subject.lose(out, CloseCode.OWN_ID)
+    assert (times[1] <= 10, len(times) <= 7) == (True, True)

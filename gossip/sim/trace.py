@@ -13,11 +13,15 @@ class Trace:
         """`keep`: the number of latest events to keep as text, which is slow for frames."""
         self.events = 0
         self.latest: deque[str] = deque(maxlen=keep)
+        self.enabled = True
+        """False: a run that needs no digest saves the time for it."""
         self._hash = blake2b(digest_size=16)
 
     def record(self, time: float, host: str, event: Event) -> None:
         """Record that this host got this event at this virtual time."""
         self.events += 1
+        if not self.enabled:
+            return
         update = self._hash.update
         if type(event) is FrameReceived:
             # The only frequent event, formatted by hand: a repr of each frame would be too slow.

@@ -15,7 +15,7 @@ from tests.simulation.clusters import CALM
 from tests.support import proof
 
 RIGHT = "right"
-_SIZES = {(40, 64): 15, (66, 80): 60, (81, 110): 21, (111, 250): 4}
+_SIZES = {(40, 70): 20, (71, 80): 65, (81, 110): 12, (111, 250): 3}
 """Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
 _RESTARTED = 16
 """Nodes that a rolling restart covers. Each costs every other node two rows."""
@@ -42,16 +42,16 @@ class Trial:
         self.names = list(self.cluster.hosts)
         self.judge = MemberJudge(self.cluster.world.history)
         self.cluster.world.noticed = self.judge.noticed
+        self.cluster.world.trace.enabled = False
 
     def start(self, name: str) -> None:
         self.judge.started(name, self.cluster.hosts[name].config.node_id)
         self.cluster.start(name)
 
     def form(self) -> None:
-        """Start all nodes, and wait until they have their links."""
+        """Start all nodes at once, or the first would build a full mesh; wait for their links."""
         for name in self.names:
             self.start(name)
-            self.cluster.run(2 / len(self.names))
         self.cluster.wait_for(self._all_listed, within=RECOVERY, every=1.0)
         self.cluster.run(self.rng.uniform(2, 5))
 
@@ -146,12 +146,14 @@ FAULTS: dict[str, Callable[[Trial], None]] = {
     "replacements": _replacements,
     "cold-start": _cold_start,
 }
+_TURNS = [*FAULTS, *(name for name in FAULTS if "minutes" not in name)]
+"""The fault of each seed. Those that last minutes cost most, and get half as many turns."""
 
 
 def prove(seed: int, at: str, *, fault: str | None = None, nodes: int | None = None) -> Run:
     """Run one seed. It chooses the fault and the size, unless they are given."""
     begun, trial = time.monotonic(), Trial(seed, nodes)
-    fault = fault or list(FAULTS)[(seed - 1) % len(FAULTS)]
+    fault = fault or _TURNS[(seed - 1) % len(_TURNS)]
     # The nodes make little cyclic garbage, and each collection would scan all their tables.
     gc.collect()
     gc.disable()

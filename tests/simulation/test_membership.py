@@ -218,7 +218,8 @@ def test_an_undialable_node_is_not_suspected_after_a_short_break() -> None:
     cluster.heal()
     cluster.run(60)
     assert cluster.complete()
-    assert {noticed.notice.subject for noticed in cluster.notices(*DETECTED)} <= {"n000"}
+    # Only the node without a link suspects anybody, because it hears nobody until its dial ends.
+    assert {noticed.host for noticed in cluster.notices(*DETECTED)} <= {"n001"}
 
 
 def test_an_isolated_undialable_node_is_listed_again_after_healing() -> None:

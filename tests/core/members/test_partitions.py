@@ -1,0 +1,155 @@
+"""Verdicts from behind a partition, and a node that hears nobody."""
+
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from gossip.core.effects import NoticeKind
+from gossip.core.events import DialFailed
+from gossip.core.replica.entries import Entry
+from tests.support.core import Subject, dials, notices
+from tests.support.frames import WALL, endpoint, heartbeat, row
+from tests.support.members import (
+    TELLER,
+    death,
+    later,
+    listening,
+    suspicion,
+    table,
+    tell,
+    told,
+    verdict,
+)
+from tests.support.probing import OTHERS, asking, helped, spoken
+
+FAR = [f"far{number}" for number in range(80)]
+"""So many members that a node has links to few of them."""
+
+
+def aged(said: Entry, seconds: float) -> Entry:
+    return replace(said, timestamp=WALL - round(seconds * 1000))
+
+
+def knowing_x() -> Subject:
+    subject = listening()
+    tell(subject, row("x"))
+    return subject
+
+
+# Late verdicts
+
+
+def test_a_fresh_verdict_is_shown_at_once() -> None:
+    subject = knowing_x()
+    tell(subject, aged(suspicion("x"), 1.9))
+    assert subject.statuses()["x"] == "suspected"
+
+
+@pytest.mark.parametrize("said", [suspicion("x"), death("x")], ids=["suspected", "dead"])
+def test_a_late_verdict_that_is_refuted_is_never_shown(said: Entry) -> None:
+    subject = knowing_x()
+    effects = tell(subject, aged(said, 100)) + subject.wait(14)
+    effects += tell(subject, row(later("x"))) + subject.wait(20)
+    assert notices(effects) == []
+
+
+@pytest.mark.parametrize(("age", "wait"), [(3, 3), (100, 15)])
+def test_a_late_verdict_waits_as_long_as_it_was_under_way_up_to_a_limit(
+    age: int, wait: int
+) -> None:
+    subject = knowing_x()
+    tell(subject, aged(suspicion("x"), age))
+    assert notices(subject.wait(wait - 0.1)) == []
+    assert notices(subject.wait(1.1)) == [(NoticeKind.PEER_SUSPECTED, "x")]
+
+
+def test_our_own_evidence_ends_the_wait() -> None:
+    subject = knowing_x()
+    tell(subject, aged(suspicion("x"), 100))
+    subject.handle(DialFailed(endpoint("x"), refused=True))
+    assert subject.statuses()["x"] == "suspected"
+
+
+def test_a_late_verdict_makes_no_suspected_member_active() -> None:
+    subject = knowing_x()
+    tell(subject, suspicion("x"), aged(death("x"), 100))
+    assert subject.statuses()["x"] == "lost"
+
+
+@pytest.mark.parametrize(("silent", "late"), [("", False), ("e", True)])
+def test_a_verdict_is_dated_back_if_a_helper_is_silent_too(silent: str, late: bool) -> None:
+    subject = helped()
+    speaking = {name: link for name, link in OTHERS.items() if name != silent}
+    said = told(spoken(subject, 0.7, **speaking))["a"]
+    assert (subject.wall - said["timestamp"] >= 3_000) is late
+
+
+@pytest.mark.parametrize(("refused", "age"), [(True, 0), (False, 3_000)])
+def test_a_verdict_is_dated_back_if_dials_only_time_out(refused: bool, age: int) -> None:
+    subject = knowing_x()
+    for _ in range(2):
+        subject.handle(DialFailed(endpoint("x"), refused=refused))
+    assert table(subject)["x"]["timestamp"] == WALL - age
+
+
+def test_a_lost_member_that_returns_is_not_called_unreachable() -> None:
+    subject = knowing_x()
+    subject.handle(DialFailed(endpoint("x"), refused=True))
+    subject.hear(70, teller=TELLER)
+    assert subject.statuses()["x"] == "lost"
+    tell(subject, row(later("x")))
+    assert subject.reasons() == ()
+
+
+# A node that hears nobody
+
+
+def cut_off(**changes: Any) -> Subject:
+    """A node in a large cluster, whose five peers send nothing from now on."""
+    subject = asking(*"abcde", **changes)
+    tell(subject, *map(row, FAR))
+    return subject
+
+
+def active(subject: Subject) -> int:
+    return subject.node.overview(subject.now).active
+
+
+def test_a_node_that_hears_nobody_lists_nobody_as_active_and_accuses_few() -> None:
+    subject = cut_off()
+    subject.wait(2.9)
+    assert active(subject) > len(FAR)
+    subject.wait(5)
+    assert set(subject.statuses().values()) == {"suspected"}
+    subject.wait(20)
+    accused = [each for each in table(subject).values() if verdict(each)[1]]
+    assert len(accused) <= 3
+
+
+def test_one_frame_ends_the_isolation() -> None:
+    subject = cut_off()
+    subject.wait(8)
+    effects = subject.receive(1, heartbeat("a"))
+    assert {(NoticeKind.PEER_REFUTED, name) for name in FAR} <= set(notices(effects))
+
+
+def test_a_node_that_hears_one_peer_is_not_isolated() -> None:
+    subject = cut_off()
+    spoken(subject, 20, a=1)
+    assert active(subject) == len(FAR) + 1
+
+
+def test_a_node_is_not_isolated_before_a_set_timeout_not_even_by_a_refused_dial() -> None:
+    subject = cut_off(suspicion_timeout=30.0, suspicion_timeout_is_set=True)
+    subject.wait(28)
+    subject.handle(DialFailed(endpoint(FAR[0]), refused=True))
+    assert active(subject) == len(FAR) + 4
+    subject.wait(4)
+    assert active(subject) == 0
+
+
+def test_an_isolated_node_dials_other_members_than_its_peers() -> None:
+    subject = cut_off()
+    subject.wait(8)
+    assert {endpoint(name) for name in FAR} & set(dials(subject.wait(300)))

@@ -1,0 +1,116 @@
+"""The rules of the judge of members, and a few seeds of `make prove-members`."""
+
+from math import inf
+
+import pytest
+
+from gossip.core.effects import Notice, NoticeKind
+from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
+from gossip.sim.judge.members import MemberJudge, MemberReport
+from tests.simulation.member_faults import FAULTS, RIGHT, prove
+
+NAMES = "abc"
+
+
+def judging(*faults: InjectedFault) -> MemberJudge:
+    """A judge of three nodes that have told their watchers of each other."""
+    history = ClientHistory()
+    judge = MemberJudge(history)
+    for name in NAMES:
+        judge.started(name, name)
+        for other in NAMES.replace(name, ""):
+            judge.noticed(0, name, Notice(NoticeKind.PEER_JOINED, other))
+    for fault in faults:
+        history.add(fault)
+    return judge
+
+
+def cut(here: str, there: str, until: float = 20) -> InjectedFault:
+    return InjectedFault(10, "", FaultKind.CUT, until, sides=(frozenset(here), frozenset(there)))
+
+
+def report(name: str, active: str | None = None, *reasons: str) -> MemberReport:
+    listed = NAMES.replace(name, "") if active is None else active
+    return MemberReport(name, name, f"ws://{name}:1/ws", list(listed), reasons)
+
+
+@pytest.mark.parametrize("kind", [NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED])
+@pytest.mark.parametrize(
+    ("fault", "at", "excused"),
+    [
+        (cut("a", "bc"), 15, True),
+        (cut("b", "ac"), 50, True),
+        (cut("b", "ac"), 51, False),
+        (cut("c", "ab"), 15, False),
+        (InjectedFault(10, "a", FaultKind.STALLED, 20), 21, True),
+        (InjectedFault(10, "b", FaultKind.KILLED), 500, True),
+        (InjectedFault(10, "c", FaultKind.KILLED), 15, False),
+        (InjectedFault(10, "b", FaultKind.DISK), 15, False),
+        (InjectedFault(10, "", FaultKind.LOSS), 15, True),
+    ],
+)
+def test_only_a_recent_fault_between_two_nodes_excuses_a_suspicion(
+    kind: NoticeKind, fault: InjectedFault, at: float, excused: bool
+) -> None:
+    judge = judging(fault)
+    judge.noticed(at, "a", Notice(kind, "b"))
+    assert list(judge.findings) == ([] if excused else ["suspected"])
+
+
+@pytest.mark.parametrize(("at", "found"), [(49, []), (50, ["unlisted"])])
+def test_all_must_list_each_other_half_a_minute_after_the_last_fault(
+    at: float, found: list[str]
+) -> None:
+    judge = judging(cut("a", "bc"))
+    judge.noticed(15, "a", Notice(NoticeKind.PEER_SUSPECTED, "b"))
+    judge.reported(at, [report("a", "c"), report("b"), report("c")])
+    assert list(judge.findings) == found
+
+
+@pytest.mark.parametrize(
+    ("reason", "found"),
+    [
+        ("unreachable: ws://b:1/ws: members that others see", ["named"]),
+        ("lost: x since noon, b since noon", ["named"]),
+        ("lost: bb since noon", []),
+    ],
+)
+def test_no_health_reason_may_name_one_that_runs(reason: str, found: list[str]) -> None:
+    judge = judging()
+    judge.reported(1, [report("a", None, reason), report("b"), report("c")])
+    assert list(judge.findings) == found
+
+
+@pytest.mark.parametrize(("at", "found"), [(39, []), (40, ["ghost"])])
+def test_a_node_that_is_down_must_leave_the_lists(at: float, found: list[str]) -> None:
+    judge = judging(InjectedFault(10, "c", FaultKind.KILLED))
+    judge.reported(at, [report("a"), report("b")])
+    assert list(judge.findings) == found
+
+
+def test_a_node_that_was_replaced_may_be_suspected_and_must_not_be_listed() -> None:
+    judge = judging()
+    judge.started("c", "d")
+    judge.noticed(1, "b", Notice(NoticeKind.PEER_SUSPECTED, "c"))
+    judge.reported(1, [report("a"), report("b", "a")])
+    assert [(each.kind, each.node) for each in judge.findings.values()] == [("ghost", "a")]
+
+
+@pytest.mark.parametrize(("at", "found"), [(24, []), (25, ["unisolated"])])
+def test_a_node_that_reaches_nobody_must_list_nobody(at: float, found: list[str]) -> None:
+    judge = judging(cut("a", "bc", until=inf))
+    judge.reported(at, [report(name) for name in NAMES])
+    assert list(judge.findings) == found
+
+
+def test_the_notices_must_add_up_to_the_list() -> None:
+    judge = judging()
+    judge.noticed(1, "a", Notice(NoticeKind.PEER_LEFT, "b"))
+    judge.reported(1, [report(name) for name in NAMES])
+    assert list(judge.findings) == ["untold"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
+    assert prove(19, "", fault=fault, nodes=72).outcome == RIGHT

@@ -114,3 +114,9 @@ def test_the_notices_must_add_up_to_the_list() -> None:
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
     assert prove(19, "", fault=fault, nodes=72).outcome == RIGHT
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", [17, 24])
+def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -> None:
+    assert prove(seed, "", fault="half-for-seconds").outcome == RIGHT

@@ -144,6 +144,8 @@ class _Probe(msgspec.Struct):
     helpers: tuple[str, ...] | None = None
     """The members that probe it indirectly; None while the probe is direct."""
     indirect_at: float = 0.0
+    acked: set[str | None] = set()
+    """The helpers that have acknowledged our request."""
     excused: bool = False
     """A late response is no sign of lost packets: a long frame is in its way, its link has closed,
     or the member was found silent before."""
@@ -292,6 +294,10 @@ class FailureDetector:
         self._slow_links.on_ack(link, ack)
         if ack.asker:
             self._send(ack.asker, Ack(target=link.peer or ""))
+        elif not ack.target:
+            for each in self._probes.values():
+                if each.helpers:
+                    each.acked.add(link.peer)
         node_id = ack.target or link.peer or ""
         probe = self._probes.get(node_id)
         if probe is not None and (not ack.target or link.peer in (probe.helpers or ())):
@@ -333,16 +339,16 @@ class FailureDetector:
 
     def _on_failure(self, member: Member, probe: _Probe) -> None:
         helpers = probe.helpers or ()
-        silent = [each for each in helpers if not self._received_since(each, probe.indirect_at)]
-        if helpers and len(silent) == len(helpers):
+        if helpers and not any(self._received_since(each, probe.indirect_at) for each in helpers):
             # This node may be the one that is cut off.
             self._adjust_self_doubt(ISOLATION_PENALTY)
-            for link in (link for helper in silent for link in self._links.to(helper)):
+            for link in (link for helper in helpers for link in self._links.to(helper)):
                 link.doubted = probe.indirect_at
         if member.status is Status.ACTIVE and not member.doubt:
             self._context.stats.probes_failed += 1
-            # A record that is newer than our ping suggests that a partition has just healed.
-            doubtful = bool(silent) or member.since > probe.sent_at
+            # Only acks count: other frames may have come after a partition healed.
+            peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
+            doubtful = bool(peers - probe.acked - {member.record.node_id})
             self._table.suspect(member, "it does not answer", doubtful=doubtful)
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:

@@ -600,16 +600,16 @@ class MemberTable(MemberList):
 
     def publish_lost(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
         """Publish the stored row of a member with the verdict that it is lost for so long."""
-        row = self._lost(stored, seconds)
+        row = self._lost_row(stored, seconds)
         loopback = addresses.names_loopback(record.gossip_endpoint or "")
         self._merge(row, record, loopback=loopback, why="")
         self._push(row)
 
     def store_lost(self, stored: Entry, seconds: float) -> None:
         """Store that verdict about a listed member for the next start, and tell no peer."""
-        self._store(self._members[stored.key], self._lost(stored, seconds))
+        self._store(self._members[stored.key], self._lost_row(stored, seconds))
 
-    def _lost(self, stored: Entry, seconds: float) -> Entry:
+    def _lost_row(self, stored: Entry, seconds: float) -> Entry:
         wall, member = self._context.now.wall, self._members.get(stored.key)
         since = wall if member is None else member.silent_since
         return self._verdicts.with_verdict(

@@ -9,7 +9,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, dials, notices
-from tests.support.frames import WALL, endpoint, heartbeat, row
+from tests.support.frames import WALL, endpoint, exchange, heartbeat, row
 from tests.support.members import (
     TELLER,
     death,
@@ -78,10 +78,11 @@ def test_a_late_verdict_makes_no_suspected_member_active() -> None:
 
 
 @pytest.mark.parametrize(("silent", "late"), [("", False), ("e", True)])
-def test_a_verdict_is_dated_back_if_a_helper_is_silent_too(silent: str, late: bool) -> None:
+def test_a_verdict_is_dated_back_if_a_helper_sends_no_ack(silent: str, late: bool) -> None:
     subject = helped()
-    speaking = {name: link for name, link in OTHERS.items() if name != silent}
-    said = told(spoken(subject, 0.7, **speaking))["a"]
+    for name in sorted(OTHERS.keys() - {silent}):
+        subject.receive(OTHERS[name], exchange("", "ack"))
+    said = told(spoken(subject, 0.7, **OTHERS))["a"]
     assert (subject.wall - said["timestamp"] >= 3_000) is late
 
 
@@ -116,15 +117,13 @@ def active(subject: Subject) -> int:
     return subject.node.overview(subject.now).active
 
 
-def test_a_node_that_hears_nobody_lists_nobody_as_active_and_accuses_few() -> None:
+def test_a_node_that_hears_nobody_lists_nobody_as_active_and_stops_accusing() -> None:
     subject = cut_off()
     subject.wait(2.9)
     assert active(subject) > len(FAR)
     subject.wait(5)
     assert set(subject.statuses().values()) == {"suspected"}
-    subject.wait(20)
-    accused = [each for each in table(subject).values() if verdict(each)[1]]
-    assert len(accused) <= 3
+    assert not [each for each in told(subject.wait(20)).values() if verdict(each)[1]]
 
 
 def test_one_frame_ends_the_isolation() -> None:

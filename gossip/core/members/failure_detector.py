@@ -296,7 +296,7 @@ class FailureDetector:
             self._send(ack.asker, Ack(target=link.peer or ""))
         elif not ack.target:
             for each in self._probes.values():
-                if each.helpers:
+                if link.peer in (each.helpers or ()):
                     each.acked.add(link.peer)
         node_id = ack.target or link.peer or ""
         probe = self._probes.get(node_id)

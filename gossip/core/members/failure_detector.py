@@ -1,7 +1,7 @@
 """SWIM failure detection: direct and indirect probes find a failed member within seconds.
 
 Theory of operation. Each period one member gets a `ping` on its link (`ProbeSchedule` chooses it).
-Any later frame from it counts as an ack. If none comes in time, the probe becomes indirect: all
+Any later frame from it counts as an ack. If none comes in time, the probe becomes indirect:
 other peers, the *helpers*, ping the member as well. It is also dialed anew, since perhaps only the
 connection was lost. If neither gets a response within another timeout, the member is suspected.
 
@@ -48,6 +48,8 @@ _JITTER = 0.05
 """Periods of random delay for a postponed probe, so that two nodes do not ping each other."""
 PERIOD_TIMER = "probe"
 
+MAX_HELPERS = 18
+"""Helpers of one probe. Each costs four frames, which make further acks late in a busy cluster."""
 LOSSY_FOR = 60.0
 """Seconds after a late response for which we assume that the network loses many packets."""
 LOSSY_FACTOR = 3
@@ -343,13 +345,16 @@ class FailureDetector:
 
     def _probe_indirectly(self, node_id: str, probe: _Probe) -> None:
         # SWIM asks a few. In a cluster of hundreds, only a few of ours are linked to this member.
-        probe.helpers = tuple(
+        helpers = [
             member.record.node_id
             for link in self._links.native()
             if (member := self._table.get(link.peer or "")) is not None
             and member.responsive
             and link.peer != node_id
-        )
+        ]
+        if len(helpers) > MAX_HELPERS:
+            helpers = self._context.rng.sample(helpers, MAX_HELPERS)
+        probe.helpers = tuple(helpers)
         probe.indirect_at = self._context.now.monotonic
         probe.deadline = probe.indirect_at + self._timeout_of(node_id)
         for helper in probe.helpers:

@@ -21,7 +21,7 @@ from gossip.core.links import SETTLED, Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Member, Status
-from gossip.core.members.member_list import MemberList
+from gossip.core.members.member_list import OLDER_MESH_DEGREE, MemberList
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
 
@@ -30,6 +30,8 @@ SPARSE_DEGREE = 12
 gone."""
 SLACK = 6
 """Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
+_DIALS = 2
+"""Dials at a time with which a node completes a large full mesh, once it has a dozen links."""
 _SAMPLE = 100
 """Members among which a node seeks some to dial: more than a full mesh has."""
 SHUFFLE_INTERVAL = 30.0
@@ -84,6 +86,11 @@ class Overlay:
         deficit = self._deficit()
         if deficit <= 0:
             return
+        if self._degree > OLDER_MESH_DEGREE:
+            # Thousands of handshakes at once would make the probes of a new cluster fail.
+            underway = len(self._dials)
+            missing = SPARSE_DEGREE - len(self._links.native())
+            deficit = min(deficit, max(0, max(missing, _DIALS) - underway))
         members = [each for each in self._candidates(self._table.native()) if not each.failures]
         for member in self._context.rng.sample(members, min(deficit, len(members))):
             self._dials.dial_member(member)

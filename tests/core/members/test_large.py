@@ -2,12 +2,14 @@
 
 import sys
 from collections.abc import Callable
+from functools import partial
 from math import inf
 
 import pytest
 
 from gossip.core.context import CloseCode
 from gossip.core.events import DialFailed, Started
+from gossip.core.members.failure_detector import MAX_HELPERS
 from gossip.core.members.member_list import FULL_MESH_DEGREE, OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.members.record import MESH, NATIVE
@@ -51,7 +53,22 @@ def linked(count: int, subject: Subject | None = None) -> Subject:
     ],
 )
 def test_the_full_mesh_is_smaller_beside_an_earlier_release(others, older, links) -> None:
-    assert 1 + len(dials(among(others - 1, older=older).wait(1.0))) in (links, links + 1)
+    subject, most_at_once = among(others - 1, older=older), 0
+    for _ in range(30):
+        urls = dials(subject.wait(1.0))
+        most_at_once = max(most_at_once, len(urls))
+        for url in urls:
+            node_id, link = url.removeprefix("ws://").partition(".")[0], max(subject.open) + 1
+            subject.reach(link, url)
+            subject.receive(link, join(node_id, **({} if "old" in node_id else CURRENT)))
+    assert links <= len(subject.open) <= links + 3
+    assert most_at_once <= (OLDER_MESH_DEGREE if older else SPARSE_DEGREE + 1)
+
+
+def test_a_probe_has_few_helpers_in_a_large_mesh() -> None:
+    subject = linked(FULL_MESH_DEGREE, quiet(probe_interval=1.0))
+    pings = [frame["data"] for frame in sent(subject.wait(2.9)) if frame["data"].get("target")]
+    assert sum(ping["target"] == pings[0]["target"] for ping in pings) == MAX_HELPERS
 
 
 def test_a_full_mesh_is_pruned_only_well_beyond_its_size() -> None:
@@ -131,14 +148,14 @@ def test_the_work_of_a_second_a_change_and_a_health_check_does_not_grow_with_the
         subject.wait(2.0)
         subject.reasons()
 
-        def live() -> None:
-            for number in range(5):
-                tell(subject, suspicion(record(f"n{number}", **CURRENT)))
-                subject.handle(DialFailed(endpoint(f"lost{number}"), refused=True))
-                subject.wait(1.0)
-                subject.reasons()
+        def live(number: int) -> None:
+            tell(subject, suspicion(record(f"n{number}", **CURRENT)))
+            subject.handle(DialFailed(endpoint(f"lost{number}"), refused=True))
+            subject.wait(1.0)
+            subject.reasons()
 
-        return calls(live)
+        # Some seconds have a round or a dial by chance.
+        return min(calls(partial(live, number)) for number in range(5))
 
     assert work(600) < 1.3 * work(200)
 

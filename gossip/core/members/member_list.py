@@ -51,7 +51,7 @@ class MemberList:
         """By gossip endpoint."""
         self._indexed: dict[str, tuple[str | None, int]] = {}
         """The endpoint and the `silent_since` by which each member stands in the indexes."""
-        self._lost = SortedList()
+        self._lost_order = SortedList()
         """The negative `silent_since` and the id of each lost member: the latest come first."""
         self._followers: list[dict[str, None]] = []
 
@@ -120,8 +120,8 @@ class MemberList:
 
     def reasons(self) -> Iterator[str]:
         """One reason while members are lost. It names the latest first."""
-        if self._lost:
-            yield f"lost: {abbreviate(self._lost, lambda it: _describe_lost(self._members[it[1]]))}"
+        if lost := self._lost_order:
+            yield f"lost: {abbreviate(lost, lambda it: _describe_lost(self._members[it[1]]))}"
 
     def follow(self) -> dict[str, None]:
         """Return a set that gets the id of each member that changes or goes. Empty it as you go."""
@@ -176,7 +176,7 @@ class MemberList:
         _list(self._unreachable, node_id, active if unreachable else None)
         _list(self._lately, node_id, member if status in _SILENT else None)
         before, since = self._indexed.pop(node_id, (None, 0))
-        self._lost.discard((-since, node_id))
+        self._lost_order.discard((-since, node_id))
         self._at[before].pop(node_id, None)
         if not self._at[before]:
             del self._at[before]
@@ -184,7 +184,7 @@ class MemberList:
             self._indexed[node_id] = member.record.gossip_endpoint, member.silent_since
             self._at[member.record.gossip_endpoint][node_id] = member
             if status is Status.LOST:
-                self._lost.add((-member.silent_since, node_id))
+                self._lost_order.add((-member.silent_since, node_id))
         for changed in self._followers:
             changed[node_id] = None
 

@@ -16,8 +16,17 @@ PAGE_TARGET_TIME = 2.0
 """Seconds that a page should take, besides two round trips. New writes wait behind it."""
 MIN_PAGE_BYTES = 4_000
 """Bytes of the smallest page that we request."""
-CLOCK_READINGS = 60
-"""Ticks for which a reading of the peer's clock counts: too few for clocks to drift apart."""
+
+
+class ClockReading(msgspec.Struct):
+    """The time in a frame of the peer. Times are milliseconds."""
+
+    sent: int
+    """By the peer's wall clock."""
+    offset: int
+    """`sent` less our monotonic clock at the arrival."""
+    followed_at: float = inf
+    """When the next reading arrived, by our monotonic clock."""
 
 
 class Throughput(msgspec.Struct):
@@ -77,5 +86,5 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     """When we last sent entries, or an exchange about a set."""
     acked_at: float = -inf
     """When we last sent an `ack` that the peer had not requested."""
-    clocks: deque[int] = msgspec.field(default_factory=lambda: deque(maxlen=CLOCK_READINGS))
-    """The peer's `Member.clock` at the last ticks (`user_messages.deadlines`)."""
+    clocks: deque[ClockReading] = msgspec.field(default_factory=deque)
+    """Readings that may still count, each behind the one before (`members.clock_skew`)."""

@@ -3,17 +3,27 @@
 Theory of operation. Each peer's clock is kept as an offset to our monotonic one, so a step of our
 wall clock changes nothing that we know of the others. No clock orders entries. Clocks stamp writes,
 and decide when something may be dropped for good: that needs our clock and most others to agree.
+
+A reading of a peer's clock is behind by the time that its frame took, and never ahead. So the
+reading that was furthest ahead in the last minute counts, like the sample with the least delay in
+NTP's clock filter (RFC 5905, section 10). A link keeps the order of its frames, so a time that is
+earlier than the one before proves a step, and counts at once.
 """
 
 from collections.abc import Iterator
 from math import inf
 
 from gossip.core.context import Context
+from gossip.core.link_timing import ClockReading, LinkTiming
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
 
 _TOLERANCE = 1_000
 """Milliseconds within which clocks count as equal."""
+_WINDOW = 60_000
+"""Milliseconds for which a reading counts after the next one: too few for clocks to drift."""
+_MOST_READINGS = 16
+"""Readings kept for a link. Those of a minute fit, unless the peer sends rounds more often."""
 
 
 class Clocks:
@@ -34,7 +44,10 @@ class Clocks:
         """Note the time that a member has just sent."""
         self.expect_others()
         if timestamp is not None:
-            member.clock = timestamp - round(self._context.now.monotonic * 1000)
+            now = round(self._context.now.monotonic * 1000)
+            links = self._context.links.to(member.record.node_id)
+            offsets = [_filtered(link.timing, timestamp, now) for link in links]
+            member.clock = max(offsets, default=timestamp - now)
 
     def _skews(self) -> list[int]:
         """Milliseconds by which each responsive peer is ahead of us, the least first."""
@@ -83,3 +96,19 @@ class Clocks:
         if abs(skew) >= _TOLERANCE:
             return [f"clock: peers are {skew / 1000:+.1f} s from ours in the median"]
         return []
+
+
+def _filtered(timing: LinkTiming, sent: int, now: int) -> int:
+    """Add a reading to those of a link, and return the offset that counts. `now` is monotonic."""
+    kept, new = timing.clocks, ClockReading(sent, sent - now)
+    if kept:
+        kept[-1].followed_at = now
+        if sent < kept[-1].sent:
+            kept.clear()
+    while kept and (kept[-1].offset <= new.offset or len(kept) >= _MOST_READINGS):
+        kept.pop()
+    kept.append(new)
+    # On a line that stays full all readings are late, so the one from before goes on counting.
+    while now - max(kept[0].followed_at, timing.waited_at * 1000) >= _WINDOW:
+        kept.popleft()
+    return kept[0].offset

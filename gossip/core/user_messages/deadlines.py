@@ -5,15 +5,13 @@ waits. The receiver subtracts the time that it was under way. To drop a query th
 is worse than to start on one that is not, so every estimate errs towards a later deadline.
 
 A reading of a peer's clock is behind by the time that its frame took, which is long exactly when a
-query is late. So the reading that was furthest ahead in the last minute counts, like the sample
-with the least delay in NTP's clock filter (RFC 5905, section 10).
+query is late. `members.clock_skew` filters that delay out of `Member.clock`.
 """
 
 from collections import deque
 
 from gossip.core.context import Context
 from gossip.core.members.member import Member
-from gossip.core.members.member_list import MemberList
 from gossip.core.wire.messages import PostItem
 
 _OWN_READINGS = 600
@@ -27,18 +25,13 @@ class Deadlines:
     A reading is the offset of a wall clock to our monotonic one, as in `Member.clock`.
     """
 
-    def __init__(self, context: Context, table: MemberList) -> None:
+    def __init__(self, context: Context) -> None:
         self._context = context
-        self._table = table
         self._own: deque[int] = deque(maxlen=_OWN_READINGS)
 
     def tick(self) -> None:
-        """Keep a reading of every clock. Called once a second."""
+        """Keep a reading of our clock. Called once a second."""
         self._own.append(self._context.now.wall - self._monotonic)
-        for link in self._context.links.native():
-            member = self._table.get(link.peer or "")
-            if member is not None and member.clock is not None:
-                link.timing.clocks.append(member.clock)
 
     def stamp(self) -> int:
         """Return `PostItem.sent` for a query of ours."""
@@ -52,10 +45,9 @@ class Deadlines:
         """
         if not query.timeout:
             return None
-        wall, links = self._context.now.wall, self._context.links.to(sender.record.node_id)
-        if links and sender.clock is not None:
-            ahead = max([sender.clock, *(each for link in links for each in link.timing.clocks)])
-            under_way = self._monotonic + ahead - query.sent
+        wall = self._context.now.wall
+        if sender.clock is not None:
+            under_way = self._monotonic + sender.clock - query.sent
         else:
             # We have no reading of its clock, so two other estimates must agree.
             under_way = min(round(age * 1000), wall - query.sent)

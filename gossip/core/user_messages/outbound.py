@@ -145,7 +145,7 @@ class UserMessages:
         self._id_is_borrowed = is_borrowed(self._me, key.public)
         self._router = MessageRouter(context, table)
         self._outbound = OutboundStreams(context, table)
-        self._deadlines = Deadlines(context, table)
+        self._deadlines = Deadlines(context)
         self._inbound = InboundStreams(context, table)
         self._seen = BoundedDict[tuple[bytes, bool], None](_SEEN)
         self._started_at = 0.0

@@ -91,6 +91,45 @@ def test_a_node_writes_again_as_soon_as_its_clock_is_corrected() -> None:
     assert subject.wall == WALL - YEAR
 
 
+def waited(subject: Subject, seconds: int, *, on_long_frames: bool = False) -> None:
+    """Let time pass in which no round of the peer on link 1 arrives."""
+    for _ in range(seconds):
+        if on_long_frames:
+            subject.receive(1, exchange("", "ack", follows=100_000))
+        subject.wait(1)
+
+
+def test_a_round_that_was_delayed_blames_no_clock() -> None:
+    subject = told(0)
+    sent = subject.wall + 5_000
+    waited(subject, 17)
+    subject.receive(1, exchange("", "round", timestamp=sent))
+    assert reasons(subject) == []
+
+
+def test_a_line_that_stays_full_blames_no_clock() -> None:
+    subject = quiet(probe_interval=1.0)
+    subject.joined(1, "a")
+    sent = subject.wall
+    for _ in range(70):
+        # Each round waits longer than the one before.
+        waited(subject, 3, on_long_frames=True)
+        sent += 2_000
+        subject.receive(1, exchange("", "round", timestamp=sent))
+        assert reasons(subject) == []
+
+
+@pytest.mark.parametrize(("step", "rounds"), [(3_000, 1), (-8_000, 1), (-3_000, 13)])
+def test_a_step_of_a_peers_clock_shows_at_once_or_in_a_minute_if_it_looks_like_delay(
+    step: int, rounds: int
+) -> None:
+    subject = told(0)
+    for _ in range(rounds):
+        waited(subject, 5)
+        subject.receive(1, exchange("", "round", timestamp=subject.wall + step))
+    assert reasons(subject) == [f"clock: peers are {step / 1000:+.1f} s from ours in the median"]
+
+
 def test_a_node_knows_the_clock_of_a_peer_from_its_join_on() -> None:
     subject = quiet()
     subject.accept(1)

@@ -1,6 +1,7 @@
 """The counters of a node, and status snapshots of itself and of the other members."""
 
 from collections import Counter
+from collections.abc import Iterable
 
 import msgspec
 
@@ -87,6 +88,39 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
         return self.record.tags
 
 
+class MemberFilter(msgspec.Struct, frozen=True, kw_only=True):
+    """The members that a reader wants. All conditions must hold."""
+
+    node_id: str | None = None
+    statuses: tuple[str, ...] | None = None
+    tags: tuple[tuple[str, str | None], ...] = ()
+    """Names with their values; None stands for any value."""
+    linked: bool = False
+    """Only those that we have a link to."""
+    limit: int | None = None
+    """Only so many: the first by id."""
+
+    def has_tags(self, tags: dict[str, str]) -> bool:
+        """Whether these tags include the wanted ones."""
+        return all(name in tags and value in (None, tags[name]) for name, value in self.tags)
+
+    def covers(self, record: PeerRecord, status: str, *, linked: bool) -> bool:
+        """Whether all conditions hold for this member."""
+        return (
+            self.node_id in (None, record.node_id)
+            and (self.statuses is None or status in self.statuses)
+            and (linked or not self.linked)
+            and self.has_tags(record.tags)
+        )
+
+    def select(self, views: Iterable[MemberView]) -> list[MemberView]:
+        """Return the wanted ones of these members, which are ordered by id."""
+        found = [
+            view for view in views if self.covers(view.record, view.status, linked=view.linked)
+        ]
+        return found[: self.limit]
+
+
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """This node at one instant."""
 
@@ -107,6 +141,11 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     suspected: int = 0
     listed: int = 0
     """Other members that are not lost."""
+    lost: int = 0
+    absent: int = 0
+    """Members that left gracefully and are no longer listed: they may return."""
+    members_root: str = ""
+    """Changes with the row of any member, and so with its tags."""
     aside: int = 0
     """Deprecated, and always 0: no entry is set aside."""
     heartbeats_sent: int
@@ -131,6 +170,17 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """Why this node's view may be partial: see `Node.stale`."""
     reasons: tuple[str, ...]
     """Problems of this node as short stable phrases; empty without any."""
+
+    @property
+    def by_status(self) -> dict[str, int]:
+        """The number of other members of each status."""
+        inactive = self.listed - self.active - self.suspected
+        return {
+            "active": self.active,
+            "suspected": self.suspected,
+            "inactive": inactive,
+            "lost": self.lost,
+        }
 
     @property
     def tags(self) -> dict[str, str]:

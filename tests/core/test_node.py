@@ -3,9 +3,11 @@
 from pathlib import Path
 
 import msgspec
+import pytest
 
 import gossip.core
 from gossip.core.events import (
+    ForgetRequested,
     FrameReceived,
     LinkId,
     Resumed,
@@ -15,6 +17,7 @@ from gossip.core.events import (
 )
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
+from gossip.core.stats import MemberFilter
 from tests.support.core import (
     ME,
     Subject,
@@ -26,8 +29,8 @@ from tests.support.core import (
     replies,
     sent,
 )
-from tests.support.frames import WALL, join, sync
-from tests.support.members import GONE, verdict
+from tests.support.frames import WALL, join, record, row, sync
+from tests.support.members import GONE, death, later, listening, suspicion, tell, verdict
 
 # Start and stop
 
@@ -122,3 +125,46 @@ def test_the_overview_counts_entries_links_and_writes() -> None:
     assert [view.record.node_id for view in subject.node.members()] == ["a", "b"]
     assert subject.node.listed == 2
     assert (subject.node.status_of("a"), subject.node.status_of("c")) == ("active", None)
+
+
+@pytest.mark.parametrize(
+    ("wanted", "ids"),
+    [
+        (MemberFilter(), ["a", "b", "c", "d", "teller"]),
+        (MemberFilter(node_id="c"), ["c"]),
+        (MemberFilter(node_id="nobody"), []),
+        (MemberFilter(linked=True), ["teller"]),
+        (MemberFilter(statuses=()), []),
+        (MemberFilter(statuses=("suspected", "lost")), ["c", "d"]),
+        (MemberFilter(statuses=("suspected", "lost"), limit=1), ["c"]),
+        (MemberFilter(tags=(("role", None),)), ["a", "b", "c"]),
+        (MemberFilter(tags=(("role", "web"),), statuses=("active",)), ["a"]),
+    ],
+)
+def test_a_search_finds_what_a_filter_of_all_members_does(
+    wanted: MemberFilter, ids: list[str]
+) -> None:
+    subject = listening()
+    tell(subject, suspicion("d"), death(record("c", tags={"role": "web"})))
+    tell(subject, row(record("b", tags={"role": "db"})), row(record("a", tags={"role": "web"})))
+    found = subject.node.find_members(wanted)
+    assert [view.node_id for view in found] == ids
+    assert found == wanted.select(subject.node.members())
+
+
+def test_a_member_that_left_counts_as_absent_until_it_returns_or_is_forgotten() -> None:
+    def counts() -> tuple[int, int]:
+        now = subject.node.overview(subject.now)
+        assert now.absent == len(subject.node.absent())
+        return now.by_status["inactive"], now.absent
+
+    subject = listening()
+    tell(subject, *(row(record(name, left=WALL + GONE)) for name in "ab"))
+    assert counts() == (2, 0)
+    subject.wait(62)
+    assert counts() == (0, 2)
+    assert subject.reasons() == ()
+    tell(subject, row(later("a")))
+    assert counts() == (0, 1)
+    subject.handle(ForgetRequested("b"))
+    assert counts() == (0, 0)

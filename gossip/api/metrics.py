@@ -14,7 +14,8 @@ from django.conf import settings
 
 from gossip import __version__, services
 from gossip.core.links import Encryption
-from gossip.core.members.member import Status
+from gossip.core.stats import MemberFilter
+from gossip.services.cluster import find_members
 from gossip.utils.stderr import STDERR
 
 if TYPE_CHECKING:
@@ -28,6 +29,9 @@ if TYPE_CHECKING:
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 MAX_SILENT_SERIES = 100
 """Silent members that get a series of their own; further ones are only counted."""
+_SILENT = MemberFilter(statuses=("suspected", "lost"), limit=MAX_SILENT_SERIES)
+# The socket of a silent member may stay open for a while.
+_CONNECTED = MemberFilter(statuses=("active",), linked=True)
 
 COUNTERS = {
     "messages_sent": "Frames sent, one for each link.",
@@ -67,13 +71,14 @@ class _Snapshot(NamedTuple):
     """All data that the metrics show."""
 
     overview: Overview
-    members: list[MemberView]
+    silent: list[MemberView]
+    connected: list[MemberView]
     vitals: Vitals
 
 
 async def _read() -> _Snapshot:
-    members = await services.amembers("all")
-    return _Snapshot(await services.aoverview(), members, await services.avitals())
+    silent, connected = await find_members(_SILENT), await find_members(_CONNECTED)
+    return _Snapshot(await services.aoverview(), silent, connected, await services.avitals())
 
 
 def _registry(snapshot: _Snapshot) -> CollectorRegistry:
@@ -106,22 +111,23 @@ class _NodeCollector:
         return iter(())
 
     def collect(self) -> Iterator[Metric]:
-        overview, members, vitals = self._snapshot
-        yield from _node_metrics(overview, members)
+        overview, silent, connected, vitals = self._snapshot
+        yield from _node_metrics(overview, silent, connected)
         yield from _counter_metrics(overview)
         yield from _subscription_metrics()
         yield from _runtime_metrics(vitals)
 
 
-def _node_metrics(overview: Overview, all_members: list[MemberView]) -> Iterator[Metric]:
+def _node_metrics(
+    overview: Overview, silent_members: list[MemberView], connected: list[MemberView]
+) -> Iterator[Metric]:
     from prometheus_client.metrics_core import GaugeMetricFamily, InfoMetricFamily
 
     info = {"version": __version__, "node_id": overview.me.node_id, "region": overview.me.region}
     yield InfoMetricFamily("gossip_node", "This node.", info)
     members = GaugeMetricFamily("gossip_members", "Other members by status.", labels=["status"])
-    known = [view.status for view in all_members]
-    for status in Status:
-        members.add_metric([status], known.count(status))
+    for status, count in overview.by_status.items():
+        members.add_metric([status], count)
     yield members
     silent = GaugeMetricFamily(
         "gossip_member_silent_timestamp_seconds",
@@ -131,10 +137,10 @@ def _node_metrics(overview: Overview, all_members: list[MemberView]) -> Iterator
     # Two members may have the same name, and Prometheus rejects a response with a series twice.
     since = {
         (view.record.called, view.status): view.silent_since / 1000
-        for view in all_members
+        for view in silent_members
         if view.silent_since is not None
     }
-    for labels, seconds in list(since.items())[:MAX_SILENT_SERIES]:
+    for labels, seconds in since.items():
         silent.add_metric(labels, seconds)
     yield silent
     reasons = GaugeMetricFamily(
@@ -148,8 +154,6 @@ def _node_metrics(overview: Overview, all_members: list[MemberView]) -> Iterator
         "Active members with a connection here, by the cluster key that they proved it with.",
         labels=["proof"],
     )
-    # The socket of a silent member may stay open for a while.
-    connected = [view for view in all_members if view.status == Status.ACTIVE and view.linked]
     proofs = Counter(view.proof or "none" for view in connected)
     for proof, count in sorted(proofs.items()):
         linked.add_metric([proof], count)

@@ -113,7 +113,7 @@ def _silence_headline(silent: list[MemberView]) -> Headline:
     return Headline(f"{who} are {status}, the first silent", since, word, "warn")
 
 
-def by_status(statuses: Iterable[str]) -> str:
+def by_status(statuses: Iterable[str] | Mapping[str, int]) -> str:
     """Count members, as in `2 active, 1 suspected`. Empty without any."""
     counts = Counter(statuses)
     words = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}

@@ -14,12 +14,12 @@ from django.templatetags.static import static
 import gossip
 from gossip import services
 from gossip.api.responses import own_sources
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.dashboard import charts, facts, folders, queries, summaries, tags, texts
 from gossip.dashboard.queries import PageParams
 from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags
 from gossip.services import SAMPLE, Health, Record
-from gossip.services.cluster import mark
+from gossip.services.cluster import find_members, mark
 
 _OURS: Final = own_sources()
 HEADERS: Final = {
@@ -127,6 +127,7 @@ class Snapshot(NamedTuple):
     query: PageParams
     health: Health
     members: list[MemberView]
+    """All of them if the view shows members; otherwise the silent ones, for the headline."""
     keys: folders.KeysPage
     history: HistoryPage | None
     stale: str | None
@@ -143,7 +144,11 @@ class Snapshot(NamedTuple):
 
 
 async def _read(query: PageParams) -> Snapshot:
-    health, members = await services.ahealth(), await services.amembers("all")
+    health = await services.ahealth()
+    if query.view in {"overview", "members", "services"}:
+        members = await services.amembers("all")
+    else:
+        members = await find_members(MemberFilter(statuses=("suspected", "lost")))
     keys = await _read_keys(query, health.overview) if query.view == "keys" else folders.KeysPage()
     stale = mark(listing=query.view in {"overview", "keys"})
     history = await _read_history(query)
@@ -194,7 +199,7 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
         "reasons": reasons,
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),
-        "counts": summaries.by_status(member.status for member in seen.members),
+        "counts": summaries.by_status(seen.node.by_status),
         "live": f"{seen.node.live:,}",
         "history_known": seen.history is not None,
     } | _VIEWS[view](seen)

@@ -11,7 +11,7 @@ import msgspec
 from gossip.core.events import Copies, KeyWrite
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
 from gossip.rpc.client import NO_WORKER, RESPONSE_TIMEOUT, RpcClient
 from gossip.rpc.database_reads import StoredEntries
@@ -200,6 +200,13 @@ class RemoteNode:
 
     async def members(self) -> list[MemberView]:
         return await self._latest(RemotePort.members)
+
+    async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
+        try:
+            return await self._call_if_connected(RemotePort.find_members, wanted)
+        except Unavailable:
+            # The worker is away, or of an earlier release.
+            return wanted.select(await self.members())
 
     async def absent(self) -> list[MemberView]:
         return await self._call_if_connected(RemotePort.absent)

@@ -16,7 +16,7 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
 from gossip.core.replica.steps import BULK_BYTES, STEP_BYTES, in_steps
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
 from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.driver import Core, Driver
@@ -164,6 +164,10 @@ class InProcessPort:
     async def members(self) -> list[MemberView]:
         await self._wait_for_first_dials()
         return self._node.members()
+
+    async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
+        await self._wait_for_first_dials()
+        return self._node.find_members(wanted)
 
     async def absent(self) -> list[MemberView]:
         return self._node.absent()

@@ -18,7 +18,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
 from gossip.runtime.backpressure import Written
 from gossip.runtime.history import Record
@@ -235,6 +235,9 @@ class NodePort(Protocol):
 
     async def members(self) -> list[MemberView]:
         """Return all other members, ordered by node id."""
+
+    async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
+        """Return some of `members`, without the cost of the others."""
 
     async def absent(self) -> list[MemberView]:
         """Return the members that left gracefully and are off the lists, ordered by node id."""

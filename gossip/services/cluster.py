@@ -8,7 +8,7 @@ import msgspec
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.runtime import registry
 from gossip.runtime.config_reload import process_problems
 from gossip.runtime.history import Record
@@ -18,6 +18,7 @@ from gossip.services.dispatch import ForgetRefused, UnknownMember, read, serving
 from gossip.services.validation import lifetime
 
 _STATUSES: Final = (*Status, "all", "absent")
+_LISTED: Final = tuple(status for status in Status if status is not Status.LOST)
 
 
 class PeerCounts(msgspec.Struct, frozen=True):
@@ -124,12 +125,9 @@ async def amembers(
     if isinstance(tag, Mapping):
         # Iterating over it would drop the values.
         raise EntryFault("tag", '`tag` is "name=value" or a list of such texts, not a mapping')
-    wanted = [_parse_tag_filter(text) for text in ([tag] if isinstance(tag, str) else tag or ())]
+    wanted = tuple(map(_parse_tag_filter, [tag] if isinstance(tag, str) else tag or ()))
     port = serving_port()
-    if not wanted:
-        return await read(port, _members(port, status or None))
-    found = await read(port, _members_and_me(port, status or "active"))
-    return [view for view in found if _has_all(view.record.tags, wanted)]
+    return await read(port, _members(port, status or ("active" if wanted else None), wanted))
 
 
 def members(
@@ -137,6 +135,12 @@ def members(
 ) -> list[MemberView]:
     """`amembers` for threads."""
     return wait("amembers", lambda: amembers(status, tag=tag))
+
+
+async def find_members(wanted: MemberFilter) -> list[MemberView]:
+    """Return some of the other members, ordered by node id. For the node's own interfaces."""
+    port = serving_port()
+    return await read(port, port.find_members(wanted))
 
 
 async def ask_for_links() -> None:
@@ -248,24 +252,21 @@ def mark(*, listing: bool = False) -> str | None:
     return found.port.stale or ("partial" if listing and found.port.partial else None)
 
 
-async def _members(port: NodePort, status: str | None) -> list[MemberView]:
+async def _members(
+    port: NodePort, status: str | None, tags: tuple[tuple[str, str | None], ...]
+) -> list[MemberView]:
     if status == "absent":
-        return await port.absent()
-    listed = await port.members()
-    if status is None:
-        return [view for view in listed if view.status != "lost"]
-    if status == "all":
-        return listed
-    return [view for view in listed if view.status == status]
-
-
-async def _members_and_me(port: NodePort, status: str) -> list[MemberView]:
-    others = await _members(port, status)
-    if status not in ("active", "all"):
+        return MemberFilter(tags=tags).select(await port.absent())
+    if status == "all" and not tags:
+        return await port.members()
+    statuses = _LISTED if status is None else None if status == "all" else (status,)
+    wanted = MemberFilter(statuses=statuses, tags=tags)
+    others = await port.find_members(wanted)
+    if not tags:
         return others
     record = (await port.overview()).me
     me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)
-    return sorted([*others, me], key=lambda view: view.record.node_id)
+    return sorted([*others, *wanted.select([me])], key=lambda view: view.record.node_id)
 
 
 def _parse_tag_filter(text: str) -> tuple[str, str | None]:
@@ -274,26 +275,19 @@ def _parse_tag_filter(text: str) -> tuple[str, str | None]:
     return checked_name(name), value if equals else None
 
 
-def _has_all(tags: dict[str, str], wanted: list[tuple[str, str | None]]) -> bool:
-    return all(name in tags and value in (None, tags[name]) for name, value in wanted)
-
-
 async def _forget(port: NodePort, node_id: str) -> None:
     if node_id == (await port.overview()).me.node_id:
         raise ForgetRefused(f"Member '{node_id}' is this node: stop it, and ask another one")
-    found = _find(await port.members(), node_id) or _find(await port.absent(), node_id)
-    if found is None:
+    wanted = MemberFilter(node_id=node_id)
+    if not (views := await port.find_members(wanted) or wanted.select(await port.absent())):
         raise UnknownMember(node_id)
+    found = views[0]
     # The link to a machine that lost its power stays open for a while.
     if found.linked and found.status not in ("suspected", "lost"):
         raise ForgetRefused(
             f"Member '{node_id}' is connected: stop it, and it is removed by itself"
         )
     await port.forget(node_id)
-
-
-def _find(members: list[MemberView], node_id: str) -> MemberView | None:
-    return next((view for view in members if view.record.node_id == node_id), None)
 
 
 async def _overview(port: NodePort) -> Overview:

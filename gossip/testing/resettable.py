@@ -13,7 +13,7 @@ from gossip.core.events import Event, Instant, Restored, Started, TagRequested
 from gossip.core.members.member import Status
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import MemberFilter, MemberView, Overview
 
 NODE_ID = "test-node"
 _CONFIG = Config(
@@ -83,6 +83,9 @@ class ResettableNode:
         everybody = (*self._core.members(), *self.listed.values())
         return sorted(everybody, key=lambda view: view.record.node_id)
 
+    def find_members(self, wanted: MemberFilter) -> list[MemberView]:
+        return wanted.select(self.members())
+
     def absent(self) -> list[MemberView]:
         return self._core.absent()
 
@@ -136,7 +139,11 @@ def with_member_counts(seen: Overview, members: Iterable[MemberView]) -> Overvie
     """Return the overview with the numbers of these members."""
     of = Counter(view.status for view in members)
     return msgspec.structs.replace(
-        seen, active=of["active"], suspected=of["suspected"], listed=of.total() - of["lost"]
+        seen,
+        active=of["active"],
+        suspected=of["suspected"],
+        listed=of.total() - of["lost"],
+        lost=of["lost"],
     )
 
 

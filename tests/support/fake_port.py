@@ -13,7 +13,7 @@ from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import DeliveredMessage, Outgoing
 from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.feed import Feed
@@ -114,6 +114,9 @@ class FakePort:
     async def members(self) -> list[MemberView]:
         self._answer()
         return sorted(self.views, key=lambda view: view.record.node_id)
+
+    async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
+        return wanted.select(await self.members())
 
     async def absent(self) -> list[MemberView]:
         self._answer()

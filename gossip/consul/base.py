@@ -91,13 +91,19 @@ class QueryView(ConsulView):
         """Watch all that may change the body."""
         raise NotImplementedError
 
+    def concerns(self) -> blocking.Concerns:
+        """Return which of the watched changes may outdate the last body."""
+        return blocking.any_change
+
     async def get(self, request: Request, **_path: str) -> HttpResponseBase:
         index, wait = integer(request, "index") or 0, _wait(request.GET.get("wait", ""))
         options = tuple(
             (n, *v) for n, v in sorted(request.GET.lists()) if n not in _BLOCKING_OPTIONS
         )
         # One token has one object, which lives as long as its requests.
-        query = blocking.BlockingQuery((request.path, options, id(rights_of(request))), self.body)
+        query = blocking.BlockingQuery(
+            (request.path, options, id(rights_of(request))), self.body, self.concerns
+        )
         if index:
             if not hasattr(request, "scope"):
                 raise UnsupportedFeature(

@@ -9,14 +9,15 @@ The high bits count the changes that this client has seen: it sends the count in
 its index grows, although no node remembers it. Many clients ignore a response with a smaller one.
 
 A waiting request is a watcher, and holds no body. Equal queries share a read, if it began after
-they requested it. So a change costs one listing, however many clients wait for it.
+they requested it. So a change costs one listing, however many clients wait for it. A change that
+cannot concern the last result costs none.
 """
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Hashable
 from hashlib import sha256
 from itertools import count
-from typing import ClassVar, Final
+from typing import ClassVar, Final, TypeAlias
 from weakref import WeakValueDictionary
 
 from django.http import HttpRequest
@@ -24,7 +25,7 @@ from django.http import HttpRequest
 from gossip.api import permissions
 from gossip.api.handler import RECEIVE
 from gossip.api.permissions import rights_of
-from gossip.services import Unavailable, Watch, WatchEnded
+from gossip.services import Change, Unavailable, Watch, WatchEnded
 from gossip.services.cluster import mark
 
 PAUSE: Final = 0.05
@@ -42,6 +43,14 @@ COUNTS: Final = 2**21 - 1
 _clock: Final = count(1)
 
 
+Concerns: TypeAlias = Callable[[Change], bool]
+"""Whether a change may have outdated a body."""
+
+
+def any_change(_change: Change) -> bool:
+    return True
+
+
 class Result:
     """A body and its index. It counts in `HELD` for as long as it exists."""
 
@@ -50,6 +59,7 @@ class Result:
     def __init__(self) -> None:
         self.parts: list[bytes] = []
         self.size = 0
+        self.concerns: Concerns = any_change
         self._hash = sha256()
 
     def __del__(self) -> None:
@@ -84,11 +94,20 @@ _reads: Final = WeakValueDictionary[Hashable, _SharedRead]()
 
 
 class BlockingQuery:
-    """Reads a body. Queries with an equal `identity` must have equal bodies."""
+    """Reads a body. Queries with an equal `identity` must have equal bodies.
 
-    def __init__(self, identity: Hashable, body: Callable[[], AsyncIterator[bytes]]) -> None:
+    `concerns` is called after each `body`, and says which changes may outdate it.
+    """
+
+    def __init__(
+        self,
+        identity: Hashable,
+        body: Callable[[], AsyncIterator[bytes]],
+        concerns: Callable[[], Concerns] = lambda: any_change,
+    ) -> None:
         self._identity = asyncio.get_running_loop(), identity
         self._body = body
+        self._concerns = concerns
 
     async def read(self, pause: float = 0.0) -> Result:
         """Return a result that is not older than this call. Raises `Unavailable`, `NoEngine`."""
@@ -115,8 +134,13 @@ class BlockingQuery:
                 while (result := await self.read(PAUSE)).index(index) == index:
                     if loop.time() >= deadline:
                         break
+                    concerns = result.concerns
                     del result
-                    await permissions.batch(rights, "read", watch, deadline)
+                    while changes := await permissions.batch(rights, "read", watch, deadline):
+                        if any(map(concerns, changes)) or loop.time() >= deadline:
+                            break
+                    # They would stay in memory during the next read.
+                    del changes
                     while watch.has_changes:
                         await watch.batch()
         except WatchEnded as ended:
@@ -136,6 +160,7 @@ class BlockingQuery:
         try:
             async for part in self._body():
                 result.add(part)
+            result.concerns = self._concerns()
             require_complete()
         except Unavailable as error:
             # Shared too: otherwise each query in turn would wait for the node to catch up.

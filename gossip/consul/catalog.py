@@ -19,11 +19,14 @@ from rest_framework.exceptions import ParseError
 
 from gossip import services
 from gossip.consul.base import DATACENTER, QueryView, UnsupportedFeature
-from gossip.services import ChangeKind, MemberView
-from gossip.services.cluster import mark
+from gossip.consul.blocking import Concerns
+from gossip.core.stats import MemberFilter
+from gossip.services import Change, ChangeKind, MemberView
+from gossip.services.cluster import find_members, mark
 
 _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}
+_SILENT: Final = ("suspected", "lost")
 _SAME_FAILURE_WINDOW: Final = 60_000
 """Milliseconds within which members fall silent for one cause. Earlier ones had failed before."""
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
@@ -81,8 +84,13 @@ class CatalogView(QueryView):
     def watch(self) -> AbstractAsyncContextManager[services.Watch]:
         return services.watch(kinds=_KINDS)
 
+    async def read_others(self) -> list[MemberView]:
+        """Return the other members that the body may show."""
+        return await services.amembers("all")
+
     async def body(self) -> AsyncIterator[bytes]:
-        self.others, self.in_minority = await services.amembers("all"), mark() == "minority"
+        self.others, self.in_minority = await self.read_others(), mark() == "minority"
+        self.silent = await find_members(MemberFilter(statuses=_SILENT)) if self.in_minority else []
         record = (await services.aoverview()).me
         self.me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)
         yield msgspec.json.encode(self.render(), order="deterministic")
@@ -98,7 +106,7 @@ class CatalogView(QueryView):
         if self.in_minority:
             served = {each.name for each in found if each.status == "passing"}
             last = (
-                each for each in _instances(_cut_off(self.others), name) if each.name not in served
+                each for each in _instances(_cut_off(self.silent), name) if each.name not in served
             )
             kept = {each.id: each._replace(status="passing") for each in last}
             found = [*(each for each in found if each.id not in kept), *kept.values()]
@@ -113,7 +121,31 @@ class ServicesView(CatalogView):
         return found
 
 
-class ServiceView(CatalogView):
+class OneServiceView(CatalogView):
+    """A query about the service in the path. Other members cost it nothing."""
+
+    async def read_others(self) -> list[MemberView]:
+        return await find_members(MemberFilter(tags=((self.kwargs["name"], None),)))
+
+    def concerns(self) -> Concerns:
+        name, members = self.kwargs["name"], [self.me, *self.others]
+        # A change has only the new tags, so it does not show that this one was removed.
+        offering = {member.node_id for member in members if name in member.tags}
+        statuses = {each.member.status for each in _instances(members, name)}
+        # Then the status of any member may decide whether the last instances are kept.
+        all_silent = "active" not in statuses and not statuses.isdisjoint(_SILENT)
+
+        def concerns(change: Change) -> bool:
+            return (
+                name in (change.tags or ())
+                or change.subject in offering
+                or (all_silent and change.kind is not ChangeKind.PEER_UPDATED)
+            )
+
+        return concerns
+
+
+class ServiceView(OneServiceView):
     parameters: ClassVar = {"GET": {"tag"}}
 
     def render(self) -> object:
@@ -127,7 +159,7 @@ class ServiceView(CatalogView):
         ]
 
 
-class ServiceHealthView(CatalogView):
+class ServiceHealthView(OneServiceView):
     parameters: ClassVar = {"GET": {"tag", "passing"}}
 
     def render(self) -> object:
@@ -162,23 +194,30 @@ class MembersView(CatalogView):
         return [_agent(member) for member in self.members()]
 
 
-class SelfView(CatalogView):
+class ThisNodeView(CatalogView):
+    """A query that shows no other member."""
+
+    async def read_others(self) -> list[MemberView]:
+        # Nobody, but it waits for the first dials like every other query.
+        return await find_members(MemberFilter(statuses=()))
+
+
+class SelfView(ThisNodeView):
     def render(self) -> object:
         record = self.me.record
         config = {"Datacenter": DATACENTER, "NodeName": record.called, "NodeID": record.node_id}
         return {"Config": config, "Member": _agent(self.me), "Meta": {}}
 
 
-class LeaderView(CatalogView):
+class LeaderView(ThisNodeView):
     """There is none. Tools wait until one is named, so a node that can serve names itself."""
 
     def render(self) -> object:
         return urlsplit(self.me.record.api_endpoint or "").netloc or self.me.record.called
 
 
-def _cut_off(members: list[MemberView]) -> list[MemberView]:
+def _cut_off(silent: list[MemberView]) -> list[MemberView]:
     """Return the members that fell silent last."""
-    silent = [member for member in members if member.status in {"suspected", "lost"}]
     last = max((member.silent_since or 0 for member in silent), default=0)
     return [
         member for member in silent if (member.silent_since or 0) >= last - _SAME_FAILURE_WINDOW

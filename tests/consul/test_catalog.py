@@ -1,10 +1,15 @@
 """Which tags are services, and which members count."""
 
+import asyncio
+
 import httpx
 import pytest
 from msgspec.structs import replace
 
+from gossip.core.stats import MemberFilter, MemberView
+from gossip.testing.engine import diff_members
 from tests.support.fake_port import NOW, FakePort
+from tests.support.runtime import until
 
 
 @pytest.mark.parametrize(
@@ -71,3 +76,82 @@ async def test_a_node_in_the_minority_keeps_the_last_instances_of_a_service(
     assert await passing() == {"shop": ["near"]}
     port.stale = "minority"
     assert await passing() == {"shop": ["near"], "blog": ["far1", "far2"]}
+
+
+class Cluster:
+    """Changes the members of a port as a node does, and notes which services are read."""
+
+    def __init__(self, client: httpx.AsyncClient, port: FakePort) -> None:
+        self._client, self._port = client, port
+        self.read: list[str] = []
+        find = port.find_members
+
+        async def noting(wanted: MemberFilter) -> list[MemberView]:
+            self.read += (name for name, _ in wanted.tags)
+            return await find(wanted)
+
+        port.find_members = noting
+
+    def put(self, node_id: str, status: str = "active", **tags: str) -> None:
+        port = self._port
+        before = {view.node_id: view for view in port.views}
+        port.views = [view for view in port.views if view.node_id != node_id]
+        port.know(node_id, status, tags=tags)
+        for notice in diff_members(before, {view.node_id: view for view in port.views}):
+            port.feed.member(notice)
+
+    async def wait_for(self, name: str) -> "asyncio.Task[httpx.Response]":
+        """Start a blocking query, and return when it has found nothing new."""
+        where = f"/v1/health/service/{name}?passing"
+        index = (await self._client.get(where)).headers["X-Consul-Index"]
+        self.read.clear()
+        task = asyncio.create_task(self._client.get(f"{where}&index={index}&wait=60s"))
+        await until(lambda: name in self.read)
+        self.read.clear()
+        return task
+
+
+async def hosts(query: "asyncio.Task[httpx.Response]") -> list[str]:
+    response = await asyncio.wait_for(query, 10)
+    return [each["Service"]["Address"] for each in response.json()]
+
+
+@pytest.mark.parametrize(
+    ("node_id", "status", "tags", "expected"),
+    [
+        ("a", "active", {"shop": "moved:80"}, ["moved"]),
+        ("a", "active", {}, []),
+        ("a", "suspected", {"shop": "a:80"}, []),
+        ("a", "inactive", {}, []),
+        ("new", "active", {"shop": "new:80"}, ["a", "new"]),
+    ],
+)
+async def test_a_change_of_a_member_costs_only_the_queries_for_its_services(
+    client: httpx.AsyncClient,
+    port: FakePort,
+    node_id: str,
+    status: str,
+    tags: dict[str, str],
+    expected: list[str],
+) -> None:
+    cluster = Cluster(client, port)
+    cluster.put("a", shop="a:80")
+    cluster.put("b", blog="b:80")
+    blog, shop = await cluster.wait_for("blog"), await cluster.wait_for("shop")
+    cluster.put(node_id, status, **tags)
+    assert await hosts(shop) == expected
+    assert cluster.read == ["shop"]
+    cluster.put("b")
+    assert await hosts(blog) == []
+
+
+async def test_a_query_learns_of_a_minority_that_another_member_causes(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    cluster = Cluster(client, port)
+    cluster.put("a", "suspected", shop="a:80")
+    cluster.put("b")
+    shop = await cluster.wait_for("shop")
+    port.stale = "minority"
+    cluster.put("b", "suspected")
+    assert await hosts(shop) == ["a"]

@@ -13,9 +13,11 @@ from websockets.asyncio.client import ClientConnection, connect, unix_connect
 from websockets.exceptions import ConnectionClosed, InvalidHandshake
 
 from gossip.core.errors import GossipError, WriteUnanswered
+from gossip.core.stats import Overview
 from gossip.rpc import protocol
 from gossip.rpc.protocol import Method, P, RemotePort, SendBuffer, Stream, T, lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
+from gossip.rpc.snapshot import members_outdated
 from gossip.runtime.driver import SETTLE_WITHIN
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import Tasks, cancel
@@ -63,6 +65,8 @@ class RpcClient:
         self._responsive = asyncio.Event()
         """Set while the node responds."""
         self._last_response_at = monotonic()
+        self._listed_after: Overview | None = None
+        """The last overview before the cached members."""
         self._cached: dict[Callable[..., object], tuple[float, msgspec.Raw]] = {}
         self._open: WeakSet[ClientConnection] = WeakSet()
         self._tasks = Tasks()
@@ -230,6 +234,8 @@ class RpcClient:
                             requested_at,
                             self._result(await session.request(method, ())),
                         )
+                        if method is RemotePort.members:
+                            self._listed_after = self.last(RemotePort.overview)
                         if method is RemotePort.overview:
                             self.skew = self.last(RemotePort.overview).me.last_seen - instant().wall
         except (TimeoutError, GossipError) as error:
@@ -243,10 +249,14 @@ class RpcClient:
             self._outage.end()
 
     def _is_deferred(self, method: Callable[..., object]) -> bool:
-        """Whether the node holds this response back until its first dials have settled."""
+        """Whether the members can wait: they are as before, or the node would hold them back."""
         if method is not RemotePort.members:
             return False
-        return any(it.startswith("starting") for it in self.last(RemotePort.overview).reasons)
+        then, now = self._listed_after, self.last(RemotePort.overview)
+        if then is not None and not members_outdated(then, now, monotonic() - self.kept_at(method)):
+            return True
+        # The node responds only once its first dials have settled.
+        return any(it.startswith("starting") for it in now.reasons)
 
     def _note_lost(self, session: "_Session") -> None:
         if self._session is not session:

@@ -24,6 +24,10 @@ MAX_NUMBER: Final = 2**63
 MAX_TIME: Final = 2**47
 """Milliseconds: the year 6429. Python's dates end with 9999."""
 
+KEPT_PER_MEMBER: Final = 0.1
+"""Seconds for which each member extends the life of a list in which no status or tag has changed.
+Only its counters and links age meanwhile, and a second costs the same in a cluster of any size."""
+
 _LIMITS: Final = Limits()
 _STATUSES: Final = frozenset(map(str, Status))
 
@@ -39,17 +43,26 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     members: list[MemberView]
 
 
-async def take(port: NodePort) -> dict[str, Any]:
-    """Return the present snapshot as plain data, which shares nothing with the node."""
+def members_outdated(then: Overview, now: Overview, age: float) -> bool:
+    """Whether to read the members again, which were read `age` seconds ago, just after `then`."""
+    changed = (then.members_root, then.by_status) != (now.members_root, now.by_status)
+    return changed or age >= KEPT_PER_MEMBER * (now.listed + now.lost)
+
+
+async def take(port: NodePort, members: object = None) -> dict[str, Any]:
+    """Return the present snapshot as plain data, which shares nothing with the node.
+
+    `members`: those of an earlier snapshot, if they still hold.
+    """
     snapshot = ClusterSnapshot(
         release=__version__,
         at=instant().wall,
         overview=await port.overview(),
         vitals=await port.vitals(),
-        members=await port.members(),
+        members=await port.members() if members is None else [],
     )
     plain: dict[str, Any] = msgspec.to_builtins(snapshot)
-    return plain
+    return plain if members is None else plain | {"members": members}
 
 
 def parse(plain: object) -> ClusterSnapshot:

@@ -5,6 +5,7 @@ import threading
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
+from time import monotonic
 
 import msgspec
 import pytest
@@ -14,7 +15,7 @@ from pytest_django.plugin import DjangoDbBlocker
 from gossip.core.errors import WriteUnanswered, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.core.stats import Stats
+from gossip.core.stats import MemberFilter, Stats
 from gossip.rpc import client as upstream
 from gossip.rpc import remote
 from gossip.rpc.database_reads import StoredEntries
@@ -294,3 +295,40 @@ async def test_a_reader_that_is_closed_leaves_no_connection_open(alias: str) -> 
     await asyncio.gather(*reads)
     stored.close()
     await until(lambda: used.connection is None)
+
+
+@pytest.mark.parametrize("worker", ["present", "of an earlier release", "away"])
+async def test_a_search_for_members_works_with_any_worker(
+    world: World, monkeypatch: pytest.MonkeyPatch, worker: str
+) -> None:
+    monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
+    world.node.know("0xa", tags={"role": "db"})
+    world.node.know("0xb", tags={"role": "web"})
+    if worker == "away":
+        await until(lambda: world.remote.client.last(RemotePort.members))
+        await world.stop()
+    elif worker != "present":
+        monkeypatch.delattr(FakePort, "find_members")
+    found = await world.remote.find_members(MemberFilter(tags=(("role", "web"),)))
+    assert [view.node_id for view in found] == ["0xb"]
+    assert world.remote.stale == ("worker" if worker == "away" else None)
+
+
+async def test_the_members_of_a_large_cluster_are_fetched_again_only_after_a_change(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def kept() -> list[str]:
+        return [view.record.region for view in client.last(RemotePort.members)[:1]]
+
+    client = world.remote.client
+    monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
+    for number in range(1_000):
+        world.node.know(f"0x{number}", region="old")
+    await until(lambda: kept() == ["old"])
+    world.node.views.pop()
+    world.node.know("0x", region="new")
+    changed = monotonic()
+    await until(lambda: client.kept_at(RemotePort.vitals) > changed + upstream.CHECK_INTERVAL)
+    assert kept() == ["old"]
+    world.node.tell(members_root="another")
+    await until(lambda: kept() == ["new"])

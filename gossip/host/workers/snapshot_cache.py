@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from time import monotonic, thread_time
-from typing import Final
+from typing import Final, NamedTuple
 
 from django.core.cache import BaseCache
 
@@ -55,8 +55,19 @@ async def publish_snapshots(
         await cancel(task)
 
 
+class _Listed(NamedTuple):
+    """The members of a snapshot, which later ones repeat until they are outdated."""
+
+    members: object
+    overview: Overview
+    at: float
+    took: float
+    """Seconds of processor time."""
+
+
 async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]) -> None:
     written: object = None
+    listed: _Listed | None = None
     due, pause = 0.0, POLL_INTERVAL
     while True:
         await asyncio.sleep(pause)
@@ -65,11 +76,15 @@ async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]
         if registry.running() is not engine or "stopping" in engine.reasons or in_doubt():
             continue
         began, used = monotonic(), thread_time()
-        fingerprint = _fingerprint(await engine.port.overview())
+        fingerprint = _fingerprint(now := await engine.port.overview())
         if fingerprint == written and began < due:
             continue
-        plain = await snapshot.take(engine.port)
-        pause = min(max(POLL_INTERVAL, REST * (thread_time() - used)), REFRESH)
+        if listed is None or snapshot.members_outdated(listed.overview, now, began - listed.at):
+            plain = await snapshot.take(engine.port)
+            listed = _Listed(plain["members"], now, began, thread_time() - used)
+        else:
+            plain = await snapshot.take(engine.port, listed.members)
+        pause = min(max(POLL_INTERVAL, REST * listed.took), REFRESH)
         if await cache.write(plain):
             written, due = fingerprint, began + REFRESH
 

@@ -11,6 +11,15 @@ groups:
           summary: "{{ $labels.member }} has not answered since {{ $value | humanizeTimestamp }}"
           action: Look at its machine, its process and its log, and start it again. If it will not return, forget it in the admin.
 
+      # A member that stops in order is no longer a target, and health does not name it.
+      - alert: GossipMemberAbsent
+        expr: max by (job) (gossip_members{status="absent"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Members that stopped and have not returned: {{ $value }}"
+          action: "`gossipnode members --status absent` names them. Start them again, or forget those that will not return."
+
       - alert: GossipNodeDown
         expr: up{job="gossipnode"} == 0
         for: 1m

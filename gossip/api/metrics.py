@@ -126,7 +126,7 @@ def _node_metrics(
     info = {"version": __version__, "node_id": overview.me.node_id, "region": overview.me.region}
     yield InfoMetricFamily("gossip_node", "This node.", info)
     members = GaugeMetricFamily("gossip_members", "Other members by status.", labels=["status"])
-    for status, count in overview.by_status.items():
+    for status, count in (*overview.by_status.items(), ("absent", overview.absent)):
         members.add_metric([status], count)
     yield members
     silent = GaugeMetricFamily(

@@ -66,8 +66,9 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
     await client.put("/gossip/data/k", json=1)
     stats = Stats()
     stats.refused["json"] += 3
-    port.tell(stats=stats, reasons=("clock: …",))
+    port.tell(stats=stats, reasons=("clock: …",), absent=2)
     found = await samples(client)
+    assert found["gossip_members", "absent"] == 2
     assert found["gossip_members", "active"] == found["gossip_members", "suspected"] == 1
     assert found["gossip_members", "inactive"] == 0
     assert found["gossip_members", "lost"] == 1

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.full
 
 FULL = {'gossip_health_reason{kind="quota"}': 1}
 FETCHING = {"gossip_complete": 0, 'gossip_health_reason{kind="catching-up"}': 1}
+ABSENT = 'gossip_members{status="absent"}'
 SOUND = {"gossip_complete": 1, "gossip_damaged_keys": 0}
 
 CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
@@ -30,6 +31,9 @@ CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
     ),
     "catching up": (FETCHING, 14, []),
     "catching up for long": (FETCHING, 16, ["GossipNodeIncomplete"]),
+    "nobody absent": ({ABSENT: 0, 'gossip_members{status="active"}': 2}, 60, []),
+    "a member reboots": ({ABSENT: 1}, 9, []),
+    "a member does not return": ({ABSENT: 1}, 11, ["GossipMemberAbsent"]),
     "behind": ({'gossip_health_reason{kind="behind"}': 1}, 5, ["GossipTrouble"]),
     "differs": ({'gossip_health_reason{kind="differs"}': 1}, 5, ["GossipTrouble"]),
 }

@@ -8,7 +8,8 @@ import msgspec
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
-from gossip.core.stats import MemberFilter, MemberView, Overview
+from gossip.core.stats import MemberFilter as MemberFilter  # noqa: PLC0414  # for the interfaces
+from gossip.core.stats import MemberView, Overview
 from gossip.runtime import registry
 from gossip.runtime.config_reload import process_problems
 from gossip.runtime.history import Record

@@ -4,6 +4,7 @@ What a process reads there may be of another release, or of no node at all. It r
 metrics, so `parse` accepts only what they can show.
 """
 
+import json
 from collections import Counter
 from typing import Any, Final, get_origin
 
@@ -49,10 +50,24 @@ def members_outdated(then: Overview, now: Overview, age: float) -> bool:
     return changed or age >= KEPT_PER_MEMBER * (now.listed + now.lost)
 
 
-async def take(port: NodePort, members: object = None) -> dict[str, Any]:
+class EncodedMembers:
+    """The members as JSON, so that a cache stores them again without encoding each of them.
+
+    Whoever reads the cache gets a plain list.
+    """
+
+    def __init__(self, members: list[MemberView]) -> None:
+        self.json = msgspec.json.encode(members)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        # Django's cache in memory pickles its values.
+        return json.loads, (self.json,)
+
+
+async def take(port: NodePort, members: EncodedMembers | None = None) -> dict[str, Any]:
     """Return the present snapshot as plain data, which shares nothing with the node.
 
-    `members`: those of an earlier snapshot, if they still hold.
+    `members` stand in for the present ones; such a snapshot is plain once it has passed a cache.
     """
     snapshot = ClusterSnapshot(
         release=__version__,

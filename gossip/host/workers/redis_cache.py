@@ -9,6 +9,8 @@ import msgspec
 from django.core.cache.backends.redis import RedisCache
 from redis.sentinel import Sentinel, SentinelConnectionPool
 
+from gossip.rpc.snapshot import EncodedMembers
+
 LARGEST: Final = 16 * 1024 * 1024
 """Bytes of a value. The snapshot of the largest cluster, 20,000 members, has some 12 MB."""
 
@@ -26,11 +28,17 @@ class JsonSerializer:
 
     def dumps(self, value: Any) -> bytes:
         """Return JSON. An integer is its digits, as Redis needs it for `incr`."""
-        return _bounded(msgspec.json.encode(value))
+        return _bounded(msgspec.json.encode(value, enc_hook=_as_json))
 
     def loads(self, data: bytes) -> Any:
         """Return the value. Raises `ValueError`, or `RecursionError` if it is too deep."""
         return msgspec.json.decode(_bounded(data))
+
+
+def _as_json(value: object) -> msgspec.Raw:
+    if isinstance(value, EncodedMembers):
+        return msgspec.Raw(value.json)
+    raise TypeError(f"a value in the cache must be JSON, not {type(value).__name__}")
 
 
 def _bounded(data: bytes) -> bytes:

@@ -58,7 +58,7 @@ async def publish_snapshots(
 class _Listed(NamedTuple):
     """The members of a snapshot, which later ones repeat until they are outdated."""
 
-    members: object
+    members: snapshot.EncodedMembers
     overview: Overview
     at: float
     took: float
@@ -80,10 +80,9 @@ async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]
         if fingerprint == written and began < due:
             continue
         if listed is None or snapshot.members_outdated(listed.overview, now, began - listed.at):
-            plain = await snapshot.take(engine.port)
-            listed = _Listed(plain["members"], now, began, thread_time() - used)
-        else:
-            plain = await snapshot.take(engine.port, listed.members)
+            members = snapshot.EncodedMembers(await engine.port.members())
+            listed = _Listed(members, now, began, thread_time() - used)
+        plain = await snapshot.take(engine.port, listed.members)
         pause = min(max(POLL_INTERVAL, REST * listed.took), REFRESH)
         if await cache.write(plain):
             written, due = fingerprint, began + REFRESH

@@ -13,9 +13,12 @@ from gossip.core.config import Config
 from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
 from gossip.host.workers import snapshot_cache
+from gossip.host.workers.redis_cache import JsonSerializer
+from gossip.rpc.snapshot import EncodedMembers, parse, take
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.timers import instant
 from tests.host.workers.test_lease_election import nobody
+from tests.support.fake_port import FakePort
 from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
 
 
@@ -101,3 +104,10 @@ async def test_a_site_without_redis_keeps_no_view(engine: Engine) -> None:
     before = asyncio.all_tasks()
     async with snapshot_cache.publish_snapshots(replace(settings.GOSSIP, embedded=True), engine):
         assert asyncio.all_tasks() == before
+
+
+async def test_members_that_were_encoded_before_come_out_of_redis_as_any_others() -> None:
+    port, redis = FakePort(), JsonSerializer()
+    port.know("a", tags={"role": "wéb"})
+    plain = await take(port, EncodedMembers(port.views))
+    assert parse(redis.loads(redis.dumps(plain))).members == port.views

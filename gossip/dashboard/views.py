@@ -1,6 +1,7 @@
 """The status page at `/`, and the help that explains its messages."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
@@ -14,6 +15,7 @@ from django.templatetags.static import static
 import gossip
 from gossip import services
 from gossip.api.responses import own_sources
+from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.dashboard import charts, facts, folders, queries, summaries, tags, texts
 from gossip.dashboard.queries import PageParams
@@ -127,7 +129,7 @@ class Snapshot(NamedTuple):
     query: PageParams
     health: Health
     members: list[MemberView]
-    """All of them if the view shows members; otherwise the silent ones, for the headline."""
+    """All of them if the view shows members; otherwise the silent and the linked ones."""
     keys: folders.KeysPage
     history: HistoryPage | None
     stale: str | None
@@ -145,14 +147,23 @@ class Snapshot(NamedTuple):
 
 async def _read(query: PageParams) -> Snapshot:
     health = await services.ahealth()
-    if query.view in {"overview", "members", "services"}:
-        members = await services.amembers("all")
-    else:
-        members = await find_members(MemberFilter(statuses=("suspected", "lost")))
+    members = await _read_members(query.view, health.overview)
     keys = await _read_keys(query, health.overview) if query.view == "keys" else folders.KeysPage()
     stale = mark(listing=query.view in {"overview", "keys"})
     history = await _read_history(query)
     return Snapshot(query, health, members, keys, history, stale, services.watch_counts().watching)
+
+
+async def _read_members(view: str, now: Overview) -> list[MemberView]:
+    if view in {"members", "services"} or (view == "overview" and _is_drawn(now)):
+        return await services.amembers("all")
+    silent = await find_members(MemberFilter(statuses=("suspected", "lost")))
+    return silent + await find_members(MemberFilter(statuses=("active", "inactive"), linked=True))
+
+
+def _is_drawn(now: Overview) -> bool:
+    """Whether the cluster is small enough for the diagram of its links."""
+    return now.active + now.suspected + now.lost < TOPOLOGY_MAX_LINKS
 
 
 async def _read_history(query: PageParams) -> HistoryPage | None:
@@ -206,13 +217,14 @@ def _context(seen: Snapshot) -> dict[str, Any]:
 
 
 def _overview(seen: Snapshot) -> dict[str, Any]:
-    listed = [member.status for member in seen.members if member.status != "inactive"]
-    listed.sort(key=queries.WORST_FIRST.__getitem__)
+    counts = Counter(seen.node.by_status)
+    del counts["inactive"]
+    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], PIPS))]
     records = seen.history.records if seen.history else []
     return {
-        "pips": listed[:PIPS],
-        "pips_left_out": len(listed[PIPS:]),
-        "picture": charts.picture(seen.node.me, seen.members),
+        "pips": pips[:PIPS],
+        "pips_left_out": max(0, counts.total() - PIPS),
+        "picture": charts.picture(seen.node.me, seen.members) if _is_drawn(seen.node) else None,
         "completeness": facts.completeness(seen.node),
         "quota": facts.quota(seen.node),
         "encryption": facts.encryption(seen.members),

@@ -9,14 +9,13 @@ import msgspec
 
 from tests.support.client import Client
 
-PAUSE = 0.03
-"""Seconds between two writes."""
-
 
 class Traffic:
     """Sends writes, deletes and writes with a `ttl`, each to a random client of the list."""
 
-    def __init__(self, clients: list[Client]) -> None:
+    def __init__(self, clients: list[Client], pause: float = 0.03) -> None:
+        """`pause`: seconds between two writes."""
+        self._pause = pause
         self.clients = clients
         """The clients of running nodes. Replace this list, never change it in place."""
         self.expected: dict[str, Any] = {}
@@ -37,7 +36,7 @@ class Traffic:
 
     def _run(self) -> None:
         number = 0
-        while not self._over.wait(PAUSE):
+        while not self._over.wait(self._pause):
             number += 1
             # A node that was just stopped does not answer.
             with suppress(OSError):

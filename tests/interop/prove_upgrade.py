@@ -1,0 +1,84 @@
+"""Upgrade forty real nodes of release 0.3.0 one by one, under writes.
+
+python -m tests.interop.prove_upgrade
+
+That release closes the links beyond eighteen in such a cluster. The upgraded nodes must not dial
+them again and again, and must link all to all once the last one is gone.
+"""
+
+import random
+import sys
+import time
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tests.support import proof
+from tests.support.cluster import Cluster
+from tests.support.released import WITHHOLDING, checkout, run_from
+from tests.support.traffic import Traffic
+from tests.support.waiting import eventually
+
+NODES = 40
+WHOLE = "whole"
+CALM = 20.0
+"""Seconds for which the dials of the half-upgraded cluster are counted."""
+MOST_DIALS = 3
+"""For each node in that time. The overlay itself dials every half minute."""
+PATIENCE = 120.0
+
+
+class Run(proof.Run, frozen=True, kw_only=True):
+    """The result of one seed, which chooses the order of the nodes."""
+
+    keys: int
+    dials: float
+
+
+def prove(seed: int, at: str) -> Run:
+    """Run one seed."""
+    began = time.monotonic()
+    with TemporaryDirectory() as directory:
+        old, nodes = checkout(Path(directory, "code"), WITHHOLDING), Cluster(Path(directory), NODES)
+        for node in nodes:
+            node.settings["GOSSIP_BOOTSTRAP_PEERS"] = nodes.nodes[0].url
+            run_from(node, old)
+        with nodes:
+            traffic, dials = _upgrade(nodes, random.Random(seed))
+            for client in nodes.clients:
+                eventually(lambda: client.data() == traffic.expected, within=PATIENCE)  # noqa: B023
+                eventually(lambda: client.stats()["links"] == NODES - 1, within=PATIENCE)  # noqa: B023
+    return Run(
+        revision=at,
+        seed=seed,
+        outcome=WHOLE if dials <= MOST_DIALS else "dialed again and again",
+        keys=len(traffic.expected),
+        dials=dials,
+        seconds=round(time.monotonic() - began, 1),
+    )
+
+
+def _upgrade(nodes: Cluster, rng: random.Random) -> tuple[Traffic, float]:
+    """Return the writes, and the dials of a node while half of the cluster is upgraded."""
+    dials = 0.0
+    with Traffic(nodes.clients, pause=0.5) as traffic:
+        for done, node in enumerate(rng.sample(nodes.nodes, NODES), 1):
+            traffic.clients = [each for each in nodes.clients if each is not node.client]
+            assert node.stop(PATIENCE) == 0
+            run_from(node, None)
+            node.bring_up()
+            traffic.clients = nodes.clients
+            if done == NODES // 2:
+                nodes.wait_whole()
+                before = _dials(nodes)
+                time.sleep(CALM)
+                dials = (_dials(nodes) - before) / NODES
+    nodes.wait_whole()
+    return traffic, dials
+
+
+def _dials(nodes: Cluster) -> int:
+    return sum(client.stats()["dials"] for client in nodes.clients)
+
+
+if __name__ == "__main__":
+    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=1).main())

@@ -1,6 +1,7 @@
 """The status page at `/`, and the help that explains its messages."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
@@ -14,12 +15,13 @@ from django.templatetags.static import static
 import gossip
 from gossip import services
 from gossip.api.responses import own_sources
-from gossip.core.stats import MemberView, Overview
+from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
+from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.dashboard import charts, facts, folders, queries, summaries, tags, texts
 from gossip.dashboard.queries import PageParams
 from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags
 from gossip.services import SAMPLE, Health, Record
-from gossip.services.cluster import mark
+from gossip.services.cluster import find_members, mark
 
 _OURS: Final = own_sources()
 HEADERS: Final = {
@@ -127,6 +129,7 @@ class Snapshot(NamedTuple):
     query: PageParams
     health: Health
     members: list[MemberView]
+    """All of them if the view shows members; otherwise the silent and the linked ones."""
     keys: folders.KeysPage
     history: HistoryPage | None
     stale: str | None
@@ -143,11 +146,24 @@ class Snapshot(NamedTuple):
 
 
 async def _read(query: PageParams) -> Snapshot:
-    health, members = await services.ahealth(), await services.amembers("all")
+    health = await services.ahealth()
+    members = await _read_members(query.view, health.overview)
     keys = await _read_keys(query, health.overview) if query.view == "keys" else folders.KeysPage()
     stale = mark(listing=query.view in {"overview", "keys"})
     history = await _read_history(query)
     return Snapshot(query, health, members, keys, history, stale, services.watch_counts().watching)
+
+
+async def _read_members(view: str, now: Overview) -> list[MemberView]:
+    if view in {"members", "services"} or (view == "overview" and _is_drawn(now)):
+        return await services.amembers("all")
+    silent = await find_members(MemberFilter(statuses=("suspected", "lost")))
+    return silent + await find_members(MemberFilter(statuses=("active", "inactive"), linked=True))
+
+
+def _is_drawn(now: Overview) -> bool:
+    """Whether the cluster is small enough for the diagram of its links."""
+    return now.active + now.suspected + now.lost < TOPOLOGY_MAX_LINKS
 
 
 async def _read_history(query: PageParams) -> HistoryPage | None:
@@ -194,20 +210,21 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
         "reasons": reasons,
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),
-        "counts": summaries.by_status(member.status for member in seen.members),
+        "counts": summaries.by_status(seen.node.by_status),
         "live": f"{seen.node.live:,}",
         "history_known": seen.history is not None,
     } | _VIEWS[view](seen)
 
 
 def _overview(seen: Snapshot) -> dict[str, Any]:
-    listed = [member.status for member in seen.members if member.status != "inactive"]
-    listed.sort(key=queries.WORST_FIRST.__getitem__)
+    counts = Counter(seen.node.by_status)
+    del counts["inactive"]
+    pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], PIPS))]
     records = seen.history.records if seen.history else []
     return {
-        "pips": listed[:PIPS],
-        "pips_left_out": len(listed[PIPS:]),
-        "picture": charts.picture(seen.node.me, seen.members),
+        "pips": pips[:PIPS],
+        "pips_left_out": max(0, counts.total() - PIPS),
+        "picture": charts.picture(seen.node.me, seen.members) if _is_drawn(seen.node) else None,
         "completeness": facts.completeness(seen.node),
         "quota": facts.quota(seen.node),
         "encryption": facts.encryption(seen.members),

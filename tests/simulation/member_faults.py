@@ -35,7 +35,7 @@ class Trial:
     """A cluster that starts through one seed, and the judge that listens to it."""
 
     def __init__(self, seed: int, nodes: int | None = None) -> None:
-        self.rng = rng = random.Random(f"members/{seed}")  # noqa: S311  # a run must be repeatable
+        self.rng = rng = random.Random(f"members/{seed}")
         [sizes] = rng.choices(list(_SIZES), list(_SIZES.values()))
         drawn, conditions = rng.randint(*sizes), rng.choice([Conditions(), CALM])
         self.cluster = Cluster(seed, nodes or drawn, conditions=conditions, keep_notices=())

@@ -115,12 +115,12 @@ def test_all_nodes_suspect_a_killed_process_within_a_second_and_soon_list_its_su
 
 @pytest.mark.full
 def test_a_stopped_node_is_inactive_at_once_and_soon_listed_again() -> None:
-    cluster = crowd(SIZE)
+    # A full mesh. Beyond it a push may miss a node, which learns of the stop in the next round.
+    cluster = crowd()
     cluster.stop("n007")
     cluster.wait_for(
         lambda: all(cluster.statuses(host.name)["n007"] == "inactive" for host in cluster.up),
-        # The row takes three hops, and may wait a tenth of a second at each.
-        within=0.5,
+        within=0.3,
     )
     cluster.run(1)
     cluster.restart("n007", keep_disk=False)

@@ -22,7 +22,7 @@ NODE_VARIABLES := $(filter GOSSIP_% P2P_% DJANGO_%,$(.VARIABLES)) \
 CLEAN := env $(addprefix -u ,$(NODE_VARIABLES))
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-members prove-replacement prove-sizes prove-split prove-state clean
+.PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-members prove-replacement prove-sizes prove-split prove-state prove-upgrade clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
@@ -115,6 +115,9 @@ prove-crash: venv-dev ## Kill nodes at random instants
 
 prove-replacement: venv-dev ## Replace five real nodes with 100,000 keys one by one, under writes
 	@$(CLEAN) $(BIN)/python -m tests.replacement.prove_replacement $(ARGS)
+
+prove-upgrade: venv-dev ## Upgrade forty real nodes of release 0.3.0 one by one, under writes
+	@$(CLEAN) $(BIN)/python -m tests.interop.prove_upgrade $(ARGS)
 
 prove-detector: venv-dev ## Run hours of loss and stalls, whether anybody is given up
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)

@@ -12,6 +12,7 @@ from statistics import median
 
 import msgspec
 
+from gossip.core.members.failure_detector import LOSSY_FOR
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import Connection
 from tests.benchmarks.nodes import PATIENCE, cpu
@@ -24,8 +25,8 @@ WRITES = 20
 IN_A_ROW = 500
 VICTIMS = 3
 RESTARTS = 10
-REST = 15.0
-"""Seconds after the start in which the nodes close their surplus links."""
+REST = LOSSY_FOR + 5
+"""Seconds after the start. It overloads the cores, which nodes take for a loss of packets."""
 PAUSE = 0.5
 """Seconds between single writes, so that the copies of one do not delay the next."""
 
@@ -143,7 +144,7 @@ def _case(size: int, words: str, links: str) -> Case:
     return Case(
         f"{words} nodes",
         f"They share the cores, and {links}. Each has a watcher, and a time ends when the last"
-        " watcher has the event.",
+        " watcher has the event. The writes begin a minute after the start.",
         partial(many, size),
         {
             "start": Figure(

@@ -206,7 +206,7 @@ def test_a_restarted_node_takes_no_write_for_all_before_it_knows_all() -> None:
     cluster.run(80)
     cluster.restart("n000")
     host = cluster.hosts["n000"]
-    while not host.node.ready:
+    while host.node.starting:
         host.batch(KeyWrite("k", b"1"), copies="all")
         cluster.run(0.005)
     cluster.run(1)

@@ -431,6 +431,11 @@ class MemberTable(MemberList):
         records = (read_row(encode_entry(row))[1] for row in rows)
         return [record for record in records if not self._context.rules.expels(record.node_id)]
 
+    def count_absent(self) -> int:
+        """The length of `absent`, without decoding a row. `Limits.gone` bounds the rows."""
+        expels, rows = self._context.rules.expels, self._gone.values()
+        return sum(not expels(row.key) for row in rows if row.version % 4 == Verdict.ALIVE)
+
     def _merge(self, row: Entry, record: PeerRecord, *, loopback: bool = False, why: str) -> None:
         first = self.broadcaster.state.get(row.key) is None
         self.broadcaster.state.merge(row)

@@ -22,7 +22,7 @@ from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
 from gossip.core.limits import Limits
 from gossip.core.links import Link
-from gossip.core.members.member_list import MemberList
+from gossip.core.members.member_list import OLDER_MESH_DEGREE, MemberList
 from gossip.core.members.slow_links import send_announced
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
@@ -37,12 +37,13 @@ _COALESCE = 0.003
 _FRAME_COST = 0.003
 """Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
 frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
-_MAX_FLUSH_COST = 0.25
-"""The most that one flush costs, and so the longest that a write waits."""
-_BURST = 0.25
-"""The least burst allowance of the rate limit, in seconds of cost."""
-_BURST_FLUSHES = 5
-"""Flushes that the allowance covers in any cluster: a few writes in a row do not wait."""
+_MAX_FLUSH_COST = 0.05
+"""The most that the frames of one flush cost, and so the longest that a write waits."""
+_LARGE_FLUSH_COST = 0.2
+"""The cost of a flush of our own writes in a large cluster, where it wakes every member. A lower
+one would not start the limit if the members share their cores with us, and so slow our client."""
+_BURST = 5
+"""The burst allowance of the rate limit, in the costliest flushes: a few writes do not wait."""
 _BYTES_PER_COST = 512
 """Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
 guess."""
@@ -293,27 +294,27 @@ class Broadcaster:
                 writable[link.id] = link
             elif self._queue.overflows(link.id):
                 self._context.close(link, CloseCode.SLOW_READER, "slow reader")
-        frames = 0
+        frames, own = 0, False
         for batch in self._queue.take(writable):
             self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
             frames += len(batch.links)
-            if self._members.sparse and batch.hops == self._members.full_hops():
-                # It starts here, and costs every member, not only our peers.
-                frames += len(self._members.active())
+            own = own or (self._is_large and batch.hops == self._members.full_hops())
         if not self._forward_delay:
-            self._charge(frames)
+            self._charge(_LARGE_FLUSH_COST if own else min(frames * _FRAME_COST, _MAX_FLUSH_COST))
 
-    def _charge(self, frames: int) -> None:
+    def _charge(self, cost: float) -> None:
         """Count a flush in the rate limit."""
         now = self._flushed_at
         # A link that drains causes a flush before its time. That must not add up to a long wait.
-        owed = min(max(self._paid_at - now, 0.0), self._burst)
-        self._paid_at = now + owed + min(frames * _FRAME_COST, _MAX_FLUSH_COST)
+        self._paid_at = now + min(max(self._paid_at - now, 0.0), self._burst) + cost
+
+    @property
+    def _is_large(self) -> bool:
+        return len(self._members.active()) > OLDER_MESH_DEGREE
 
     @property
     def _burst(self) -> float:
-        cost = min(len(self._members.active()) * _FRAME_COST, _MAX_FLUSH_COST)
-        return max(_BURST, _BURST_FLUSHES * cost)
+        return _BURST * (_LARGE_FLUSH_COST if self._is_large else _MAX_FLUSH_COST)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""

@@ -224,7 +224,10 @@ class ReadChecker:
             return True
         if now < end + _TICKS:
             return False
-        if write.acknowledged < inf and faults.runs(origin, write.invoked.at, end + _TICKS):
+        # The origin's tombstone does not bind a node that has evicted its hash.
+        kept = self._state.memories[node][write.invoked.key].evicted_at < end
+        ran = write.acknowledged < inf and faults.runs(origin, write.invoked.at, end + _TICKS)
+        if kept and ran:
             reached = now >= end + _REPAIR or not faults.cuts(origin, node, write.invoked.at, now)
             if origin == node or (reached and faults.linked(origin, node, end, now)):
                 return faults.runs(node, end, self._state.now)

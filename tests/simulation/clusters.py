@@ -2,10 +2,13 @@
 
 from collections.abc import Collection
 
+from gossip.core.limits import Limits
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 
 CALM = Conditions(latency=0.02, jitter=0.01)
+SPARSE = {"limits": Limits(full_mesh=30)}
+"""Settings with which forty nodes are beyond the full mesh, at a third of the cost of seventy."""
 
 
 def formed(size: int, *, seed: int = 1, conditions: Conditions | None = None) -> Cluster:
@@ -21,7 +24,9 @@ def crowd(
     size: int = 40, *, seed: int = 1, unreachable: Collection[str] = (), seconds: float = 20
 ) -> Cluster:
     """Return a cluster in which all nodes have listed each other for so many seconds."""
-    cluster = Cluster(seed, size, conditions=CALM, bootstraps=2, unreachable=unreachable)
+    cluster = Cluster(
+        seed, size, conditions=CALM, bootstraps=2, unreachable=unreachable, settings=SPARSE
+    )
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=20, every=0.5)
     cluster.run(seconds)

@@ -8,17 +8,14 @@ from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.sim.cluster import Cluster
-from tests.simulation.clusters import CALM, crowd, parts, suspected_by_all, tables
-
-SIZE = 72
-"""More nodes than a full mesh has."""
+from tests.simulation.clusters import CALM, SPARSE, crowd, parts, suspected_by_all, tables
 
 
 @pytest.fixture(scope="module")
 def settled() -> Cluster:
     """A large cluster for tests that neither stop nor cut off any of its nodes."""
     # Nodes close no young links, so after 20 seconds some still have far too many by chance.
-    return crowd(SIZE, seconds=40)
+    return crowd(seconds=40)
 
 
 def test_a_large_cluster_has_few_links_per_node_and_is_connected(settled: Cluster) -> None:
@@ -67,7 +64,7 @@ def test_many_nodes_form_a_cluster_although_bootstrap_peers_accept_few_links() -
 
 @pytest.mark.full
 def test_a_cluster_recovers_when_half_of_its_nodes_are_killed_at_once() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     for name in list(cluster.hosts)[::2]:
         cluster.kill(name)
     cluster.wait_for(lambda: len(parts(cluster)) == 1, within=5, every=0.1)
@@ -79,7 +76,7 @@ def test_a_cluster_recovers_when_half_of_its_nodes_are_killed_at_once() -> None:
 
 @pytest.mark.full
 def test_a_cluster_that_shrinks_to_eight_nodes_becomes_fully_linked() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     for name in list(cluster.hosts)[8:]:
         cluster.kill(name)
     cluster.wait_for(cluster.complete, within=240, every=1.0)
@@ -89,7 +86,7 @@ def test_a_cluster_that_shrinks_to_eight_nodes_becomes_fully_linked() -> None:
 @pytest.mark.full
 def test_the_last_three_nodes_of_a_cluster_link_to_each_other() -> None:
     """Two of them are the bootstrap peers, which had no link to each other."""
-    cluster = crowd(SIZE)
+    cluster = crowd()
     cluster.wait_for(lambda: ("n000", "n001") not in cluster.links(), within=600, every=1)
     for name in list(cluster.hosts)[3:]:
         cluster.stop(name)
@@ -97,7 +94,7 @@ def test_the_last_three_nodes_of_a_cluster_link_to_each_other() -> None:
 
 
 def test_all_nodes_suspect_a_dark_host_within_ten_seconds() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     cluster.kill("n007", dark=True)
     # The median is four seconds; ten is the limit for every list.
     cluster.wait_for(lambda: suspected_by_all(cluster, "n007"), within=10, every=0.1)
@@ -105,7 +102,7 @@ def test_all_nodes_suspect_a_dark_host_within_ten_seconds() -> None:
 
 @pytest.mark.full
 def test_all_nodes_suspect_a_killed_process_within_a_second_and_soon_list_its_successor() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     cluster.kill("n007")
     cluster.wait_for(lambda: suspected_by_all(cluster, "n007"), within=1, every=0.05)
     cluster.run(90)
@@ -115,7 +112,6 @@ def test_all_nodes_suspect_a_killed_process_within_a_second_and_soon_list_its_su
 
 @pytest.mark.full
 def test_a_stopped_node_is_inactive_at_once_and_soon_listed_again() -> None:
-    # A full mesh. Beyond it a push may miss a node, which learns of the stop in the next round.
     cluster = crowd()
     cluster.stop("n007")
     cluster.wait_for(
@@ -130,7 +126,7 @@ def test_a_stopped_node_is_inactive_at_once_and_soon_listed_again() -> None:
 
 @pytest.mark.full
 def test_an_undialable_node_lists_all_others_and_is_never_suspected() -> None:
-    cluster = Cluster(1, SIZE, conditions=CALM, bootstraps=2, unreachable={"n007"})
+    cluster = Cluster(1, 40, conditions=CALM, settings=SPARSE, bootstraps=2, unreachable={"n007"})
     cluster.start(apart=0.1)
     cluster.run(120)
     assert cluster.complete()
@@ -142,8 +138,8 @@ def test_an_undialable_node_lists_all_others_and_is_never_suspected() -> None:
 
 @pytest.mark.full
 def test_a_cluster_with_many_undialable_nodes_is_connected() -> None:
-    hidden = {f"n{number:03}" for number in range(22, SIZE)}
-    cluster = Cluster(1, SIZE, conditions=CALM, bootstraps=2, unreachable=hidden)
+    hidden = {f"n{number:03}" for number in range(12, 40)}
+    cluster = Cluster(1, 40, conditions=CALM, settings=SPARSE, bootstraps=2, unreachable=hidden)
     cluster.start(apart=0.1)
     cluster.run(60)
     assert len(parts(cluster)) == 1
@@ -151,13 +147,13 @@ def test_a_cluster_with_many_undialable_nodes_is_connected() -> None:
     before = sum(host.node.overview(host.clock()).stats.dials for host in cluster.up)
     cluster.run(60)
     after = sum(host.node.overview(host.clock()).stats.dials for host in cluster.up)
-    assert after - before < SIZE * 60 / 10
+    assert after - before < 40 * 60 / 10
     assert cluster.notices(NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED) == []
 
 
 @pytest.mark.full
 def test_a_large_cluster_restarted_without_its_bootstrap_peers_is_connected() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     for name in cluster.hosts:
         cluster.kill(name)
     cluster.run(5)
@@ -168,7 +164,7 @@ def test_a_large_cluster_restarted_without_its_bootstrap_peers_is_connected() ->
 
 @pytest.mark.full
 def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     for name in cluster.hosts:
         cluster.partition([name])
     cluster.run(45)
@@ -185,18 +181,18 @@ def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage(
 
 @pytest.mark.full
 def test_two_nodes_cut_off_from_each_other_cause_few_suspicions() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     cluster.partition(["n004"], ["n009"])
     cluster.run(150)
     suspected = cluster.notices(NoticeKind.PEER_SUSPECTED)
     # Each may suspect the other twice: when their link breaks, and after a random dial.
-    assert len(suspected) <= 4 * (SIZE - 1)
+    assert len(suspected) <= 4 * 39
     assert cluster.complete()
 
 
 @pytest.mark.full
 def test_the_writes_of_an_isolated_node_reach_all_others_within_eight_seconds() -> None:
-    cluster = crowd(SIZE)
+    cluster = crowd()
     cluster.partition(["n007"])
     for number in range(200):
         cluster.write("n007", f"alone/{number}", b"1")

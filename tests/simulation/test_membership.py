@@ -10,7 +10,7 @@ from gossip.core.node import Node
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import Host
-from tests.simulation.clusters import formed, meshed, suspected_by_all
+from tests.simulation.clusters import SPARSE, formed, meshed, suspected_by_all
 
 DETECTED = NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED
 
@@ -295,7 +295,7 @@ def test_a_second_node_with_the_same_id_leaves_no_trace_once_it_ends(
 
 @pytest.mark.full
 def test_nodes_without_a_link_to_either_learn_which_node_keeps_a_shared_id() -> None:
-    cluster = Cluster(4, 60)
+    cluster = Cluster(4, 60, settings=SPARSE)
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=60, every=0.5)
 

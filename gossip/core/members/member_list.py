@@ -17,10 +17,8 @@ from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
-FULL_MESH_DEGREE = 63
-"""With up to so many other members, all nodes are linked to all."""
 OLDER_MESH_DEGREE = 30
-"""The same while a member of an earlier release is active: it would close further links."""
+"""`Limits.full_mesh` while a member of an earlier release is active: it would close more links."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
 _SILENT = Status.SUSPECTED, Status.LOST
@@ -133,7 +131,7 @@ class MemberList:
     @property
     def mesh_degree(self) -> int:
         """The number of other members up to which all nodes are linked to all."""
-        return OLDER_MESH_DEGREE if self._older else FULL_MESH_DEGREE
+        return OLDER_MESH_DEGREE if self._older else self._config.limits.full_mesh
 
     @property
     def sparse(self) -> bool:

@@ -45,7 +45,7 @@ from gossip.core.links import Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.clock_skew import Clocks
 from gossip.core.members.member import Member, Status, Verdict, Verdicts, read_row, read_stored
-from gossip.core.members.member_list import FULL_MESH_DEGREE, MemberList
+from gossip.core.members.member_list import MemberList
 from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.members.row_delta import from_delta, to_delta
@@ -57,8 +57,8 @@ from gossip.core.wire.encoding import encode_entry
 
 _SLICE_ROWS = 50
 """Rows merged before the node yields to other work: each may need a signature check."""
-_MOST_PUSHES = FULL_MESH_DEGREE + 10
-"""Links up to which a new row starts on all. A seed that all newcomers dial has more."""
+_MOST_PUSHES = 73
+"""Links up to which a new row starts on all: more than in a full mesh, fewer than a seed has."""
 _LATE = 2.0
 """Seconds of age from which a verdict is late. A push reaches all nodes much sooner."""
 _BACKDATED = 3.0

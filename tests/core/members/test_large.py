@@ -9,8 +9,9 @@ import pytest
 
 from gossip.core.context import CloseCode
 from gossip.core.events import DialFailed, Started
+from gossip.core.limits import Limits
 from gossip.core.members.failure_detector import MAX_HELPERS
-from gossip.core.members.member_list import FULL_MESH_DEGREE, OLDER_MESH_DEGREE
+from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.members.record import MESH, NATIVE
 from gossip.core.replica.sync_status import NEW
@@ -18,6 +19,7 @@ from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, sent
 from tests.support.frames import WALL, endpoint, join, record, root, row
 from tests.support.members import death, listening, quiet, suspicion, tell, told
 
+FULL_MESH_DEGREE = Limits().full_mesh
 CURRENT = {"capabilities": (NATIVE, MESH)}
 HOUR = 3_600_000
 

@@ -94,7 +94,7 @@ format: venv-dev ## Format, and repair what lint can repair
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
-bench: venv-dev ## Measure for about ten minutes, and write docs/benchmarks.md
+bench: venv-dev ## Measure for about half an hour, and write docs/benchmarks.md
 	@$(CLEAN) $(BIN)/python -m tests.benchmarks --write docs/benchmarks.md
 
 SOAK_SECONDS ?= 1200

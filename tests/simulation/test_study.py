@@ -106,10 +106,10 @@ def test_the_traffic_at_rest_includes_the_headers_of_frames(small: Study) -> Non
 
 @pytest.mark.full
 def test_a_write_takes_several_hops_in_a_larger_cluster() -> None:
-    plan = StudyPlan(nodes=50, conditions=STEADY, quiet=1.0, writes=2, kills=0)
+    plan = StudyPlan(nodes=75, conditions=STEADY, quiet=1.0, writes=2, kills=0)
     larger = study(plan, quiet)
-    assert sum(larger.links) / 50 < 20
-    assert sum(larger.hops.values()) == 100
+    assert sum(larger.links) / 75 < 20
+    assert sum(larger.hops.values()) == 150
     assert 2 <= max(larger.hops) <= 4
 
 

@@ -6,6 +6,7 @@ import httpx
 import msgspec
 import pytest
 
+from gossip.core.legacy.state_sync import OWN_RECORD
 from tests.support.fake_port import NOW, FakePort
 
 SEEN = "2026-11-22T06:03:21.824Z"
@@ -16,6 +17,13 @@ def cluster(port: FakePort) -> None:
     statuses = {"0xd": "lost", "0xc": "inactive", "0xb": "suspected", "0xa": "active"}
     for node_id, status in statuses.items():
         port.know(node_id, status)
+
+
+@pytest.mark.usefixtures("cluster")
+async def test_a_dialer_that_takes_this_node_for_a_legacy_one_gets_no_list(
+    client: httpx.AsyncClient,
+) -> None:
+    assert (await client.get(OWN_RECORD)).json()["peers"] == []
 
 
 async def test_the_list_of_peers_begins_with_this_node(

@@ -53,7 +53,10 @@ ROUND = 20
 """Entries that a legacy node gets in a round. More would raise the traffic of an idle cluster."""
 ROUND_BYTES = 16_384
 """Bytes of entries that it gets in a round, unless the first one alone is larger."""
-_STATE, _PEERS = "/gossip/state", "/gossip/peers"
+_STATE = "/gossip/state"
+OWN_RECORD = "/gossip/peers?tag=legacy-node"
+"""A legacy node ignores the filter. A native node that is only slow to join, as a seed is while
+hundreds dial it, lists nobody. The whole list for each of them would slow it down further."""
 
 
 class _State(msgspec.Struct, rename="camel"):
@@ -110,13 +113,18 @@ def _body(response: Fetched) -> bytes:
     return response.body
 
 
-def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord:
-    """Decode the first record of `GET /gossip/peers`: the node's own. Raises `ResponseFault`."""
+def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord | None:
+    """Decode the first record of `OWN_RECORD`: the node's own. None: the node is a native one.
+
+    Raises `ResponseFault`.
+    """
     body = _body(response)
     try:
         peers = msgspec.json.decode(body, type=_PeersResponse).peers
     except MALFORMED:
-        peers = []
+        peers = None
+    if peers == []:
+        return None
     record = peer_record(peers[0], peers[0].node_id, limits) if peers else None
     if record is None:
         raise ResponseFault("plain-peers", "the answer is not the list of a node")
@@ -261,7 +269,7 @@ class LegacyStates:
         for link in filter(self._is_unidentified, self._context.links):
             if now >= link.opened + JOIN_TIMEOUT and link.id not in self._identifying:
                 self._identifying.add(link.id)
-                self._fetch(link, _PEERS)
+                self._fetch(link, OWN_RECORD)
         if not self._context.busy:
             self._read_due()
         # A broken link alone proves no restart, and some peers cannot be read again.
@@ -325,8 +333,9 @@ class LegacyStates:
         callback: Callable[[bool], None] = self._callbacks.pop(event.url, lambda _: None)
         peer = None if link is None else self._peers.get(link.peer or "")
         try:
-            if link is not None and event.url.endswith(_PEERS):
-                return link, decode_own_record(event, self._context.config.limits)
+            if link is not None and event.url.endswith(OWN_RECORD):
+                record = decode_own_record(event, self._context.config.limits)
+                return None if record is None else (link, record)
             if link is not None and peer is not None:
                 self._context.work(self._take(link, self._read(link, peer, event), callback))
                 return None

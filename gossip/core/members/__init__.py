@@ -4,6 +4,7 @@
     member             one member: its row, verdict and status
     member_table       merges rows; suspicion, death and removal
     member_list        the base class of the table: queries, and notices of changes
+    unlisted           the rows of members that left or were forgotten
     own_record         publishes our record, and refutes suspicions
     tags               the tags in our record, and their expiry
     row_delta          delta encoding of rows

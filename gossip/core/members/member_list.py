@@ -11,7 +11,7 @@ from sortedcontainers import SortedList
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
-from gossip.core.members.member import Member, Status, Verdict
+from gossip.core.members.member import Member, Status, Verdict, verdict_of
 from gossip.core.members.record import MESH
 from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
@@ -19,6 +19,9 @@ from gossip.core.wire.encoding import encode_entry
 
 OLDER_MESH_DEGREE = 30
 """`Limits.full_mesh` while a member of an earlier release is active: it would close more links."""
+LARGE = 30
+"""Other members beyond which work for each of them is costly: dials are paced, and writes share
+more frames."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
 _SILENT = Status.SUSPECTED, Status.LOST
@@ -226,7 +229,7 @@ class MemberList:
         """
         record = member.record
         if member.url is not None:
-            silent = row is not None and row.version % 4 != Verdict.ALIVE
+            silent = row is not None and verdict_of(row) is not Verdict.ALIVE
             text = None if row is None else encode_entry(row).decode()
             at = member.last_seen if silent else self._context.now.wall
             seen = msgspec.structs.replace(record, last_seen=at, row=text)

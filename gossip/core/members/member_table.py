@@ -23,14 +23,10 @@ time to refute it. A node that may be behind a partition dates its verdicts back
 late even if it heals in that moment. A node that hears nobody at all is *isolated*: it shows every
 member as suspected until the next frame, and writes no rows for that.
 
-The rows of members that left or were forgotten stay for three days after they are unlisted. If
-a node was asleep or cut off meanwhile, its older rows cannot bring these members back as lost.
-
     Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
 """
 
 from collections.abc import Callable, Iterable
-from heapq import nsmallest
 from math import inf
 
 import msgspec
@@ -44,16 +40,25 @@ from gossip.core.events import Instant
 from gossip.core.links import Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.clock_skew import Clocks
-from gossip.core.members.member import Member, Status, Verdict, Verdicts, read_row, read_stored
+from gossip.core.members.member import (
+    Member,
+    Status,
+    Verdict,
+    Verdicts,
+    read_row,
+    read_stored,
+    record_of,
+    verdict_of,
+)
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.members.row_delta import from_delta, to_delta
 from gossip.core.members.tags import OwnTags
+from gossip.core.members.unlisted import UnlistedRows
 from gossip.core.replica.broadcast import FOLLOWERS_OF_WRITES, Broadcaster
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
-from gossip.core.wire.encoding import encode_entry
 
 _SLICE_ROWS = 50
 """Rows merged before the node yields to other work: each may need a signature check."""
@@ -94,8 +99,7 @@ class MemberTable(MemberList):
         )
         self.own = OwnRecord(context, key, self.broadcaster, self._push)
         self.tags = OwnTags(context, self.own.renew)
-        self._gone: dict[str, Entry] = {}
-        """Rows of native nodes that are no longer listed. They stay until they expire."""
+        self.unlisted = UnlistedRows(context, self.broadcaster.state)
         self._owned_until = BoundedDict[str, float](context.config.limits.members)
         """Ids that are the hash of a key, with the monotonic seconds until which we remember that.
         The end of a row is not signed, so any member could shorten it."""
@@ -126,7 +130,7 @@ class MemberTable(MemberList):
         # If a member is responsive, we forward only its refutation.
         member = self._members.get(entry.key)
         locally_alive = (
-            member is not None and member.responsive and entry.version % 4 != Verdict.ALIVE
+            member is not None and member.responsive and verdict_of(entry) is not Verdict.ALIVE
         )
         return entry, not locally_alive, to_delta(entry, held)
 
@@ -164,8 +168,8 @@ class MemberTable(MemberList):
             if until is not None and (until <= wall or rules.expels(row.key)):
                 self.broadcaster.state.merge(row)
                 self._unlist(row)
-                self._discard_surplus()
-                return row.key in self._gone
+                self.unlisted.discard_surplus()
+                return row.key in self.unlisted
             if not self._has_room(row):
                 return False
         elif self._conflicts_with_live_member(record, known):
@@ -189,23 +193,7 @@ class MemberTable(MemberList):
         return member.trusted_until or now + min(age, _MOST_TRUST)
 
     def _unlist(self, row: Entry) -> None:
-        self._gone[row.key], self._touched[row.key] = row, None
-
-    def _discard(self, row: Entry) -> None:
-        del self._gone[row.key]
-        self.broadcaster.state.forget(row)
-
-    def _discard_surplus(self) -> None:
-        """Discard the unlisted rows beyond `Limits.gone`, those that expire first.
-
-        If several end together, all nodes choose the same. Otherwise they would exchange them for
-        ever.
-        """
-        if (surplus := len(self._gone) - self._config.limits.gone) <= 0:
-            return
-        rows = self._gone.values()
-        for row in nsmallest(surplus, rows, key=lambda row: (row.expires_at or 0, row.key)):
-            self._discard(row)
+        self.unlisted[row.key], self._touched[row.key] = row, None
 
     def _has_room(self, row: Entry) -> bool:
         """Make room for another member, if it is alive: the one that is lost for longest goes."""
@@ -246,8 +234,8 @@ class MemberTable(MemberList):
             return False
         if (member := self._members.get(node_id)) is not None:
             known = member.record.node_key
-        elif (row := self._gone.get(node_id)) is not None:
-            known = read_row(encode_entry(row))[1].node_key
+        elif (row := self.unlisted.get(node_id)) is not None:
+            known = record_of(row).node_key
         else:
             remembered = self._owned_until.get(node_id, -inf) > self._context.now.monotonic
             return remembered and node_id != bound_id(bytes.fromhex(node_key))
@@ -269,8 +257,7 @@ class MemberTable(MemberList):
         if entry.key not in self._members and held is not None:
             # It left or was forgotten, and does not know that. List it again, so that it gets the
             # verdict and refutes it.
-            _, held_record = read_row(encode_entry(held))
-            self._merge(held, held_record, loopback=link.loopback, why="")
+            self._merge(held, record_of(held), loopback=link.loopback, why="")
         member = self._members.get(entry.key)
         if member is None:
             # Its row says that it left, and has expired; yet the node is here.
@@ -414,8 +401,8 @@ class MemberTable(MemberList):
             self._push(row)
 
     def _forget_absent(self, node_id: str) -> None:
-        held = self._gone.get(node_id)
-        if held is not None and held.version % 4 != Verdict.FORGOTTEN:
+        held = self.unlisted.get(node_id)
+        if held is not None and verdict_of(held) is not Verdict.FORGOTTEN:
             # It keeps its end, so that no node lists it again for a minute.
             wall = self._context.now.wall
             row = self._verdicts.with_verdict(
@@ -425,28 +412,17 @@ class MemberTable(MemberList):
             self._unlist(row)
             self._push(row)
 
-    def absent(self) -> list[PeerRecord]:
-        """The records of nodes that left gracefully and are no longer listed: they may return."""
-        rows = (row for _, row in sorted(self._gone.items()) if row.version % 4 == Verdict.ALIVE)
-        records = (read_row(encode_entry(row))[1] for row in rows)
-        return [record for record in records if not self._context.rules.expels(record.node_id)]
-
-    def count_absent(self) -> int:
-        """The length of `absent`, without decoding a row. `Limits.gone` bounds the rows."""
-        expels, rows = self._context.rules.expels, self._gone.values()
-        return sum(not expels(row.key) for row in rows if row.version % 4 == Verdict.ALIVE)
-
     def _merge(self, row: Entry, record: PeerRecord, *, loopback: bool = False, why: str) -> None:
         first = self.broadcaster.state.get(row.key) is None
         self.broadcaster.state.merge(row)
         now = self._context.now
         member = self._members.get(row.key)
-        over = row.version % 4 >= Verdict.DEAD
+        over = verdict_of(row) >= Verdict.DEAD
         if member and not member.record.native and (over or (first and member.responsive)):
             # A legacy node has this id now, unless a later record says otherwise.
             self._end_native(row.key)
             return
-        self._gone.pop(row.key, None)
+        self.unlisted.pop(row.key, None)
         if member is None:
             member = Member(record=record, since=now.monotonic, last_seen=now.wall)
             self._members[row.key] = member
@@ -457,10 +433,10 @@ class MemberTable(MemberList):
             member.accused = False
             member.since, member.failures = now.monotonic, 0
             member.mark_alive(now.monotonic)
-        changed = first or member.since == now.monotonic or row.version % 4 != member.verdict
+        changed = first or member.since == now.monotonic or verdict_of(row) is not member.verdict
         member.record = record
         member.loopback = member.loopback or loopback
-        member.verdict = Verdict(row.version % 4)
+        member.verdict = verdict_of(row)
         if member.verdict in (Verdict.ALIVE, Verdict.FORGOTTEN):
             member.trusted_until = 0.0
         member.until = self._verdicts.next_step(row, record)
@@ -493,7 +469,7 @@ class MemberTable(MemberList):
 
     def tick(self) -> None:
         """Apply the timeouts that are due. Every node does so by itself, with the same result."""
-        self.own.refute()
+        self.own.renew()
         for node_id in self._touched:
             self._schedule(node_id)
         self._touched.clear()
@@ -501,13 +477,13 @@ class MemberTable(MemberList):
         for node_id in list(self._due.due(wall)):
             if (member := self._members.get(node_id)) is not None:
                 self._time_out(member)
-            if (row := self._gone.get(node_id)) is not None and (row.expires_at or 0) <= wall:
-                self._discard(row)
+            if (row := self.unlisted.get(node_id)) is not None and (row.expires_at or 0) <= wall:
+                self.unlisted.discard(row)
             self._touched[node_id] = None
-        self._discard_surplus()
+        self.unlisted.discard_surplus()
 
     def _schedule(self, node_id: str) -> None:
-        member, row = self._members.get(node_id), self._gone.get(node_id)
+        member, row = self._members.get(node_id), self.unlisted.get(node_id)
         times: list[float] = [] if row is None else [row.expires_at or 0]
         if member is not None and (member.doubt or member.until is not None):
             times.append(0 if member.doubt or member.trusted_until else member.until or 0)
@@ -587,7 +563,7 @@ class MemberTable(MemberList):
             return False
         if row is None:
             return not record.native and peer.last_seen + self._verdicts.lost_for <= wall
-        silent = row.version % 4 in (Verdict.SUSPECTED, Verdict.DEAD)
+        silent = verdict_of(row) in (Verdict.SUSPECTED, Verdict.DEAD)
         return silent and self._verdicts.last_step(row) <= wall
 
     def add_missing(self, record: PeerRecord, last_seen: int) -> None:
@@ -650,7 +626,7 @@ class MemberTable(MemberList):
         row = self.broadcaster.state.get(node_id)
         if row is None:
             return
-        if row.version % 4 != Verdict.FORGOTTEN:
+        if verdict_of(row) is not Verdict.FORGOTTEN:
             row = self._verdicts.forgotten(row)
             self.broadcaster.state.merge(row)
             self._push(row)

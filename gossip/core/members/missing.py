@@ -5,8 +5,8 @@ row. So health names it, and it is dialed like every lost member. Mostly its row
 moment and decides. If none does, the member may be behind a network partition, or it may have left
 so long ago that no row remains. So we query the peers.
 
-A *witness* is a peer that was active when our last run ended, and still has its key. It knew whom
-we knew. If it neither lists nor misses the member, then the member is gone, and we forget it. After
+A *former peer* was active when our last run ended, and still has its key. So it knew whom we
+knew. If it neither lists nor misses the member, then the member is gone, and we forget it. After
 any other response we publish the stored row with the verdict `DEAD`. Newcomers then seek the member
 as well, the next start finds the row, and an operator can forget it for all nodes at once.
 
@@ -27,7 +27,7 @@ from gossip.core.context import Context
 from gossip.core.effects import ForgetPeer
 from gossip.core.events import LinkId
 from gossip.core.links import SETTLED, Link
-from gossip.core.members.member import Status, Verdict, read_stored
+from gossip.core.members.member import Status, Verdict, read_stored, row_version, verdict_of
 from gossip.core.members.member_table import LEAST_SEARCH, MemberTable
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
@@ -45,7 +45,7 @@ class _MissingMember(msgspec.Struct):
     row: Entry | None
     """As stored. Legacy nodes have none, and earlier releases stored none of active members."""
     publish_at: float = inf
-    """Monotonic seconds. Until then a witness may still say that the member is gone."""
+    """Monotonic seconds. Until then a former peer may still say that the member is gone."""
     published: bool = False
 
 
@@ -56,7 +56,7 @@ class MissingMembers:
         self._context = context
         self._table = table
         self._missing: dict[str, _MissingMember] = {}
-        self._witnesses: set[tuple[str, str]] = set()
+        self._former_peers: set[tuple[str, str]] = set()
         """Node ids with their node keys."""
         self._request_at: dict[LinkId, float] = {}
         self._ends = 0.0
@@ -76,13 +76,13 @@ class MissingMembers:
             if self._table.is_overdue(peer):
                 continue
             row, record = read_stored(peer)
-            verdict = None if row is None else row.version % 4
+            verdict = None if row is None else verdict_of(row)
             gone = record.left is not None or verdict == Verdict.FORGOTTEN
             if gone or context.rules.expels(node_id):
                 context.emit(ForgetPeer(node_id))
                 continue
             if verdict == Verdict.ALIVE:
-                self._witnesses.add((node_id, record.node_key))
+                self._former_peers.add((node_id, record.node_key))
             self._missing[node_id] = _MissingMember(record, row)
             self._table.add_missing(record, peer.last_seen)
 
@@ -109,7 +109,7 @@ class MissingMembers:
             return not self._is_missed(node_id)
         if row is None:
             return self._table.get(node_id) is not None
-        return row.version != 4 * missing.record.incarnation + Verdict.DEAD
+        return row.version != row_version(missing.record.incarnation, Verdict.DEAD)
 
     def _is_missed(self, node_id: str) -> bool:
         """Whether it is listed as lost for no other reason than that it was stored."""
@@ -163,13 +163,13 @@ class MissingMembers:
     def on_response(self, link: Link, response: MissingList) -> None:
         """Handle the response of a peer."""
         peer = self._table.get(link.peer or "")
-        witness = peer is not None and (link.peer, peer.record.node_key) in self._witnesses
+        is_former = peer is not None and (link.peer, peer.record.node_key) in self._former_peers
         due = self._context.now.monotonic + SETTLED
         for node_id in (*response.missed, *response.unknown):
             missing = self._missing.get(node_id)
             if missing is None or missing.published:
                 continue
-            if witness and node_id in response.unknown:
+            if is_former and node_id in response.unknown:
                 self._end(node_id)
             else:
                 missing.publish_at = min(missing.publish_at, due)

@@ -21,7 +21,7 @@ from gossip.core.links import SETTLED, Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Member, Status
-from gossip.core.members.member_list import OLDER_MESH_DEGREE, MemberList
+from gossip.core.members.member_list import LARGE, MemberList
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
 
@@ -86,7 +86,7 @@ class Overlay:
         deficit = self._deficit()
         if deficit <= 0:
             return
-        if self._degree > OLDER_MESH_DEGREE:
+        if self._degree > LARGE:
             # Thousands of handshakes at once would make the probes of a new cluster fail.
             underway = len(self._dials)
             missing = SPARSE_DEGREE - len(self._links.native())

@@ -15,6 +15,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
+from gossip.core.members.member import Verdict, incarnation_of, row_version
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.members.row_delta import to_delta
 from gossip.core.members.tags import notify_change
@@ -52,8 +53,8 @@ class OwnRecord:
         self._published = context.me
         """Our record as others have it. `context.me` differs while a change waits."""
         self._renew_due = 0.0
-        self._foreign_version = 0
-        """The latest version of our own row that another node wrote."""
+        self._foreign = Entry("", 0, None, None)
+        """The latest of our own rows that another node wrote."""
         self._refute_due = 0.0
         self._refute_wait = MIN_REFUTE_INTERVAL
         self._conflict = "", -inf
@@ -74,7 +75,7 @@ class OwnRecord:
         context.me = record
         value = to_json(self._key.seal(record))
         wall, me = context.now.wall, self._config.node_id
-        own = Entry(me, 4 * incarnation, value, left, wall, me)
+        own = Entry(me, row_version(incarnation, Verdict.ALIVE), value, left, wall, me)
         if self.row is not None:
             notify_change(context, self._published.tags, record)
         self._published_at, self._published = context.now.monotonic, record
@@ -89,16 +90,16 @@ class OwnRecord:
         self.publish(self._context.me.incarnation + 1, left=left)
 
     def renew(self) -> None:
-        """Publish `context.me` as soon as we may, unless others have the same content by then."""
-        self.refute()
+        """Publish a later record as soon as we may, if one is due.
 
-    def refute(self) -> None:
-        """Write a later record if another node wrote our row, or if it is time to renew ours."""
+        It is due to refute a row that another node wrote, when `context.me` has changed, and now
+        and then if nobody can dial us.
+        """
         context, now, own = self._context, self._context.now.monotonic, self.row
         if own is None or context.stopping:
             return
         stale = self._config.gossip_endpoint is None and now - self._published_at >= RENEW_AFTER
-        overwritten = self._foreign_version >= own.version
+        overwritten = self._foreign.version >= own.version
         changed = context.me != self._published
         if not (overwritten or changed or stale):
             return
@@ -106,28 +107,28 @@ class OwnRecord:
         due = self._refute_due if overwritten else max(self._refute_due, self._renew_due)
         if now < due:
             # A millisecond more, or rounding could make it fire too early.
-            context.set_timer("renew", due - now + 0.001, self.refute)
+            context.set_timer("renew", due - now + 0.001, self.renew)
             return
         if overwritten:
             context.stats.refutations += 1
             self._refute_due = now + self._refute_wait
         if changed:
             self._renew_due = now + MIN_RENEW_INTERVAL
-        self.publish(max(self._foreign_version >> 2, context.me.incarnation) + 1)
+        self.publish(max(incarnation_of(self._foreign), context.me.incarnation) + 1)
 
     def on_remote_row(self, entry: Entry, record: PeerRecord) -> None:
         """Check our own row as a peer has it."""
         own = self.row
         if own is None or not entry.supersedes(own):
             return
-        if entry.version > self._foreign_version:
-            self._foreign_version = entry.version
+        if entry.version > self._foreign.version:
+            self._foreign = entry
             self._detect_id_conflict(record)
         if record.left is not None:
             # The other node with our id has left, and will not replace our row again.
             self._refute_wait = MIN_REFUTE_INTERVAL
             self._refute_due = min(self._refute_due, self._published_at + MIN_REFUTE_INTERVAL)
-        self.refute()
+        self.renew()
 
     def _detect_id_conflict(self, record: PeerRecord) -> None:
         """Find out whether another living node writes our row.

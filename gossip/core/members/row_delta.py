@@ -11,6 +11,7 @@ import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
+from gossip.core.members.member import incarnation_of
 from gossip.core.members.record import SIGNATURE
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
@@ -47,7 +48,7 @@ def to_delta(row: Entry, before: Entry | None) -> bytes | None:
 
 def _renewed(sealed: str, row: Entry) -> str:
     """The record in this text, with the incarnation of a later row."""
-    return _incarnation.sub(str(row.version // 4), sealed[SIGNATURE:])
+    return _incarnation.sub(str(incarnation_of(row)), sealed[SIGNATURE:])
 
 
 def from_delta(text: bytes, rows: StateMap) -> bytes:
@@ -56,7 +57,7 @@ def from_delta(text: bytes, rows: StateMap) -> bytes:
         return text
     row = decode_entry(text, _LIMITS)
     held, signature = rows.get(row.key), _sealed(row)
-    if held is None or not (signature or held.version // 4 == row.version // 4):
+    if held is None or not (signature or incarnation_of(held) == incarnation_of(row)):
         raise EntryFault("record")
     known = _sealed(held)
     sealed = signature + _renewed(known, row) if signature else known

@@ -22,7 +22,7 @@ from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
 from gossip.core.limits import Limits
 from gossip.core.links import Link
-from gossip.core.members.member_list import OLDER_MESH_DEGREE, MemberList
+from gossip.core.members.member_list import LARGE, MemberList
 from gossip.core.members.slow_links import send_announced
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
@@ -310,7 +310,7 @@ class Broadcaster:
 
     @property
     def _is_large(self) -> bool:
-        return len(self._members.active()) > OLDER_MESH_DEGREE
+        return len(self._members.active()) > LARGE
 
     @property
     def _burst(self) -> float:

@@ -75,7 +75,7 @@ def test_a_legacy_node_at_the_address_of_the_member_has_replaced_it() -> None:
     subject.reach(CLAIMANT, endpoint("x"))
     subject.wait(2.0)
     said = to_json({"peers": [{"nodeId": "x"}]})
-    subject.handle(Fetched("http://x.example:3001/gossip/peers", said))
+    subject.handle(Fetched("http://x.example:3001/gossip/peers?tag=legacy-node", said))
     assert not subject.record("x").native
 
 

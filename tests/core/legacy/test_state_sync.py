@@ -12,7 +12,7 @@ from tests.support.core import BOOTSTRAP, ME, Subject, bootstrapped, pushed, sen
 from tests.support.frames import join, message, plain_join
 from tests.support.plain import STATE, alive, answer, fetches, keys, state
 
-NAMES = "http://boot.example:3001/gossip/peers"
+NAMES = "http://boot.example:3001/gossip/peers?tag=legacy-node"
 
 # Where to fetch
 
@@ -139,7 +139,7 @@ def test_a_peer_that_has_named_itself_is_not_asked_for_its_id() -> None:
     subject.reach(2, "ws://a.example:3001/ws")
     subject.receive(2, join("a"))
     subject.accept(3)
-    assert [url for url in fetches(subject.wait(5.0)) if url.endswith("/peers")] == []
+    assert [url for url in fetches(subject.wait(5.0)) if "/peers" in url] == []
 
 
 @pytest.mark.parametrize(
@@ -148,7 +148,6 @@ def test_a_peer_that_has_named_itself_is_not_asked_for_its_id() -> None:
         (None, "fetch"),
         (b"{", "plain-peers"),
         (b'{"peers":{}}', "plain-peers"),
-        (names(), "plain-peers"),
         (names(7), "plain-peers"),
         (names("p" * 257), "plain-peers"),
     ],
@@ -160,6 +159,16 @@ def test_an_answer_without_a_valid_id_is_counted(body: bytes | None, reason: str
     answer(subject, body, url=NAMES)
     assert subject.statuses() == {}
     assert subject.refused[reason] == 1
+
+
+def test_the_empty_list_of_a_slow_native_node_is_no_fault() -> None:
+    subject = bootstrapped()
+    subject.reach(1, BOOTSTRAP)
+    subject.wait(2.0)
+    answer(subject, names(), url=NAMES)
+    subject.receive(1, join("a"))
+    assert subject.statuses() == {"a": "active"}
+    assert not subject.refused
 
 
 def test_a_peer_that_answers_with_our_own_id_is_not_listed() -> None:

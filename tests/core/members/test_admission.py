@@ -246,7 +246,7 @@ def test_a_legacy_node_cannot_take_a_proven_id() -> None:
     meeting.acceptor.reach(3, endpoint("x"))
     meeting.acceptor.wait(2.0)
     said = to_json({"peers": [{"nodeId": DIALER}]})
-    answer = Fetched("http://x.example:3001/gossip/peers", said)
+    answer = Fetched("http://x.example:3001/gossip/peers?tag=legacy-node", said)
     assert closed(meeting.acceptor.handle(answer)) == {3: CloseCode.NOT_ADMITTED}
     assert meeting.together
 

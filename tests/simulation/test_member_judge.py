@@ -7,6 +7,7 @@ import pytest
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from gossip.sim.judge.members import MemberJudge, MemberReport
+from tests.simulation.clusters import crowd
 from tests.simulation.member_faults import FAULTS, RIGHT, prove
 
 NAMES = "abc"
@@ -120,3 +121,17 @@ def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
 @pytest.mark.parametrize("seed", [17, 24])
 def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -> None:
     assert prove(seed, "", fault="half-for-seconds").outcome == RIGHT
+
+
+@pytest.mark.full
+def test_a_node_of_a_large_full_mesh_notices_soon_that_it_hears_nobody() -> None:
+    """It has more peers than a probe has helpers."""
+    assert prove(1, "", fault="one-for-minutes", nodes=40).outcome == RIGHT
+
+
+def test_two_nodes_that_are_cut_off_together_soon_mark_their_answers() -> None:
+    cluster = crowd(60, seconds=3)
+    pair = max(cluster.links())
+    cluster.partition(pair)
+    marked = {name: "minority" if name in pair else None for name in cluster.hosts}
+    cluster.wait_for(lambda: {h.name: h.node.stale for h in cluster.up} == marked, within=20)

@@ -120,10 +120,13 @@ class DialScheduler:
         return (
             url is not None
             and url not in self._in_flight
-            and self.own_urls.get(url, (0, -inf))[1] <= self._context.now.monotonic
+            and not self._is_paused(url)
             and member.record.node_id not in self._members
             and not self._links.known(member.record.node_id)
         )
+
+    def _is_paused(self, url: str) -> bool:
+        return self._context.now.monotonic < self.own_urls.get(url, (0, -inf))[1]
 
     def led_back(self, url: str) -> None:
         """Pause the dials of a URL that led to this node: a relay or a stale name may be mended."""
@@ -193,7 +196,7 @@ class DialScheduler:
 
     def hint(self, url: str, node_id: str, *, loopback: bool) -> None:
         """Dial an address that a legacy peer named, or a legacy member again."""
-        if url not in self.own_urls and url != self._config.gossip_endpoint:
+        if not self._is_paused(url) and url != self._config.gossip_endpoint:
             self._add(url, AddressSource.HINT, node_id, loopback=loopback)
 
     def is_hint(self, url: str) -> bool:

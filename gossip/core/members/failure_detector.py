@@ -344,12 +344,14 @@ class FailureDetector:
         if helpers and not any(self._received_since(each, probe.indirect_at) for each in helpers):
             # This node may be the one that is cut off.
             self._adjust_self_doubt(ISOLATION_PENALTY)
-            for link in (link for helper in helpers for link in self._links.to(helper)):
+            # The helpers are a sample of all peers, and stand for them.
+            for link in self._links.native():
                 link.doubted = probe.indirect_at
         if member.status is Status.ACTIVE and not member.doubt:
             self._context.stats.probes_failed += 1
             # Only acks count: other frames may have come after a partition healed.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
+            peers = set(helpers) if len(helpers) == MAX_HELPERS else peers
             doubtful = bool(peers - probe.acked - {member.record.node_id})
             self._table.suspect(member, "it does not answer", doubtful=doubtful)
 

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, ValuesView
 from datetime import UTC, datetime
+from itertools import pairwise
 from math import inf
 
 import msgspec
@@ -12,7 +13,7 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
 from gossip.core.members.member import Member, Status, Verdict, verdict_of
-from gossip.core.members.record import MESH
+from gossip.core.members.record import MESH, PeerRecord
 from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
@@ -24,7 +25,10 @@ LARGE = 30
 more frames."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
+_FEW = 6
+"""Half of the links that a node wants in a sparse cluster."""
 _SILENT = Status.SUSPECTED, Status.LOST
+_Groups = defaultdict[str | None, dict[str, Member]]
 
 
 class MemberList:
@@ -48,10 +52,12 @@ class MemberList:
         self._missed = 0
         """How many of them no other node has replaced."""
         self._count_at = -inf
-        self._at = defaultdict[str | None, dict[str, Member]](dict)
+        self._at = _Groups(dict)
         """By gossip endpoint."""
-        self._indexed: dict[str, tuple[str | None, int]] = {}
-        """The endpoint and the `silent_since` by which each member stands in the indexes."""
+        self._tagged = _Groups(dict)
+        """By the name of each tag."""
+        self._indexed: dict[str, tuple[PeerRecord, int]] = {}
+        """The record and the `silent_since` by which each member stands in the indexes."""
         self._lost_order = SortedList()
         """The negative `silent_since` and the id of each lost member: the latest come first."""
         self._followers: list[dict[str, None]] = []
@@ -86,14 +92,20 @@ class MemberList:
         """The members with this gossip endpoint."""
         return list(self._at.get(url, {}).values())
 
+    def tagged(self, name: str) -> list[Member]:
+        """The members that have a tag of this name."""
+        return list(self._tagged.get(name, {}).values())
+
     def any_silent(self) -> bool:
         """Whether a member is suspected or lost."""
         return bool(self._of_status[Status.SUSPECTED] or self._of_status[Status.LOST])
 
     def in_minority(self) -> bool:
-        """Whether half of the cluster has fallen silent lately, or all members but this node."""
+        """Whether half of the cluster has fallen silent lately, or nearly all that we tried."""
         if not self._context.links.best():
             return self.any_silent()
+        if self._is_stranded():
+            return True
         if len(self._lately) <= len(self.active()):
             return False
         # Each read asks for this, so count at most once a second unless a member changes.
@@ -101,23 +113,39 @@ class MemberList:
         if now >= self._count_at:
             since = wall - (self._config.cleanup_timeout + _LOST_LATELY) * 1000
             self._lately = {key: it for key, it in self._lately.items() if it.silent_since >= since}
-            self._missed = sum(not self._is_replaced(it) for it in self._lately.values())
+            urls = {it.record.gossip_endpoint for it in self._lately.values()}
+            self._missed = len(self._lately) - sum(map(self._replaced_at, urls))
             self._count_at = now + 1
         return self._missed > len(self.active())
 
-    def _is_replaced(self, member: Member) -> bool:
-        """Whether another node has run at the address of a silent member since it fell silent.
+    def _replaced_at(self, url: str | None) -> int:
+        """Count the silent members at this address that have a successor there.
 
-        Nodes that share an address, as behind a balancer, run at the same time.
+        Nodes that share an address, as behind a balancer, run at the same time. So a node succeeds
+        only the one that started last before it, and only while a single node runs there.
         """
-        url, me = member.record.gossip_endpoint, self._context.me
-        if url is None or not member.record.native:
-            return False
-        running = [it.record for it in self._at[url].values() if it.status is Status.ACTIVE]
-        running += [me] if me.gossip_endpoint == url else []
+        me, members = self._context.me, self._at[url].values()
+        own = [me] if me.gossip_endpoint == url else []
+        if url is None or len(own) + sum(it.status is Status.ACTIVE for it in members) != 1:
+            return 0
+        records = sorted([*own, *(it.record for it in members)], key=lambda it: it.started)
         # The successor may start before anybody has noticed the silence.
-        earliest = member.silent_since - self._config.suspicion_timeout * 1000
-        return len(running) == 1 and running[0].started > max(earliest, member.record.started)
+        unnoticed = self._config.suspicion_timeout * 1000
+        return sum(
+            later.started > max(silent.silent_since - unnoticed, earlier.started)
+            for earlier, later in pairwise(records)
+            if earlier.native and (silent := self._lately.get(earlier.node_id))
+        )
+
+    def _is_stranded(self) -> bool:
+        """Whether only a few peers respond, though we have tried many members of a sparse cluster.
+
+        It would take minutes to dial half of them, and so to count a minority.
+        """
+        if not self.sparse or len(self._of_status[Status.SUSPECTED]) < 2 * _FEW:
+            return False
+        peers = (self._members.get(link.peer or "") for link in self._context.links.best())
+        return sum(peer is not None and peer.responsive for peer in peers) < _FEW
 
     def reasons(self) -> Iterator[str]:
         """One reason while members are lost. It names the latest first."""
@@ -176,14 +204,17 @@ class MemberList:
         unreachable = active and active.unreachable and not active.responsive
         _list(self._unreachable, node_id, active if unreachable else None)
         _list(self._lately, node_id, member if status in _SILENT else None)
-        before, since = self._indexed.pop(node_id, (None, 0))
-        self._lost_order.discard((-since, node_id))
-        self._at[before].pop(node_id, None)
-        if not self._at[before]:
-            del self._at[before]
+        if node_id in self._indexed:
+            before, since = self._indexed.pop(node_id)
+            self._lost_order.discard((-since, node_id))
+            _ungroup(self._at, before.gossip_endpoint, node_id)
+            for name in before.tags:
+                _ungroup(self._tagged, name, node_id)
         if member is not None:
-            self._indexed[node_id] = member.record.gossip_endpoint, member.silent_since
+            self._indexed[node_id] = member.record, member.silent_since
             self._at[member.record.gossip_endpoint][node_id] = member
+            for name in member.record.tags:
+                self._tagged[name][node_id] = member
             if status is Status.LOST:
                 self._lost_order.add((-member.silent_since, node_id))
         for changed in self._followers:
@@ -241,6 +272,12 @@ def _list(index: dict[str, Member], node_id: str, member: Member | None) -> None
         index.pop(node_id, None)
     else:
         index[node_id] = member
+
+
+def _ungroup(groups: _Groups, name: str | None, node_id: str) -> None:
+    del groups[name][node_id]
+    if not groups[name]:
+        del groups[name]
 
 
 def _describe_lost(member: Member) -> str:

@@ -165,10 +165,13 @@ def test_the_work_of_a_second_a_change_and_a_health_check_does_not_grow_with_the
 # Members whose address another node has now
 
 
-def with_silent(*running: int, at: str = endpoint("shared")) -> Subject:
-    """A node that has lost three members at one address, where nodes run that started then."""
+def with_silent(*running: int, at: str = endpoint("shared"), ago: int = 5_000) -> Subject:
+    """A node that has lost four members at one address, where nodes run that started then.
+
+    The lost ones started one after another, from `ago` milliseconds before now.
+    """
     subject = listening(suspicion_timeout=30.0)
-    lost = (record(f"old{n}", gossip_endpoint=at, started=WALL - 9 * HOUR) for n in range(3))
+    lost = (record(f"old{n}", gossip_endpoint=at, started=WALL - ago + n) for n in range(4))
     tell(subject, *map(death, lost))
     for number, started in enumerate(running):
         tell(subject, row(record(f"new{number}", gossip_endpoint=at, started=started)))
@@ -182,10 +185,10 @@ def test_members_in_whose_place_another_runs_make_no_minority() -> None:
 
 
 def test_nodes_that_shared_an_address_replace_nobody() -> None:
-    assert with_silent(WALL - HOUR).node.stale == "minority"
-    subject = with_silent(WALL + 1, WALL + 2)
-    tell(subject, death(record("old3", gossip_endpoint=endpoint("shared"))))
-    assert subject.node.stale == "minority"
+    assert with_silent(WALL - HOUR, ago=9 * HOUR).node.stale == "minority"
+    # One of five that shared it has restarted.
+    assert with_silent(WALL + 1, ago=9 * HOUR).node.stale == "minority"
+    assert with_silent(WALL + 1, WALL + 2).node.stale == "minority"
 
 
 def test_an_address_that_led_back_to_this_node_is_dialed_again_less_and_less_often() -> None:

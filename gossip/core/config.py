@@ -43,8 +43,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     fanout: int = 3
     """`GOSSIP_FANOUT`: peers per round."""
     max_ttl: int = 5
-    """`GOSSIP_MAX_TTL`: hops of a new entry: more in large clusters, none while its writer is
-    linked to all."""
+    """`GOSSIP_MAX_TTL`: how many hops a new entry may travel. Unless it is set, a large cluster
+    allows more."""
     max_ttl_is_set: bool = False
     """Whether the operator set it. It is then a maximum: see `hops_left`."""
     heartbeat_interval: float = 10.0
@@ -75,10 +75,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """Time between checks for too many old tombstones. Long, because a check reads all entries."""
 
     max_state_bytes: int = 2**31
-    """`GOSSIP_MAX_STATE_BYTES`: estimated memory of the keys with a value beyond which writes that
-    grow the state are refused. Tombstones have half as much beside it."""
+    """`GOSSIP_MAX_STATE_BYTES`: the quota, in estimated bytes of memory. Beyond it, writes that
+    grow the state are refused. Tombstones may take half as much again."""
     max_state_is_default: bool = True
-    """Whether the operator set no quota. It then leaves room above an upgraded state."""
+    """True if the operator set no quota. The quota then grows to fit a state that an upgrade
+    left."""
     legacy_state_bytes: int = 2**25
     """`GOSSIP_LEGACY_MAX_STATE_BYTES`: the size of the state beyond which legacy nodes get no new
     keys. With the heap of a small board, one died at 110 MB."""
@@ -110,9 +111,10 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     limits: Limits = Limits()
 
     def hops_left(self, wanted: int, *, forwarded: bool = False) -> int:
-        """How often others may forward what we send now; negative if we may not send it.
+        """Return how often others may forward what we send now; negative if we may not send it.
 
-        Our own frame is one hop. What we forward has made at least one more, whatever it says.
+        Our own frame counts as one hop. An entry that we forward has already made at least one,
+        whatever count it carries.
         """
         if not self.max_ttl_is_set:
             return wanted

@@ -80,7 +80,7 @@ class Context:
         self.updates = 0
         """Number of updates applied: local, remote and stored ones."""
         self.sync_status = SyncStatus()
-        """The value that is stored, or queued for the store."""
+        """The sync status that the store has, or is about to write."""
         self.phase = Phase.COMPLETE
         """Whether this node has the state of its cluster. Only `CatchUp` changes it."""
         self.stopping = False

@@ -4,7 +4,7 @@ import heapq
 from collections.abc import Iterator
 
 _SPARE = 1_000
-"""Outdated items that a heap may have in any case before it is rebuilt."""
+"""Outdated items that the heap may always hold, so that a small one is not rebuilt often."""
 
 
 class DueQueue:
@@ -13,10 +13,10 @@ class DueQueue:
     def __init__(self) -> None:
         self._due_times: dict[str, float] = {}
         self._heap: list[tuple[float, str]] = []
-        """Moments and keys. Those of replaced entries are outdated and skipped."""
+        """Pairs of due time and key. A pair whose key has got another time since is skipped."""
 
     def drop(self, key: str) -> bool:
-        """Remove a key. Returns whether it had a moment."""
+        """Remove a key. Returns whether it was queued."""
         return self._due_times.pop(key, None) is not None
 
     def add(self, key: str, due_at: float) -> None:
@@ -26,7 +26,7 @@ class DueQueue:
             self._heap = [(due_at, key) for key, due_at in self._due_times.items()]
             heapq.heapify(self._heap)
 
-    def due(self, now: float) -> Iterator[str]:
+    def pop_due(self, now: float) -> Iterator[str]:
         """Remove and yield the keys that are due."""
         while self._heap and self._heap[0][0] <= now:
             due_at, key = heapq.heappop(self._heap)

@@ -28,7 +28,7 @@ Copies: TypeAlias = int | Literal["all"]
 every active native member."""
 
 KEEP_EXPIRY: Final = 0
-"""The lifetime of a write that expires when the entry that it replaces would have."""
+"""A lifetime that keeps the expiry of the entry that the write replaces."""
 
 
 class Instant(NamedTuple):
@@ -196,7 +196,8 @@ class SyncStatusStored(Event, frozen=True):
     """This sync status is durable, and so are all entries that were to be stored before it."""
 
     sync_status: SyncStatus
-    """The same object as in the `StoreSyncStatus`, since equal ones may be pending."""
+    """The very object from `StoreSyncStatus`. The node compares by identity, because several equal
+    ones may be pending."""
 
 
 class ForgetRequested(Event, frozen=True):

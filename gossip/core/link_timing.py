@@ -64,13 +64,14 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     round_trip: float = 0.0
     """Seconds that the response to a probe takes on average; 0 before the first."""
     relayed_at: float = -inf
-    """When we first pinged the peer for another member's indirect probe, after its last frame."""
+    """When we pinged the peer as a helper of another member's probe. Only the first such ping since
+    its last frame counts."""
     announces: bool = False
     """The peer announces its long frames. Those of earlier releases do not."""
     announced: int = 0
     """Bytes of the next frame, if the peer has announced it."""
     response_deadline: dict[str, float] = {}
-    """By set: until when an unannounced response may be in flight."""
+    """For each replicated set: until when a response that we requested may still be under way."""
     waited_at: float = -inf
     """When frames of the peer last kept us waiting."""
     busy_at: float = -inf
@@ -81,10 +82,11 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     pinged_at: float = -inf
     """When we last pinged the peer during a stream."""
     ping_open: bool = False
-    """That stream goes on, and the response has not come."""
+    """We pinged the peer during a stream of its frames, and its ack has not come yet."""
     sent_at: float = -inf
     """When we last sent entries, or an exchange about a set."""
     acked_at: float = -inf
     """When we last sent an `ack` that the peer had not requested."""
     clocks: deque[ClockReading] = msgspec.field(default_factory=deque)
-    """Readings that may still count, each behind the one before (`members.clock_skew`)."""
+    """Recent readings of the peer's clock, from which `members.clock_skew` takes the least
+    delayed."""

@@ -20,7 +20,7 @@ _SYNONYMS: Final = {
 """What other stores, and our other requests, call the same thing; as `_folded` writes it."""
 _UNITS: Final = {"ttl": ", in seconds from now", "expiresAt": ", in milliseconds since 1970"}
 _SHORT: Final = 3
-"""Letters of a name that is one typo away from many ordinary words: `tag` from `tab`."""
+"""A name of up to this many letters gets no match by typo: `tag` is too close to `tab`."""
 
 _subscript = re.compile(r"[\[.:]").split
 

@@ -159,7 +159,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     max_state_bytes: int = 0
     """The quota in force. Tombstones have room of their own beside it."""
     quota_used: float = 0.0
-    """How full the state is: from 1 on, writes that grow it are refused."""
+    """The share of the quota in use. From 1 on, writes that grow the state are refused."""
     complete: bool = True
     """Whether this node has caught up with its cluster, and has had room for all entries."""
     damaged: int = 0

@@ -14,7 +14,8 @@ from gossip.core.errors import GossipError
 LONGEST: Final = 4_000_000
 """Characters of one value: thirty times the largest that a node takes, for indents and escapes."""
 _TOKEN: Final = 16
-"""Characters before the end of a text at which the parser may report that it is cut off."""
+"""If the parser fails within so many characters of the end of a text, the text may only be cut
+off."""
 
 # Files that were joined have a byte-order mark at each seam.
 _after_space = re.compile(r"[^ \t\r\n\ufeff]").search
@@ -60,7 +61,7 @@ class Scanner:
         self._ended = False
         self._line = 1
         self._counted = 0
-        """The position whose line `_line` is."""
+        """The position up to which lines have been counted in `_line`."""
 
     @property
     def line(self) -> int:

@@ -33,7 +33,8 @@ Item: TypeAlias = Change | Message | Gap
 _encode = msgspec.json.Encoder().encode
 
 _used: Final[Future[None]] = Future()
-"""Done once this process has asked for a group. Unlike an event, it belongs to no event loop."""
+"""A future that completes when this process first asks for a group. An `asyncio.Event` would be
+bound to one event loop."""
 # A running future stays as it is when a task that waits for it is cancelled.
 _used.set_running_or_notify_cancel()
 

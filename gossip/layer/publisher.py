@@ -34,7 +34,7 @@ from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import Outage, get_logger
 
 PAUSE: Final = 0.025
-"""Seconds in which changes gather after a message. To send one costs as much as a write."""
+"""Seconds for which changes are collected after a message. A message costs as much as a write."""
 FULL: Final = 262_144
 """Bytes of changes after which a message takes no more, and the next follows without a pause."""
 SEND_WITHIN: Final = 2.0
@@ -194,7 +194,10 @@ async def _fill(changes: list[Item], watch: Subscription[Any]) -> bool:
 
 
 def _raise_if_cancelled() -> None:
-    """Before Python 3.12, redis-py may swallow a cancellation: see `gossip.runtime.tasks`."""
+    """Raise a pending cancellation, which redis-py may swallow before Python 3.12.
+
+    See `gossip.runtime.tasks`.
+    """
     task = asyncio.current_task()
     if task is not None and task.cancelling():
         raise asyncio.CancelledError

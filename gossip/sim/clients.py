@@ -37,7 +37,7 @@ class Clients:
         """Whether writers ask for copies."""
         self._rate = 0.0
         self._load = 0
-        """The number of the latest call of `load`; the writers of earlier ones end."""
+        """Counts the calls of `load`. A writer stops when a later call has begun."""
 
     def begin(self) -> None:
         """Read and watch at all nodes from now on."""

@@ -45,7 +45,8 @@ class WriteCompleted(Observation):
     confirmed: bool = True
     """False: the write is made, but has fewer copies than the client asked for."""
     members: tuple[str, ...] = ()
-    """For `all`: the members that the node listed as active, both when asked and now."""
+    """For `copies=all`: the members that the node listed as active, both at the request and at the
+    reply."""
 
 
 class Read(Observation):

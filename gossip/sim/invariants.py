@@ -101,7 +101,7 @@ class Ledger:
         ]
 
     def release(self, others: Iterable[Disk]) -> None:
-        """Drop the promises that no remaining disk can keep, after the loss of one."""
+        """After a disk is lost, stop expecting the acknowledged entries that only it had."""
         disks = list(others)
         self.acknowledged = {
             key: entry

@@ -31,10 +31,10 @@ _FORMED_WITHIN = 300.0
 _SETTLE = 20.0
 """Seconds between two phases, so that the first one does not affect the second."""
 _LULL = 10.0
-"""Seconds of traffic that are compared with the ten before, until traffic stops falling."""
+"""The length of the two windows whose traffic we compare, to see whether it still falls."""
 _FALLS = 0.8
-"""Traffic below this share of that before is still falling; in small clusters, chance alone makes
-smaller differences."""
+"""Traffic still falls if a window has less than this share of the one before. In small clusters,
+chance alone causes smaller differences."""
 _AT_REST_WITHIN = 300.0
 _AWAY = 10.0
 """Seconds until a crashed node comes back."""

@@ -44,9 +44,9 @@ def quarantine(alias: str, rows: Iterable[LocatedRow]) -> set[str]:
 
 
 def replace_damaged(alias: str, entries: Sequence[Entry]) -> int:
-    """Store those entries again that the upsert refused in favour of a damaged row.
+    """Store the entries again that a damaged row kept out, because its version looked greater.
 
-    Returns how many they were.
+    Returns their number.
     """
     keys = list({entry.key: None for entry in entries})
     intact = quarantine(alias, select_keys(alias, keys))
@@ -121,7 +121,7 @@ def _has_row() -> Exists:
 def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str) -> str | None:
     """Return why the database may lack entries; None if it has all. The connection stays open.
 
-    It checks one `key`, or at the keys that have this prefix and follow `after`. Raises
+    It checks either one `key`, or the keys that have this prefix and follow `after`. Raises
     `ConfigurationError`.
     """
     try:

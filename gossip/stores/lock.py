@@ -18,7 +18,7 @@ import msgspec
 from gossip.core.errors import ConfigurationError
 
 NO_PORT = 0
-"""The port of a worker."""
+"""What a worker writes into the lock file instead of a port, since it has none."""
 
 
 class LockHolder(msgspec.Struct, frozen=True):

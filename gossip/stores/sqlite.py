@@ -20,7 +20,7 @@ CHECKPOINT: Final = 1_000
 """Pages in the log at which a commit of the journal ends with a checkpoint: SQLite's own default.
 The writer then waits for it."""
 EARLIER: Final = 50
-"""Changed rows after which the journal makes a checkpoint while nobody waits."""
+"""After so many changed rows, the journal makes a checkpoint early, while no writer waits."""
 
 _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 """After these errors the log lacks the page that marks the commit, which SQLite writes last."""

@@ -16,7 +16,8 @@ _of_text: Final = re.compile(f"[{_CONTROLS}]").sub
 _of_line: Final = re.compile(f"[{_CONTROLS}\t\n]").sub
 
 _of_key: Final = re.compile(r"[^ -~]|\A | \Z| (?= )|(?<= ) |\\(?=u[0-9a-f]{4})").sub
-"""Finds all but printable ASCII, spaces that a page drops, and a backslash that looks like ours."""
+"""Finds what `visible` must look at: all but printable ASCII, spaces that a browser would drop, and
+a backslash that could be mistaken for one of our escapes."""
 _is_blank: Final = re.compile(
     r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0"
     r"\U000e0100-\U000e01ef]"

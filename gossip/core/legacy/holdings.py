@@ -15,7 +15,7 @@ from gossip.core.context import Context
 from gossip.core.replica.state import StateMap
 
 _CLEARED = 10_000
-"""Masks cleared in one slice: a few milliseconds."""
+"""Keys whose masks are cleared in one slice, which takes a few milliseconds."""
 
 
 class Holdings:
@@ -25,13 +25,13 @@ class Holdings:
         self._context = context
         self._state = state
         self._bits: dict[str, int] = {}
-        """By the id of a legacy peer."""
+        """The bit that stands for each legacy peer in a mask."""
         self._used = 0
         """The bits that some mask may have."""
         self._masks: dict[str, int] = {}
         """By key: the bits of the peers that hold it."""
         self.lacking: set[str] = set()
-        """The peers from which we have kept a key."""
+        """The peers that have not been sent some key, because the state was too large for them."""
         state.on_forget = self._forget_key
 
     @property

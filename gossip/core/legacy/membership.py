@@ -51,7 +51,7 @@ class Claim(msgspec.Struct, frozen=True):
 
 
 class Claims:
-    """Keeps legacy nodes from the ids of living native members."""
+    """Prevents a legacy node from taking the id of a native member that is alive."""
 
     def __init__(self, context: Context, table: MemberTable, dials: DialScheduler) -> None:
         self._context = context
@@ -59,8 +59,8 @@ class Claims:
         self._dials = dials
         self._waiting: dict[LinkId, Claim] = {}
 
-    def holds_back(self, link: Link, record: PeerRecord, *, empty: bool) -> bool:
-        """Whether this node must wait, because a native member with its id seems to be alive."""
+    def hold_back(self, link: Link, record: PeerRecord, *, empty: bool) -> bool:
+        """Let a claim wait if the native member with its id seems alive. Returns whether so."""
         member = self._living(record.node_id)
         if member is None or (link.dialed is not None and link.dialed == member.url):
             # Whoever answers at the member's own address has replaced it.
@@ -79,7 +79,7 @@ class Claims:
             member if member and member.record.native and member.status is Status.ACTIVE else None
         )
 
-    def granted(self) -> Iterator[Claim]:
+    def settle(self) -> Iterator[Claim]:
         """Yield the claims whose member has fallen silent. Refuse those whose member responded."""
         now = self._context.now.monotonic
         for claim in list(self._waiting.values()):
@@ -128,7 +128,7 @@ class LegacyNodes:
         self._heartbeats = HeartbeatRelay(context, self._bridges)
         self._updates = UpdateRelay(context, broadcaster, self._bridges, self.states)
         broadcaster.on_new_entry = self._updates.forward
-        broadcaster.grants = self._updates.grants
+        broadcaster.grant = self._updates.grant
 
     # Messages
 
@@ -168,7 +168,7 @@ class LegacyNodes:
             member.heartbeats += 1
 
     def _identified(self, link: Link, node_id: str) -> None:
-        """Let a peer that has got an identity join again with that, and forget our name for it."""
+        """Close the links to a nameless peer that now has an id, so that it joins again with it."""
         for other in self._context.links.to(link.peer or ""):
             self._context.close(other, CloseCode.GOODBYE, "you have another id now")
         if (member := self._table.get(link.peer or "")) is not None:
@@ -205,7 +205,7 @@ class LegacyNodes:
             self._context.refuse("admission")
             self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
             return
-        if self._claims.holds_back(link, record, empty=empty):
+        if self._claims.hold_back(link, record, empty=empty):
             return
         announced = endpoint = record.gossip_endpoint
         if endpoint is not None and addresses.names_loopback(endpoint) and not link.loopback:
@@ -234,9 +234,9 @@ class LegacyNodes:
             self.states.unreadable(record.node_id, why)
 
     def tick(self) -> None:
-        """Decide on legacy nodes that use the id of a native member, and who forwards what."""
+        """Settle the claims of legacy nodes to native ids, and update who relays for whom."""
         self._claims.revoke()
-        for claim in self._claims.granted():
+        for claim in self._claims.settle():
             self._admit(claim.link, claim.record, empty=claim.empty)
         self._bridges.tick()
         self._updates.tick()
@@ -314,9 +314,9 @@ class LegacyNodes:
         self._context.send(self._context.links.legacy(), self._context.encoder.leave())
 
     def may_be_silent(self, link: Link) -> bool:
-        """Whether silence on this link means nothing.
+        """Whether this link may be silent although its peer is alive.
 
-        A legacy node uses only one of several, and none if we have no endpoint.
+        A legacy node sends on only one of its links to us, and on none if it cannot dial us.
         """
         now = self._context.now.monotonic
         if not link.joined:

@@ -13,7 +13,7 @@ UNNAMED = "unknown-node"
 
 
 def named(record: PeerRecord) -> PeerRecord:
-    """The record with our name for the node, if it has no identity."""
+    """Return the record, with an id made from its endpoint if the node has no id of its own."""
     if record.node_id != UNNAMED or record.gossip_endpoint is None:
         return record
     return msgspec.structs.replace(record, node_id=name_at(record.gossip_endpoint))

@@ -37,7 +37,8 @@ RECENT = 10_000
 """Updates that a node remembers, to send them again if another bridge is gone."""
 
 COPIES = 3
-"""Bridges that forward one heartbeat to one node. A legacy node may not send to each of them."""
+"""How many bridges forward the same heartbeat to a node. One is not enough, because the legacy
+sender may not send it to every bridge."""
 MOST_BYTES = 8_192
 """Bytes of a heartbeat that is forwarded. One without a signature has about 300."""
 MOST_A_SECOND = 10
@@ -68,7 +69,8 @@ class UpdateRelay:
         self._senders: dict[str, _Senders] = {}
         """By the id of a legacy peer."""
         self._recent: deque[tuple[float, str]] = deque(maxlen=RECENT)
-        """Monotonic seconds and keys of updates that we may have left to another bridge."""
+        """Recent updates that we expected another bridge to forward: the monotonic time and the
+        key."""
 
     def forward(self, entry: Entry, source: Link) -> None:
         """Send a new entry of a peer to the legacy nodes that get it from us."""
@@ -76,13 +78,13 @@ class UpdateRelay:
         if not links:
             return
         self._recent.append((self._context.now.monotonic, entry.key))
-        # Call `grants` for all of them: a node also holds what another bridge sends it.
-        links = [link for link in links if link.peer != source.peer and self.grants(entry, link)]
+        # Call `grant` for all of them: a node also holds what another bridge sends it.
+        links = [link for link in links if link.peer != source.peer and self.grant(entry, link)]
         ours = [link for link in links if self._sends(entry, link)]
         self._context.stats.forwarded += self._states.push(entry, ours)
 
-    def grants(self, entry: Entry, link: Link) -> bool:
-        """Whether the peer on this link may get this entry."""
+    def grant(self, entry: Entry, link: Link) -> bool:
+        """Return whether this peer may get the entry, and note that it then holds the key."""
         return link.native or self._states.holdings.grant(link.peer or "", entry.key)
 
     def _sends(self, entry: Entry, link: Link) -> bool:
@@ -123,7 +125,7 @@ class HeartbeatRelay:
         self._context = context
         self._bridges = bridges
         self._taken = Counter[str | None]()
-        """Heartbeats of this second, by the peer that they came from."""
+        """How many heartbeats each peer has sent us in this second."""
         self.named = BoundedDict[str, PeerRecord](context.config.limits.peer_list)
         """Legacy nodes that native peers have named, by id."""
 
@@ -166,18 +168,18 @@ class HeartbeatRelay:
         return True
 
     def _receivers(self, source: Link) -> set[str]:
-        """The ids of the bridges that get the heartbeats of this peer: those that it can dial."""
+        """Return the ids of the bridges that this peer can dial: only they get its heartbeats."""
         bridges = self._bridges.of(source.peer or "")
         dialable = {each.node_id for each in bridges if each.gossip_endpoint is not None}
         return dialable | {self._context.config.node_id}
 
     def _sends(self, receivers: set[str], bridges: Iterable[PeerRecord]) -> bool:
-        """Whether we are among the first of these bridges that get the heartbeat."""
+        """Whether it falls to this node to forward the heartbeat, as one of the first bridges."""
         able = sorted(each.node_id for each in bridges if each.node_id in receivers)
         return self._context.config.node_id in able[:COPIES]
 
     def _further(self, receivers: set[str]) -> list[Link]:
-        """Links to a bridge of each legacy node that none of the receivers is linked to."""
+        """Return links by which the heartbeat reaches legacy nodes that its receivers do not."""
         links = self._context.links
         if self._context.config.node_id not in sorted(receivers)[:COPIES]:
             return []

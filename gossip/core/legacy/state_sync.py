@@ -45,8 +45,8 @@ keys, and their whole state is read each time that it changed."""
 LARGE = 1_048_576
 """Bytes of a response beyond which a state counts as large."""
 LONG_TURN = 48
-"""Seconds of a turn for a large state. With the ten until a heartbeat reports a change, that is
-less than a minute."""
+"""Seconds of a turn if the state is large. A change takes up to ten seconds more to show in a
+heartbeat, so it still reaches us within a minute."""
 JOIN_TIMEOUT = 1.0
 """Seconds that a node has for its `join` before we ask over HTTP who it is."""
 ROUND = 20
@@ -55,8 +55,9 @@ ROUND_BYTES = 16_384
 """Bytes of entries that it gets in a round, unless the first one alone is larger."""
 _STATE = "/gossip/state"
 OWN_RECORD = "/gossip/peers?tag=legacy-node"
-"""A legacy node ignores the filter. A native node that is only slow to join, as a seed is while
-hundreds dial it, lists nobody. The whole list for each of them would slow it down further."""
+"""The request by which we learn who a silent peer is. A legacy node ignores the filter, and lists
+itself first. A native node that is only slow to join, as a seed is while hundreds dial it, lists
+nobody: the whole list for each of them would slow it down further."""
 
 
 class _State(msgspec.Struct, rename="camel"):
@@ -135,7 +136,7 @@ class _Peer(msgspec.Struct):
     """A legacy node that we are linked to."""
 
     entries: Iterator[Entry]
-    """What we send it next of the state."""
+    """A cursor over our state: the entries that we send it next."""
     new: bool = True
     """It has not got the whole state yet."""
     read_at: float = -inf
@@ -237,7 +238,7 @@ class LegacyStates:
         return len(ready)
 
     def _send_lacking(self, node_id: str, peer: _Peer) -> None:
-        """Send the keys that we kept from a peer."""
+        """Send a peer the keys that it did not get while the state was too large."""
         holdings, entries = self.holdings, self._broadcaster.state.entries()
         holdings.lacking.discard(node_id)
         peer.entries = (entry for entry in entries if not holdings.holds(node_id, entry.key))
@@ -245,7 +246,7 @@ class LegacyStates:
         self.send_rest(node_id)
 
     def round(self, link: Link) -> None:
-        """Send a few entries: those that it got the longest ago."""
+        """Send a legacy peer the next few entries of the state, in case it missed them."""
         peer = self._peers.get(link.peer or "")
         if peer is None or link.blocked_since is not None:
             return

@@ -21,7 +21,8 @@ from gossip.core.members.member_list import MemberList
 _TOLERANCE = 1_000
 """Milliseconds within which clocks count as equal."""
 _WINDOW = 60_000
-"""Milliseconds for which a reading counts after the next one: too few for clocks to drift."""
+"""Milliseconds for which a reading still counts after the next one has come. Clocks hardly drift in
+that time."""
 _MOST_READINGS = 16
 """Readings kept for a link. Those of a minute fit, unless the peer sends rounds more often."""
 
@@ -34,10 +35,10 @@ class Clocks:
         self._config = context.config
         self._table = table
         self._alone_from = -inf
-        """Monotonic seconds from which our own clock is enough, if we have no peer's clock."""
+        """Monotonic seconds from which we trust our own clock, although no peer confirms it."""
 
     def expect_others(self) -> None:
-        """Note that this node belongs to a cluster, and cannot be certain while it is cut off."""
+        """Note that this node has a cluster, so that it doubts its clock while it is alone."""
         self._alone_from = self._context.now.monotonic + self._config.lost_for
 
     def observe(self, member: Member, timestamp: int | None) -> None:
@@ -50,7 +51,7 @@ class Clocks:
             member.clock = max(offsets, default=timestamp - now)
 
     def _skews(self) -> list[int]:
-        """Milliseconds by which each responsive peer is ahead of us, the least first."""
+        """Return by how many milliseconds each responsive peer is ahead of us, sorted."""
         now, wall = self._context.now
         ours = wall - round(now * 1000)
         peers = (self._table.get(link.peer or "") for link in self._context.links.best())

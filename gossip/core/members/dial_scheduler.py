@@ -87,7 +87,8 @@ class DialScheduler:
         nobody can dial are suspected then."""
         self._targets: dict[str, DialTarget] = {}
         self._booked: dict[AddressSource, float] = {}
-        """Monotonic seconds up to which the hints of each kind so far use up `dial_rate`."""
+        """The rate limit of each kind of address: the monotonic seconds at which its last dial is
+        due."""
         self._overdue: list[str] = []
         """The ids of the overdue members."""
         self._forget_at = inf
@@ -129,7 +130,7 @@ class DialScheduler:
         return self._context.now.monotonic < self.own_urls.get(url, (0, -inf))[1]
 
     def led_back(self, url: str) -> None:
-        """Pause the dials of a URL that led to this node: a relay or a stale name may be mended."""
+        """Pause the dials of a URL that led to this node. Later it may lead to a member again."""
         times, _ = self.own_urls.get(url, (0, -inf))
         wait = backoff(self._config.dial_backoff_max, times, MAX_BACKOFF)
         self.own_urls[url] = times + 1, self._context.now.monotonic + wait

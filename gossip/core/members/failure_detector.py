@@ -93,7 +93,7 @@ class ProbeSchedule:
         self._links = context.links
         self._interval = context.config.probe_interval
         self.due = inf
-        """Monotonic seconds when to call `is_due`."""
+        """Monotonic seconds when to call `advance`."""
         self._period = 0
         """The number of the period of the next probe."""
         self._silent_since: float | None = None
@@ -109,8 +109,8 @@ class ProbeSchedule:
         self._period, self._silent_since = self._period + periods, None
         self.due = now + max(0.0, self._period - present) * self._interval
 
-    def is_due(self) -> bool:
-        """Whether it is time to probe. Postpones `due` if the target sent within a period."""
+    def advance(self) -> bool:
+        """Postpone `due` if the target sent within a period. Returns whether to probe now."""
         now = self._context.now.monotonic
         if now >= self.due and self._silent_since is None:
             last_frame = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
@@ -149,8 +149,8 @@ class _Probe(msgspec.Struct):
     acked: set[str | None] = set()
     """The helpers that have acknowledged our request."""
     excused: bool = False
-    """A late response is no sign of lost packets: a long frame is in its way, its link has closed,
-    or the member was found silent before."""
+    """Whether a late response has a known cause other than lost packets. A long frame may be in its
+    way, its link may have closed, or the member was already found silent."""
 
 
 class FailureDetector:
@@ -215,7 +215,7 @@ class FailureDetector:
             self._adjust_self_doubt(+1)
             for node_id in self._probes:
                 self._begin(node_id)
-        if self._schedule.is_due():
+        if self._schedule.advance():
             silent = next(
                 (each for each in self._schedule.silent() if each not in self._probes), None
             )

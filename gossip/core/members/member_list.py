@@ -21,8 +21,8 @@ from gossip.core.wire.encoding import encode_entry
 OLDER_MESH_DEGREE = 30
 """`Limits.full_mesh` while a member of an earlier release is active: it would close more links."""
 LARGE = 30
-"""Other members beyond which work for each of them is costly: dials are paced, and writes share
-more frames."""
+"""The number of other members from which a cluster counts as large. Dials are then paced, and
+writes share more frames."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
 _FEW = 6
@@ -48,7 +48,8 @@ class MemberList:
         """The active native members without `MESH`."""
         self._unreachable: dict[str, Member] = {}
         self._lately: dict[str, Member] = {}
-        """The silent members, less some that have been so for long."""
+        """The members that fell silent lately. `in_minority` removes those for which that is long
+        ago."""
         self._missed = 0
         """How many of them no other node has replaced."""
         self._count_at = -inf
@@ -166,7 +167,7 @@ class MemberList:
 
     @property
     def sparse(self) -> bool:
-        """Whether the cluster is too large for that."""
+        """Whether the cluster is too large for a full mesh."""
         return len(self._native) > self.mesh_degree
 
     def linked_to_all(self) -> bool:

@@ -63,11 +63,13 @@ from gossip.core.wire import addresses
 _SLICE_ROWS = 50
 """Rows merged before the node yields to other work: each may need a signature check."""
 _MOST_PUSHES = 73
-"""Links up to which a new row starts on all: more than in a full mesh, fewer than a seed has."""
+"""A node with more links than this pushes a new row to a random few. That concerns only a seed that
+many nodes dial at once: a full mesh has fewer links."""
 _LATE = 2.0
 """Seconds of age from which a verdict is late. A push reaches all nodes much sooner."""
 _BACKDATED = 3.0
-"""Seconds by which a doubtful verdict is dated back: it is late even by a clock a second behind."""
+"""Seconds by which we date back a verdict that a partition could explain. It then counts as late
+even at a node whose clock is a second behind."""
 _MOST_TRUST = 15.0
 """The most seconds that a member has to refute a late verdict: three rounds of anti-entropy."""
 _ISOLATION_PERIODS = 3
@@ -170,7 +172,7 @@ class MemberTable(MemberList):
                 self._unlist(row)
                 self.unlisted.discard_surplus()
                 return row.key in self.unlisted
-            if not self._has_room(row):
+            if not self._make_room(row):
                 return False
         elif self._conflicts_with_live_member(record, known):
             raise EntryFault("record")
@@ -195,8 +197,11 @@ class MemberTable(MemberList):
     def _unlist(self, row: Entry) -> None:
         self.unlisted[row.key], self._touched[row.key] = row, None
 
-    def _has_room(self, row: Entry) -> bool:
-        """Make room for another member, if it is alive: the one that is lost for longest goes."""
+    def _make_room(self, row: Entry) -> bool:
+        """Drop the member that was lost longest ago if the table is full. Returns whether it fits.
+
+        Only a member that is alive gets the place of another.
+        """
         if len(self._members) < self._config.limits.members:
             return True
         if row.expires_at is not None:
@@ -222,7 +227,7 @@ class MemberTable(MemberList):
         )
 
     def is_id_reserved(self, node_id: str, node_key: str) -> bool:
-        """Whether proofs are required, and we know another key of which this id is the hash.
+        """Whether this id is the hash of another key that we know, and proofs are required.
 
         The id then stays reserved for that key even while its node is silent or gone.
 
@@ -314,7 +319,7 @@ class MemberTable(MemberList):
 
         Of two suspicions the one that ends first counts: the clock of the other node may be ahead.
         """
-        if not proven and self._may_be_silent(member):
+        if not proven and self._start_or_await_timeout(member):
             member.doubt = why
             self.index(member.record.node_id)
             return
@@ -361,7 +366,8 @@ class MemberTable(MemberList):
                 member.unheard = False
                 self._changed(member, "a peer responds again")
 
-    def _may_be_silent(self, member: Member) -> bool:
+    def _start_or_await_timeout(self, member: Member) -> bool:
+        """Begin to count a set `suspicion_timeout`. Returns whether it is still running."""
         if not self._config.suspicion_timeout_is_set or member.status is not Status.ACTIVE:
             return False
         now = self._context.now.monotonic
@@ -474,7 +480,7 @@ class MemberTable(MemberList):
             self._schedule(node_id)
         self._touched.clear()
         wall = self._context.now.wall
-        for node_id in list(self._due.due(wall)):
+        for node_id in list(self._due.pop_due(wall)):
             if (member := self._members.get(node_id)) is not None:
                 self._time_out(member)
             if (row := self.unlisted.get(node_id)) is not None and (row.expires_at or 0) <= wall:
@@ -517,9 +523,9 @@ class MemberTable(MemberList):
             self.drop(member)
 
     def _has_passed(self, time: int) -> bool:
-        """Whether this time has passed by the clocks of the peers, or by the time since the start.
+        """Whether this time has passed by the clocks of the peers, or by our time since the start.
 
-        So a step of the clock cannot make a node forget the others while it is cut off.
+        So a jump of the clock cannot make a node forget the others while it is cut off.
         """
         uptime = self._context.now.monotonic - self._restored.monotonic
         by_uptime = uptime >= LEAST_SEARCH and time <= self._restored.wall + uptime * 1000

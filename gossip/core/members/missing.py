@@ -43,7 +43,8 @@ REQUEST_INTERVAL = 30.0
 class _MissingMember(msgspec.Struct):
     record: PeerRecord
     row: Entry | None
-    """As stored. Legacy nodes have none, and earlier releases stored none of active members."""
+    """Its stored row. Legacy nodes have none, and earlier releases stored none of active
+    members."""
     publish_at: float = inf
     """Monotonic seconds. Until then a former peer may still say that the member is gone."""
     published: bool = False

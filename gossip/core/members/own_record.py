@@ -133,8 +133,8 @@ class OwnRecord:
     def _detect_id_conflict(self, record: PeerRecord) -> None:
         """Find out whether another living node writes our row.
 
-        We replace a row of an earlier run of this node once. If another one replaces ours then, its
-        node is alive.
+        One foreign row may stem from an earlier run of this node, and we replace it. If another one
+        then replaces ours, its writer is alive.
         """
         me = self._context.me
         ours = (me.node_key, me.gossip_endpoint) == (record.node_key, record.gossip_endpoint)

@@ -27,7 +27,7 @@ _incarnation = re.compile(r'(?<="incarnation":)\d+')
 
 
 def _sealed(row: Entry) -> str:
-    """The signature and the record."""
+    """Return the value of a row as text: the signature, followed by the record."""
     return str(msgspec.json.decode(row.value or b'""'))
 
 

@@ -28,16 +28,17 @@ from gossip.core.wire.messages import Ack, Ping
 _STREAM = SLOWEST / 4
 """Bytes a second from which frames count as a stream: many times what idle nodes send."""
 _ACK_WITHIN = 10.0
-"""Seconds between acks for a stream while our own frames show that we are alive. Only an ack shows
-that we read: a third of `Limits.blocked_for`."""
+"""Seconds between two acks while a peer streams frames to us. Our other frames show that we are
+alive, but only an ack shows that we read. It is a third of `Limits.blocked_for`."""
 _LAGS_FOR = 5
-"""Periods for which a link that kept us waiting counts as full: pings show it only at times."""
+"""Periods for which a link counts as saturated after it kept us waiting. Pings show a saturation
+only now and then."""
 _BUSY_FOR = 2
 """Periods for which the network counts as busy after a frame kept an end waiting."""
 
 
 def send_announced(context: Context, links: list[Link], frame: bytes, periods: float) -> None:
-    """Send a frame, after an announcement if the slowest link needs over so many probe periods."""
+    """Send a frame. Announce it first if a slow link would need over `periods` probe periods."""
     if len(frame) > SLOWEST * periods * context.config.probe_interval:
         context.send([link for link in links if link.native], framed(Ack(follows=len(frame))))
     context.send(links, frame)

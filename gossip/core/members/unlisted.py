@@ -14,7 +14,7 @@ from gossip.core.replica.state import StateMap
 
 
 class UnlistedRows(dict[str, Entry]):
-    """By node id. Each of them is also among `rows`, which anti-entropy compares."""
+    """The unlisted rows by node id. They also stay in `rows`, which anti-entropy compares."""
 
     def __init__(self, context: Context, rows: StateMap) -> None:
         self._context = context

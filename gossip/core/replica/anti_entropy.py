@@ -46,21 +46,23 @@ from gossip.core.wire.messages import (
 )
 
 _LISTED_ELEMENTS = 6_000
-"""Own elements that a request lists before it leaves the other ranges to the next request. The
+"""How many of our own elements one request lists. Further ranges wait for the next request. The
 limit is lower for a smaller page."""
 _LARGE = 100
-"""Elements in a part beyond which its sketch is shorter than a list of them."""
+"""If a part has more elements than this, its sketch is shorter than a list of its elements."""
 MAX_FORWARDED_PAGE = 50
 """The longest page whose entries are forwarded like new writes. A guess."""
 _BACKOFF = 0.02
 """Seconds that each refused entry delays the next pull from its peer."""
 _MAX_BACKOFF = 60.0
 COPIED_FROM = 10_000
-"""The least size of a set that is copied. The index of a smaller one has only a few pages."""
+"""A set of at least this size may be copied in key order. A smaller one gains nothing by that,
+because its index in the database has only a few pages."""
 _NEARLY_ALL = 8
 """A node copies a set that is this many times larger than its own, so few entries come twice."""
 _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
-"""Ranges and start of a copy: a peer of an earlier release responds with an empty page."""
+"""The ranges and the start in the request for a copy. They select nothing, so a peer of an earlier
+release, which knows no copies, responds with an empty page."""
 
 Request: TypeAlias = SketchRequest | PageRequest
 PullCallback: TypeAlias = Callable[[bool], None]
@@ -206,7 +208,10 @@ class AntiEntropy:
         return not ranges
 
     def _should_copy(self, theirs: Root) -> bool:
-        """Whether to begin or continue the copy. There is only one: what we refuse stays absent."""
+        """Whether to begin or continue copying the peer's whole set in key order.
+
+        A node copies only once, or it would fetch the entries that it refuses again and again.
+        """
         far_behind = theirs.n >= max(COPIED_FROM, _NEARLY_ALL * len(self._state))
         return self._copied is not None and (far_behind or bool(self._copied))
 
@@ -225,7 +230,7 @@ class AntiEntropy:
         return [number for number, our_sum, their_sum in cells if their_sum not in {0, our_sum}]
 
     def _held(self, ranges: list[int], start: int, most: int) -> tuple[list[int], list[int]]:
-        """The ranges for one request, and the elements there that the peer need not send."""
+        """Choose the ranges for one request, and list the elements in them that we already have."""
         requested: list[int] = []
         held: list[int] = []
         for number in ranges:

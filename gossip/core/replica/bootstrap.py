@@ -26,7 +26,8 @@ from gossip.core.replica.phases import Phase, Trigger
 SEARCH = 2.0
 """Seconds before a node is provisional. Reads wait a little longer than this."""
 LONGEST_SEARCH = 10.0
-"""The same while a node that we dialed has not identified itself. Legacy nodes never do."""
+"""Seconds before a node is provisional while a node that it dialed has not said who it is. Legacy
+nodes never say so on that link."""
 STEP = 0.2
 """Seconds between two steps of the search."""
 

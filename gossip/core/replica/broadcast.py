@@ -40,10 +40,12 @@ frame than on its entries, so during a burst a node with many peers sends fewer 
 _MAX_FLUSH_COST = 0.05
 """The most that the frames of one flush cost, and so the longest that a write waits."""
 _LARGE_FLUSH_COST = 0.2
-"""The cost of a flush of our own writes in a large cluster, where it wakes every member. A lower
-one would not start the limit if the members share their cores with us, and so slow our client."""
+"""The cost of a flush of our own writes in a large cluster, where it wakes every member. It is
+high, because members that share their cores with us slow our client down, and a lower cost would
+then never reach the limit."""
 _BURST = 5
-"""The burst allowance of the rate limit, in the costliest flushes: a few writes do not wait."""
+"""How many of the costliest flushes may follow each other at once, so that a few writes do not
+wait."""
 _BYTES_PER_COST = 512
 """Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
 guess."""
@@ -105,7 +107,7 @@ class BroadcastQueue:
             waiting.entries[entry.key] = item
             waiting.bytes += len(item[2])
 
-    def has(self, link: LinkId, entry: Entry) -> None:
+    def discard(self, link: LinkId, entry: Entry) -> None:
         """Drop a queued entry, because the peer on this link has it already."""
         waiting = self._waiting.get(link)
         if waiting is None or (item := waiting.entries.get(entry.key)) is None:
@@ -180,8 +182,8 @@ class Broadcaster:
         not count."""
         self.on_new_entry: Callable[[Entry, Link], None] = lambda _entry, _link: None
         """Called with each new entry of a peer, and its link."""
-        self.grants: Callable[[Entry, Link], bool] = lambda _entry, _link: True
-        """Whether an entry may be pushed on a link."""
+        self.grant: Callable[[Entry, Link], bool] = lambda _entry, _link: True
+        """Called before an entry is pushed on a link. Returns whether it may be."""
 
     # Receiving
 
@@ -215,7 +217,7 @@ class Broadcaster:
             self.on_new_entry(entry, link)
             self._forward(entry, link, hops, forwarded)
         else:
-            self._queue.has(link.id, entry)
+            self._queue.discard(link.id, entry)
         return entry
 
     # Forwarding
@@ -238,10 +240,10 @@ class Broadcaster:
             self.push(entry, others, hops)
 
     def _followers(self, sender: Link) -> list[Link]:
-        """The peers that get a new entry from us: native ones that follow us in the ring of ids.
+        """Choose the peers to which we forward a new entry: the next ones in the ring of node ids.
 
-        If all nodes are linked to all, each one follows equally many others. So none is missed, and
-        few are enough. An entry of a legacy node starts here, so then all get it, like a write.
+        In a full mesh every node then has equally many senders, so few are enough and none is
+        missed. An entry of a legacy node enters the gossip here, so all peers get it, like a write.
         """
         links, me = self._context.links, self._context.config.node_id
         partial = self.name == "data" and not self._members.linked_to_all()
@@ -255,14 +257,14 @@ class Broadcaster:
         self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None
     ) -> None:
         """Queue an entry for these links."""
-        if chosen := [link.id for link in links if self.grants(entry, link)]:
+        if chosen := [link.id for link in links if self.grant(entry, link)]:
             self._queue.add(entry, hops, chosen, text)
             self._unflushed = True
 
     def unqueue(self, link: Link, entries: Iterable[Entry]) -> None:
         """Do not push these entries on this link: they travel another way."""
         for entry in entries:
-            self._queue.has(link.id, entry)
+            self._queue.discard(link.id, entry)
 
     def is_backed_up(self, link: Link) -> bool:
         """Whether a link is blocked, and its queue is over half the size that would close it."""

@@ -84,12 +84,12 @@ def normalise(text: bytes, limits: Limits) -> bytes:
 
 
 def _trimmed(text: bytes) -> bytes:
-    """Return a copy. What msgspec has encoded keeps its buffer, up to half as large again."""
+    """Return a copy without spare room. The result of msgspec may hold half as much again."""
     return bytes(memoryview(text))
 
 
 def _is_plain_string(text: bytes) -> bool:
-    """Whether this, if it is JSON at all, is a string without escapes. That has one spelling."""
+    """Whether this text, if it is valid JSON, is a string without escapes, and so is normal."""
     return text[:1] == b'"' == text[-1:] and _BACKSLASH not in text
 
 
@@ -170,7 +170,7 @@ def _with_numbers(value: JSON, number: Callable[[_Held], _Written]) -> Any:
 
 
 def _held(number: _Held) -> _Held:
-    """The number that JavaScript holds: an integer only if that is exact."""
+    """Return the number as JavaScript would hold it: beyond the safe integers, as a float."""
     if isinstance(number, float):
         return int(number) if number.is_integer() and abs(number) <= MAX_SAFE_INTEGER else number
     if abs(number) <= MAX_SAFE_INTEGER:
@@ -244,7 +244,10 @@ def _may_round(given: bytes) -> bool:
 
 
 def _may_repeat(given: bytes, normalised: bytes | None) -> bool:
-    """Whether a name may be repeated: the result lacks a colon, or an escaped one may hide that."""
+    """Whether an object may have a name twice.
+
+    Parsing then drops a member, so the result has fewer colons. An escaped colon may hide that.
+    """
     colons = given.count(b":")
     if colons <= 1:
         return False

@@ -36,13 +36,13 @@ CATCH_UP_TIMEOUT = 60.0
 COMPARE_TIMEOUT = 10.0
 """Seconds after a restart for which `/readyz` waits for the first pull from a peer."""
 _STORE_EVERY = 60
-"""Seconds among peers between two stores of their count."""
+"""Seconds between two stores of `SyncStatus.together`, the time spent among complete peers."""
 _LEGACY_RETRY = 10.0
 """Seconds before we try again to read the state of a legacy node."""
 _PULLS = 2
 """Pulls from one peer. The second fetches what was written while the first was under way."""
 _FAILURES = 2
-"""Pulls that may fail before we do without a source, if we have pulled from another."""
+"""Failed pulls after which we skip a source, provided that we have pulled from another."""
 
 
 class _Source(msgspec.Struct):
@@ -118,7 +118,7 @@ class CatchUp:
     # The phase
 
     def _on(self, trigger: Trigger) -> None:
-        """Move the phase if the table says so, and tell the store and the peers."""
+        """Apply a trigger to the phase. If that changes, tell the store and the peers."""
         context = self._context
         if (phase := TRANSITIONS[context.phase].get(trigger)) is None:
             return
@@ -145,7 +145,7 @@ class CatchUp:
                 self._anti_entropy.broadcaster.send_exchange(link, RootExchange(state.root))
 
     def _search(self) -> None:
-        """Take the next step of the search, however long the ticks are."""
+        """Take the next step of the search for the state. It has a timer of its own."""
         if self._context.phase.searching:
             self._on(Trigger.SOURCE if self._context.links.legacy() else self._bootstrap.step())
             self._fetch()

@@ -94,7 +94,7 @@ class CopyRequests:
         self._by_frame: dict[int, _PendingWrite] = {}
         self._numbers = count(1)
         self._bytes = 0
-        """The weight of all writes, committed or not."""
+        """The bytes of all writes that need copies, committed or not."""
         self._timer_set = False
 
     # Before the commit
@@ -272,7 +272,7 @@ class CopyResponder:
         self._context = context
         self._broadcaster = broadcaster
         self._commits: dict[RequestId, tuple[Link, int, int]] = {}
-        """For each commit under way: the link, the number of its frame, and the weight."""
+        """For each commit under way: the link, the number of its frame, and its bytes."""
         self._requests = count(-1, -1)
         self._bytes = 0
 

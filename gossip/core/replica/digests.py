@@ -59,7 +59,7 @@ class Root(msgspec.Struct, frozen=True, omit_defaults=True):
     """Old tombstones up to this time were dropped, and are no longer part of the set."""
     stage: Stage = Stage.COMPLETE
     waits: Annotated[str, Meta(max_length=16)] = ""
-    """What keeps a node that searches from founding a cluster (`bootstrap`)."""
+    """Why a searching node may not found a cluster yet (see `bootstrap`)."""
 
     def equals(self, other: "Root") -> bool:
         """Whether both sets are equal, whatever else their nodes say."""
@@ -76,7 +76,7 @@ def _packed(hashes: bytes) -> bytes:
 
 
 def ranges_of(parts: bytes) -> list[int]:
-    """Return the ranges that the cells of a sketch sum up: all parts, or cells of these."""
+    """Return the range of each cell of a sketch: of the whole set, or of these parts of it."""
     if not parts:
         return [part << 8 for part in range(PARTS)]
     return [part << 8 | place + 1 for part in parts for place in range(CELLS)]

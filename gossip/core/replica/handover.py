@@ -27,7 +27,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
 
 HANDOVER_TIMEOUT = 1.0
-"""Seconds for a hand-over, of the five for a whole stop."""
+"""Seconds that a hand-over may take. A whole stop may take five."""
 _FANOUT = 3
 """Peers that are asked at a time: one may be frozen, or busy with another pull."""
 

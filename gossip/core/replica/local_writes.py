@@ -194,10 +194,10 @@ class LocalWrites:
         return reason is None and self._context.phase.complete
 
     def _version_above(self, held: Entry | None) -> int:
-        """The least version that beats this entry, and all that nodes may make of it.
+        """Return the least version that beats this entry and all that nodes may derive from it.
 
-        The raise of a tie adds one, and an expiry another. A dropped tombstone may have had any
-        version up to the floor.
+        Resolving a tie adds one to a version, and an expiry adds another. A dropped tombstone may
+        have had any version up to the floor.
         """
         if held is None:
             return self._state.floor + 2

@@ -35,7 +35,10 @@ class Phase(Enum):
 
     @property
     def catching_up(self) -> bool:
-        """Whether even the HTTP reads of the specification fail for a key that the node lacks."""
+        """Whether a read of a missing key fails even on the HTTP routes of the specification.
+
+        In the other phases before `caught_up`, those routes answer with a mark instead.
+        """
         return self in (Phase.SEARCHING, Phase.REFUSED, Phase.FETCHING)
 
     @property

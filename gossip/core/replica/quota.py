@@ -17,7 +17,8 @@ from gossip.core.replica.state import StateMap
 _WITH_TOMBSTONES = 1.5
 """The bound of values and tombstones together, as a multiple of the quota."""
 _FOR_PEERS, _FOR_PEERS_WITH_TOMBSTONES = 1.5, 1.75
-"""Both bounds for entries of peers."""
+"""The bounds for entries of peers, as multiples of the quota: of the values, and of values and
+tombstones together."""
 _OLD_TOMBSTONES = 0.25
 """Fraction of the quota that tombstones past their grace may take."""
 _WARNING = 0.8
@@ -25,7 +26,8 @@ _WARNING = 0.8
 _ABOVE_INHERITED = 1.5
 """The least default quota, as a multiple of the state that an earlier release left."""
 _SHORTFALL_FOR = 120.0
-"""Seconds after a refusal for which we assume that we lack entries: the next pull is sooner."""
+"""Seconds after refusing an entry for which we assume that we still lack it. A peer that has it
+offers it again within that time."""
 
 
 class Quota:
@@ -50,7 +52,7 @@ class Quota:
             self.limit = max(self.limit, int(inherited * _ABOVE_INHERITED))
 
     def tick(self, *, cut_off: bool) -> None:
-        """Store whether we lack entries. `cut_off`: no member can offer them again now."""
+        """Store whether we lack entries. `cut_off`: no peer could offer them again now."""
         if cut_off and self.has_shortfall:
             self._refused_at = self._context.now.monotonic
         self._context.remember(shortfall=self.has_shortfall)
@@ -94,8 +96,8 @@ class Quota:
             f" {len(state) - state.live} remembered deletes {state.tombstone_size}"
         )
 
-    def admits(self, growth: int) -> bool:
-        """Whether a peer's entry fits."""
+    def try_admit(self, growth: int) -> bool:
+        """Return whether a peer's entry fits, and note a shortfall if it does not."""
         if growth <= 0 or (
             self._values + growth <= self.limit * _FOR_PEERS
             and self._state.size + growth <= self.limit * _FOR_PEERS_WITH_TOMBSTONES

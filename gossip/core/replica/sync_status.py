@@ -3,8 +3,8 @@
 import msgspec
 
 ESTABLISHED = 600
-"""Seconds among peers after which a store has met its cluster: each node dials each of its
-bootstrap peers within this time."""
+"""Seconds among peers after which a node has surely met its cluster, because every node dials each
+of its bootstrap peers within this time."""
 
 
 class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):

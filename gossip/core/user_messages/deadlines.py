@@ -15,8 +15,8 @@ from gossip.core.members.member import Member
 from gossip.core.wire.messages import PostItem
 
 _OWN_READINGS = 600
-"""Ticks for which we stamp as if our clock had not been set back. By then every peer has had a
-round of ours, and has forgotten its readings from before."""
+"""After our clock is set back, we go on stamping queries by its old time for so many ticks. By then
+every peer has read our new time from a round, and has forgotten the old one."""
 
 
 class Deadlines:

@@ -106,9 +106,10 @@ class _Sender(msgspec.Struct, gc=False):
     """One member that can send messages."""
 
     listed: int
-    """The run that its record named last."""
+    """The sender's run according to its latest record. A run is one life of its process."""
     run: int
-    """The present run: a frame may be ahead of the record. 0: an earlier release."""
+    """The latest run that we know of: a frame may arrive before the record. 0 for an earlier
+    release."""
     previous: int = 0
     streams: dict[str, ReorderBuffer] = {}
     """By destination: empty for all, or our id."""

@@ -73,7 +73,8 @@ class OutboundStreams:
         self._streams: dict[str, OutboundStream] = {}
         """The one that was used last comes last."""
         self._forgotten = OutboundStream()
-        """New streams continue from here, since a receiver may remember one that we forgot."""
+        """A new stream numbers its frames from here, since a receiver may still remember a stream
+        that we have dropped."""
         self._marked: dict[str, int] = {}
         """The streams whose series of marks is not over, and how many marks each has had."""
         self._silent: dict[str, float] = {}
@@ -97,7 +98,7 @@ class OutboundStreams:
             self._forgotten = OutboundStream(max(stream.last, self._forgotten.last), stream.sent_at)
         return before
 
-    def due(self) -> list[str]:
+    def pop_due(self) -> list[str]:
         """Return the destinations that get a mark now. Called once a second."""
         if not self._streams:
             return []
@@ -243,7 +244,7 @@ class UserMessages:
         self._inbound.tick()
         self._deadlines.tick()
         self._router.tick()
-        for to in self._outbound.due():
+        for to in self._outbound.pop_due():
             if (stream := self._outbound.get(to)) and not self.unreachable(to):
                 self._route(self._post(to, stream))
         for link in self._context.links.best():

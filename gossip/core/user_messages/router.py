@@ -30,12 +30,14 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 
 SLACK = 65_536
-"""Bytes of messages for a blocked link before senders wait: a link that is busy with entries does
-not stop a few messages."""
+"""Bytes of messages that a blocked link takes before senders wait. So a link that is busy with
+entries does not hold up a few messages."""
 SLOW_AFTER = 1.5
-"""Seconds of congestion that make a link slow. A tick later, senders are still not refused."""
+"""Seconds of congestion after which a link counts as slow. That must happen a tick before a waiting
+sender would be refused."""
 SLOW_FOR = 10.0
-"""Seconds for which it then counts as slow, or it would stop all senders at every refill."""
+"""Seconds for which a link stays slow. Otherwise it would stop all senders again each time that it
+fills up."""
 _MAX_PATHS = 4
 """Links that we remember as reverse paths to one member, since nodes replace links often."""
 
@@ -138,7 +140,7 @@ class MessageRouter:
         return len(ready)
 
     def note(self, link: Link, post: Post) -> None:
-        """Note a frame on a link. If that were closed now, messages under way might be lost."""
+        """Note that a link is in use for messages, so that the overlay prefers to close another."""
         if post.items and (not post.origin or (post.to and not post.flood)):
             link.sole_way_at = self._context.now.monotonic
 

@@ -26,13 +26,15 @@ class AgreementChecker:
         self._state = state
         self._compared: dict[str, float] = {}
         self._odd: dict[str, dict[tuple[str, bytes | None], float]] = {}
-        """By node, key and value: since when the healthy node has been the only one to show it."""
+        """By node, key and value: since when a node that says it is healthy has been the only one
+        to show this value."""
         self._lacking: dict[str, dict[str, float]] = {}
-        """By node and key: since when it has denied, not marked stale, what most nodes show."""
+        """By node and key: since when the node has called a key absent that most nodes show,
+        without a mark."""
         self._met: set[str] = set()
         """Nodes that have listed a member since their start."""
         self._complete: set[str] = set()
-        """By their latest health."""
+        """The nodes whose latest health said that they have the whole state."""
 
     def take(self, record: Observation) -> None:
         """Check this record."""

@@ -23,7 +23,7 @@ from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import KeyWrites, Knowledge, TrackedWrite
 
 INCOMPLETE = ("provisional", "behind")
-"""The staleness markers of a node that lacks the state."""
+"""The marks of a node that lacks the state."""
 _HELD_UP = (FaultKind.DISK, FaultKind.STALLED)
 
 
@@ -62,7 +62,8 @@ class CheckerState:
         self.health: dict[str, HealthChecked] = {}
         """The latest of each running process."""
         self._floor = -inf
-        """The latest time to which fast clocks may have raised a floor. Versions are above it."""
+        """The highest floor that fast clocks may have caused. Later writes get versions above
+        it."""
         self.findings: dict[tuple[str, str], Finding] = {}
         self._completions = {r.write: r for r in history.records if isinstance(r, WriteCompleted)}
 
@@ -81,7 +82,10 @@ class CheckerState:
         return evicted or self.faults.lost_disk(node, key, since, self.now)
 
     def offers(self, node: str, key: str, at: float) -> Knowledge:
-        """Return what a peer gets from this node of all that it knew then. No hash is sent."""
+        """Return the part of a node's knowledge that a peer can pull from it.
+
+        Hashes of dropped tombstones are never sent.
+        """
         memory = self.memories[node][key]
         knowledge = memory.as_of(at)._replace(replaced=0)
         if memory.dropped_at == -inf:

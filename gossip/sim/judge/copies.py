@@ -14,7 +14,7 @@ from gossip.sim.judge.writes import Knowledge
 
 
 class _Promise(NamedTuple):
-    """What a node said to be on so many disks, its own included."""
+    """A node's promise that a write is on so many disks, its own included."""
 
     kind: str
     at: float
@@ -79,7 +79,7 @@ class CopyChecker:
         )
 
     def _must_hand_over(self, stop: InjectedFault) -> bool:
-        """Return whether the node had the time to hand over or to warn, and a peer that stays."""
+        """Return whether a stopping node had to hand over or warn: it had time, and a peer."""
         state, faults, node = self._state, self._state.faults, stop.node
         span = stop.at, min(stop.until, stop.at + STOPS_WITHIN)
         health = state.health.get(node)
@@ -90,7 +90,7 @@ class CopyChecker:
         )
 
     def _has(self, node: str, key: str, knowledge: Knowledge) -> bool:
-        """Return whether a node with this knowledge could give this node's last response."""
+        """Return whether this node's last response fits a node that has this knowledge."""
         state, writes = self._state, self._state.writes[key]
         if (value := state.values[node].get(key)) is None:
             ahead = state.faults.ahead(node, state.now, state.now)[1]

@@ -102,9 +102,9 @@ class Faults:
         return min(amounts), max(amounts)
 
     def most_ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
-        """Return the same bounds for the time that most of the clocks which it saw had reached.
+        """Like `ahead`, for the majority time of the clocks that the node saw.
 
-        Right clocks count only if the node must have seen them, wrong ones if it may have.
+        A right clock counts only if the node must have seen it, and a wrong one if it may have.
         """
         peers = [peer for peer in self.nodes if peer != node]
         clocks = [(self.ahead(node, since, until), True)] + [

@@ -58,7 +58,7 @@ class MemberJudge:
         self._faults = defaultdict[str, list[InjectedFault]](list)
         """By host; those of the network under the empty name."""
         self._hosts: dict[str, str] = {}
-        """By node id. A node that was replaced has none."""
+        """The host of each node id. A node that was replaced has none."""
         self._told: dict[str, set[str]] = {}
         """By host: the ids of the members that are active according to its notices."""
 
@@ -137,6 +137,9 @@ def _separates(cut: InjectedFault, host: str, other: str) -> bool:
 
 
 def _end_of(fault: InjectedFault) -> float:
-    """When a fault stops disturbing the nodes that run. One that stays down does so at once."""
+    """Return when a fault stops disturbing the other nodes.
+
+    If a node goes down for good, that is the moment of its failure.
+    """
     gone = fault.until == inf and fault.kind in (FaultKind.KILLED, FaultKind.STOPPED)
     return fault.at if gone else fault.until

@@ -41,7 +41,7 @@ class Memory:
         self.gain(at, Knowledge(old=self.now.known | self.now.followed))
 
     def evict(self, at: float) -> None:
-        """Forget all but which writes are old."""
+        """Note that the node has evicted the key's hash. We only remember which writes were old."""
         self._gains = [(when, kept, Knowledge(old=part.old)) for when, kept, part in self._gains]
         self.now, self.shown, self.evicted_at = Knowledge(old=self.now.old), None, at
 

@@ -52,13 +52,14 @@ class ReadChecker:
         self._found_after = found_after
         self._faults = state.faults
         self._settled: dict[str, dict[str, bytes | None]] = {}
-        """By node and key: a result that stays right until the node learns or forgets."""
+        """By node and key: a result that was judged right. It needs no new check until the node
+        learns or forgets something."""
         self._since: dict[tuple[str, TrackedWrite], float] = {}
         """When a node first showed a write."""
         self._new = set(state.faults.nodes)
         """Nodes that have not been complete on their present disk."""
         self._restarted: set[str] = set()
-        """The others, from a start until they are ready."""
+        """Nodes that have restarted with a complete disk, and are not ready yet."""
         self._began: dict[str, ProcessStarted] = {}
         """The first start of each node on its present disk."""
         self._claims: dict[WriteInvoked, Knowledge] = {}
@@ -217,7 +218,7 @@ class ReadChecker:
         return []
 
     def _overdue(self, node: str, write: TrackedWrite, ttl: float) -> bool:
-        """Return whether the node's clock, the origin's timer or its own has ended the ttl."""
+        """Return whether the write must have expired, by the node's clock or by a timer."""
         faults, now, origin = self._faults, self._state.now - self._state.slack, write.invoked.node
         end = write.made_by + ttl
         if now + min(0.0, faults.ahead(node, now, self._state.now)[0]) >= end + write.fast:
@@ -293,7 +294,7 @@ class ReadChecker:
             self._settled[node] = {}
 
     def _owed(self, node: str, key: str) -> Knowledge:
-        """Return what a new node must have fetched: all that each of its possible sources knew."""
+        """Return what a new node must have fetched: whatever all of its possible sources knew."""
         if self._may_found(node):
             return Knowledge()
         peers = [peer for peer in self._faults.nodes if peer not in self._new]

@@ -19,9 +19,10 @@ class WatchChecker:
         self._views: dict[str, dict[str, bytes | None]] = {}
         """By node and key: what the watcher takes for the present value."""
         self._lagging: dict[tuple[str, str], tuple[float, bytes | None]] = {}
-        """Since when reads have given which other value."""
+        """By node and key: another value that reads have given, and since when."""
         self._deletes: dict[tuple[str, str], tuple[int, int]] = {}
-        """The number of deletes heard in a row, and the writes that were followed before them."""
+        """By node and key: how many deletes the watcher has heard in a row, and which writes were
+        already outdated before them."""
 
     def take(self, record: Observation) -> None:
         """Check this record."""

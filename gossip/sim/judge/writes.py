@@ -16,13 +16,14 @@ class Knowledge(NamedTuple):
     """What a node must remember of one key, as sets of writes."""
 
     known: int = 0
-    """It has shown or acknowledged these."""
+    """The writes that the node has shown or acknowledged."""
     followed: int = 0
-    """A known write follows these."""
+    """The writes that are outdated for it, because it knows a write that was made after them."""
     replaced: int = 0
-    """It has shown these, and then something else."""
+    """The writes that it has shown, and then stopped showing."""
     old: int = 0
-    """A dropped tombstone beat these, so the node can tell that they are old."""
+    """The writes that a tombstone beat which the node has dropped. It can tell that they are
+    old."""
 
     def plus(self, other: "Knowledge") -> "Knowledge":
         return Knowledge(*(mine | theirs for mine, theirs in zip(self, other, strict=True)))
@@ -48,9 +49,11 @@ class TrackedWrite:
         span = invoked.node, invoked.at, invoked.at if completed is None else completed.at
         own, most = faults.ahead(*span), faults.most_ahead(*span)
         self.slow = min(0.0, max(own[0], most[0]))
-        """Seconds by which its time stamp may be off: a slow writer without a right majority."""
+        """Seconds by which its timestamp may be too early, if the writer's clock was slow and no
+        majority of right clocks corrected it."""
         self.fast = max(0.0, own[1], most[1])
-        """The same for a fast writer, or a fast majority."""
+        """Seconds by which its timestamp may be too late, if the writer's or most clocks were
+        fast."""
 
     def __str__(self) -> str:
         invoked = self.invoked

@@ -92,7 +92,7 @@ class EngineBuilder:
             node=Node(config, SystemRandom()),
             stored_state=database,
             journal=database.journal,
-            dialer=WebsocketDialer(resolver, self._tls),
+            dialer=WebsocketDialer(resolver, self._tls, admission=settings.admission),
             fetcher=HttpFetcher(resolver, self._tls),
             offline_dir=settings.offline,
             rules=files if settings.cluster_keys_file or settings.members_file else None,

@@ -12,13 +12,14 @@ from typing import Any, Final
 from daphne.cli import CommandLineInterface
 from daphne.http_protocol import WebRequest
 from daphne.server import Server
+from daphne.ws_protocol import WebSocketProtocol
 from django.conf import settings
 from twisted.internet.interfaces import ISSLTransport
 from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from zope.interface import directlyProvides, providedBy
 
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
-from gossip.runtime.websocket import message_limit
+from gossip.runtime.websocket import UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
 
 READ_SIZE: Final = 4_096
@@ -62,6 +63,8 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         socket = getattr(protocol, "transport", None)
         if isinstance(socket, _Socket) and message["type"] != "websocket.close":
             await socket.output.has_room.wait()
+            if message["type"] == "websocket.send":
+                socket.unproven.count_sent()
         await super().handle_reply(protocol, message)
 
 
@@ -128,6 +131,7 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
     def __init__(self, factory: WrappingFactory, channel: object) -> None:
         super().__init__(factory, channel)
         self.output = _Output()
+        self.unproven = UnprovenInput(settings.GOSSIP.admission)
         self._unread_writes = 0
 
     def connectionMade(self) -> None:  # noqa: N802
@@ -157,6 +161,10 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
             super().write(data)
 
     def dataReceived(self, data: bytes) -> None:  # noqa: N802
+        is_link = isinstance(self.wrappedProtocol, WebSocketProtocol)
+        if is_link and not self.unproven.admit(len(data)):
+            self.transport.abortConnection()
+            return
         behind = self._consumer_is_behind()
         super().dataReceived(data)
         if behind:

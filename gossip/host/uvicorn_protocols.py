@@ -21,7 +21,8 @@ from typing import Any, Final
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
-from gossip.runtime.websocket import BudgetedReads
+from gossip.core.members.admission_rules import Admission
+from gossip.runtime.websocket import BudgetedReads, UnprovenInput
 from gossip.utils.log import ThrottledWarnings
 
 LINKS: Final = 0.4
@@ -58,8 +59,9 @@ uvicorn declines the offer. So the parser never sees this line."""
 class Socket:
     """One connection, from its accept to its close, whatever its protocol."""
 
-    def __init__(self, transport: asyncio.Transport) -> None:
+    def __init__(self, transport: asyncio.Transport, admission: Admission) -> None:
         self.transport = transport
+        self.unproven = UnprovenInput(admission)
         self._deadline: asyncio.TimerHandle | None = None
 
     def set_deadline(self, seconds: float) -> None:
@@ -77,7 +79,8 @@ class Socket:
 class Sockets:
     """All open sockets of one server."""
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, admission: Admission) -> None:
+        self.admission = admission
         self._limit = limit
         self._open: set[Socket] = set()
         self._links: set[Socket] = set()
@@ -171,7 +174,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
 
     def connection_made(self, transport: Any) -> None:
         """Count the socket and start its deadline, before any TLS handshake."""
-        self.socket = Socket(transport)
+        self.socket = Socket(transport, self.sockets.admission)
         if not self.sockets.admit(self.socket):
             transport.abort()
             return
@@ -350,7 +353,13 @@ class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.Buffere
         super().connection_made(transport)
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Pass on what was read. Drop a peer that pings but does not read: its pongs pile up."""
+        """Pass on what was read, unless a stranger sends too much.
+
+        Also drop a peer that pings but does not read: its pongs pile up.
+        """
+        if not self._socket.unproven.admit(nbytes):
+            self._socket.transport.abort()
+            return
         waiting = self._transport.get_write_buffer_size()
         super().buffer_updated(nbytes)
         if self._transport.is_closing():

@@ -75,7 +75,7 @@ async def serve(application: Application, settings: NodeSettings) -> AsyncIterat
 def _config(application: Application, settings: NodeSettings) -> uvicorn.Config:
     certificate = settings.tls_cert_file
     tls = server_context(certificate, settings.tls_key_file) if certificate else None
-    http: Any = partial(HttpProtocol, Sockets(accepted_sockets(SOCKETS)), tls)
+    http: Any = partial(HttpProtocol, Sockets(accepted_sockets(SOCKETS), settings.admission), tls)
     return uvicorn.Config(
         RequestGuard(application),
         http=http,
@@ -173,6 +173,8 @@ class RequestGuard:
             if message["type"] == "websocket.close":
                 # uvicorn would wait for as long as the peer does not read.
                 socket.set_deadline(CLOSE_TIMEOUT)
+            elif message["type"] == "websocket.send":
+                socket.unproven.count_sent()
             await send(message)
 
         socket.clear_deadline()

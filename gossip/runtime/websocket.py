@@ -11,12 +11,16 @@ from weakref import WeakSet
 
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
+from gossip.utils.log import ThrottledWarnings
 
 PATH: Final = "/ws"
 """The path at which a node accepts links."""
 MESSAGE_LIMIT: Final = Limits().frame_accepted_plain
 """Bytes of an incoming message: a legacy node sends its whole state in one. The core has lower
 limits for other peers."""
+UNPROVEN_LIMIT: Final = 4 * Limits().frame_of_stranger
+"""Bytes that a peer may send in all before its proof is accepted. It needs two frames. The rest is
+room for their headers and for pings, and lets the core name the fault of a frame that is too long."""
 PING_INTERVAL: Final = 20.0
 """Seconds between pings of a quiet socket."""
 PING_TIMEOUT: Final = 20.0
@@ -28,6 +32,7 @@ LEAST: Final = 2_048
 
 _REASON_BYTES: Final = 123
 _flooding: Final["WeakSet[BudgetedReads]"] = WeakSet()
+_warnings: Final = ThrottledWarnings()
 
 
 def message_limit(admission: Admission) -> int:
@@ -41,6 +46,33 @@ def message_limit(admission: Admission) -> int:
 def truncate_reason(reason: str) -> str:
     """Cut a reason to what a close frame has room for, in whole characters (RFC 6455, 5.5)."""
     return reason.encode()[:_REASON_BYTES].decode(errors="ignore")
+
+
+class UnprovenInput:
+    """Under `require`, bounds what one WebSocket reads until the peer has proved itself.
+
+    The core sees only whole frames, so it cannot bound one that never ends. What the node sends
+    shows when the proof is accepted. A stranger that dialed us gets only a challenge, and one that
+    we dialed only our greeting and our proof. A member waits for our next frame before it goes on.
+    """
+
+    def __init__(self, admission: Admission, *, dialed: bool = False) -> None:
+        self._proven = admission is not Admission.REQUIRE
+        self._frames_for_strangers = 2 if dialed else 1
+        self._frames_sent = self._bytes_read = 0
+
+    def count_sent(self) -> None:
+        """Count a frame of the node. Call it before the peer can respond."""
+        self._frames_sent += 1
+        self._proven |= self._frames_sent > self._frames_for_strangers
+
+    def admit(self, nbytes: int) -> bool:
+        """Count bytes that were read; return False if the socket must be dropped."""
+        self._bytes_read += nbytes
+        if self._proven or self._bytes_read <= UNPROVEN_LIMIT:
+            return True
+        _warnings.warn("stranger_dropped", detail=f"it sent over {UNPROVEN_LIMIT} bytes, no proof")
+        return False
 
 
 class BudgetedReads(asyncio.Protocol):

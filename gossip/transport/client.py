@@ -4,7 +4,7 @@ import asyncio
 import ipaddress
 import socket
 from functools import partial
-from typing import Final
+from typing import Any, Final, cast
 from urllib.parse import urlsplit
 
 from websockets.asyncio.client import ClientConnection, connect
@@ -12,6 +12,7 @@ from websockets.asyncio.connection import Connection
 from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidStatus
 
 from gossip.core.effects import Dial
+from gossip.core.members.admission_rules import Admission
 from gossip.core.wire.addresses import place, without_final_dot
 from gossip.runtime.ports import DialRefused, Hub, OpenLink
 from gossip.runtime.websocket import (
@@ -19,6 +20,7 @@ from gossip.runtime.websocket import (
     PING_INTERVAL,
     PING_TIMEOUT,
     BudgetedReads,
+    UnprovenInput,
     truncate_reason,
 )
 from gossip.transport.connecting import ConnectFailed, connect_first
@@ -36,10 +38,16 @@ class WebsocketDialer:
     """Opens WebSocket connections to the addresses that the resolver admits."""
 
     def __init__(
-        self, resolver: Resolver, tls: PeerTls | None = None, *, timeout: float = OPEN_TIMEOUT
+        self,
+        resolver: Resolver,
+        tls: PeerTls | None = None,
+        *,
+        admission: Admission = Admission.OFF,
+        timeout: float = OPEN_TIMEOUT,
     ) -> None:
         self._resolver = resolver
         self._tls = tls or PeerTls()
+        self._admission = admission
         self._timeout = timeout
 
     async def __call__(self, dial: Dial, hub: Hub) -> None:
@@ -57,6 +65,7 @@ class WebsocketDialer:
             raise DialRefused(f"no answer within {self._timeout:g} s") from error
         except ConnectFailed as error:
             raise DialRefused(str(error), refused=error.refused) from error
+        connection.unproven = UnprovenInput(self._admission, dialed=True)
         address = ipaddress.ip_address(connection.remote_address[0])
         link = hub.opened(
             SocketWire(connection),
@@ -97,6 +106,14 @@ class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
     frames that keep arriving.
     """
 
+    unproven: UnprovenInput | None = None
+    """Set after the HTTP handshake, whose response may be a long error page."""
+
+    async def send(self, message: Any, *args: Any, **options: Any) -> None:
+        if self.unproven is not None:
+            self.unproven.count_sent()
+        await super().send(message, *args, **options)
+
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         self._last_data_at = self.loop.time()
@@ -104,7 +121,10 @@ class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
 
     def data_received(self, data: bytes) -> None:
         self._last_data_at = self.loop.time()
-        super().data_received(data)
+        if self.unproven is None or self.unproven.admit(len(data)):
+            super().data_received(data)
+        else:
+            self.transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._idle_timer.cancel()
@@ -124,10 +144,10 @@ class _Connect(connect):
         return exc
 
 
-async def _open(url: str, tls: PeerTls, connected: socket.socket) -> ClientConnection:
+async def _open(url: str, tls: PeerTls, connected: socket.socket) -> _Connection:
     """Do the handshake on this connection, with TLS name, `Host` and path from the URL."""
     try:
-        return await _Connect(
+        connection = await _Connect(
             url,
             sock=connected,
             ssl=tls.context if urlsplit(url).scheme == "wss" else None,
@@ -148,6 +168,7 @@ async def _open(url: str, tls: PeerTls, connected: socket.socket) -> ClientConne
     except InvalidHandshake as error:
         why = f" ({error.__cause__})" if error.__cause__ else ""
         raise ConnectionError(f"{error}{why}") from error
+    return cast(_Connection, connection)
 
 
 async def read_loop(link: OpenLink, connection: Connection) -> None:

@@ -12,8 +12,9 @@ from statistics import median
 import pytest
 
 from gossip.conf.cluster_key import new_key, write_key
-from gossip.runtime.websocket import MESSAGE_LIMIT
+from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
 from tests.support.client import dialed, frame
+from tests.support.members import key_of
 from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
 from tests.support.serving import (
@@ -299,20 +300,73 @@ def test_a_legacy_node_can_send_its_state_in_one_large_frame(node: NodeProcess) 
 # Nodes with other settings
 
 
-@pytest.mark.parametrize("launch", SERVERS)
-def test_strangers_cannot_begin_large_frames_where_keys_are_required(
-    tmp_path: Path, launch: Launch
-) -> None:
-    keys = tmp_path / "keys"
+@pytest.fixture(scope="module", params=SERVERS)
+def keyed(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[NodeProcess]:
+    """A node under each server that requires a cluster key."""
+    directory = tmp_path_factory.mktemp("keyed")
+    keys = directory / "keys"
     keys.touch(0o600)
     keys.write_text(write_key(new_key()))
     settings = {"GOSSIP_CLUSTER_KEYS_FILE": str(keys)}
-    with (
-        NodeProcess(free_port(), tmp_path / "n", launch=launch, settings=settings) as node,
-        upgraded(node.port) as sock,
-        pytest.raises(ConnectionError),
-    ):
-        sock.sendall(header_of_frame(MESSAGE_LIMIT) + bytes(MESSAGE_LIMIT - 1))
+    with NodeProcess(free_port(), directory / "n", launch=request.param, settings=settings) as node:
+        yield node
+
+
+def greet(sock: socket.socket) -> None:
+    """Send what a stranger can: a greeting, and again once the challenge has come."""
+    greeting = {"nodeId": "x", "nodeKey": key_of("x").public, "nonce": "ab" * 32}
+    for first in (True, False):
+        sent = frame("join", greeting, "x", ttl=0).encode()
+        sock.sendall(header_of_frame(len(sent)) + sent)
+        assert not first or b"challenge" in sock.recv(4_096)
+
+
+@pytest.mark.parametrize("greets", [False, True])
+@pytest.mark.parametrize(
+    "unfinished",
+    [
+        header_of_frame(MEBIBYTE) + bytes(UNPROVEN_LIMIT),
+        b"\x01\x80" + bytes(4) + (b"\x00\x80" + bytes(4)) * (UNPROVEN_LIMIT // 6),
+    ],
+    ids=["frame", "empty fragments"],
+)
+def test_a_stranger_that_sends_more_than_a_proof_needs_is_dropped_at_once(
+    keyed: NodeProcess, unfinished: bytes, greets: bool
+) -> None:
+    with upgraded(keyed.port) as sock:
+        if greets:
+            greet(sock)
+        sock.sendall(unfinished)
+        # Otherwise a close frame comes, when the time for a proof is over.
+        assert read_to_end(sock) == b""
+    eventually(lambda: "stranger_dropped" in keyed.output.read_text())
+
+
+def test_a_stranger_with_a_frame_just_too_long_learns_that_it_is_not_admitted(
+    keyed: NodeProcess,
+) -> None:
+    with dialed(keyed.port) as peer:
+        peer.send_raw("x" * 8_193)
+        assert peer.close_code() == 4401
+
+
+@pytest.mark.parametrize("admission", ["accept", "require"])
+def test_a_member_sends_and_gets_large_frames_on_its_first_link(
+    keyed: NodeProcess, tmp_path: Path, admission: str
+) -> None:
+    settings = keyed.settings | {
+        "GOSSIP_ADMISSION": admission,
+        "GOSSIP_BOOTSTRAP_PEERS": keyed.url,
+        "GOSSIP_PUBLIC_URL": "none",
+    }
+    keyed.client.set("before", LARGE)
+    with NodeProcess(free_port(), tmp_path / "n", settings=settings) as member:
+        eventually(lambda: member.client.read("before").status == 200)
+        member.client.set(admission, LARGE)
+        eventually(lambda: keyed.client.read(admission).status == 200)
+        assert member.client.stats()["linksOpened"] == 1
 
 
 def test_daphne_obeys_its_flags_and_writes_its_access_log(tmp_path: Path) -> None:

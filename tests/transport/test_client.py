@@ -12,8 +12,9 @@ from websockets.asyncio.server import ServerConnection, serve
 from websockets.http11 import Request, Response
 
 from gossip.core.effects import Dial
+from gossip.core.members.admission_rules import Admission
 from gossip.runtime.ports import DialRefused
-from gossip.runtime.websocket import MESSAGE_LIMIT
+from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
 from gossip.transport import client
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
@@ -37,11 +38,12 @@ async def peer(handler: Handler = echo, **options: Any) -> AsyncIterator[int]:
 
 @asynccontextmanager
 async def dialed(
-    port: int, host: str = "127.0.0.1"
+    port: int, host: str = "127.0.0.1", admission: Admission = Admission.OFF
 ) -> AsyncIterator[tuple[Link, asyncio.Task[None]]]:
     """Dial a server on this machine; yield the link and the task that serves it."""
     hub = Listening()
-    serving = asyncio.create_task(WebsocketDialer(Resolver())(dial(f"ws://{host}:{port}/ws"), hub))
+    dialer = WebsocketDialer(Resolver(), admission=admission)
+    serving = asyncio.create_task(dialer(dial(f"ws://{host}:{port}/ws"), hub))
     try:
         await until(lambda: hub.links or serving.done())
         yield hub.links[0], serving
@@ -70,6 +72,27 @@ async def test_a_link_carries_frames_both_ways() -> None:
         await link.wire.send("ä")
         await link.wire.send("b")
         await until(lambda: link.frames == ["ä", "b"])
+
+
+@pytest.mark.parametrize(
+    ("admission", "frames", "arrives"),
+    [(Admission.REQUIRE, 2, False), (Admission.REQUIRE, 3, True), (Admission.ACCEPT, 1, True)],
+    ids=["greeting and proof", "and then the join", "no proof required"],
+)
+async def test_a_dialed_peer_may_send_much_only_after_its_proof(
+    admission: Admission, frames: int, arrives: bool
+) -> None:
+    async def respond(connection: ServerConnection) -> None:
+        for _ in range(frames):
+            await connection.recv()
+        await connection.send(bytes(UNPROVEN_LIMIT))
+        await connection.wait_closed()
+
+    async with peer(respond) as port, dialed(port, admission=admission) as (link, _):
+        for _ in range(frames):
+            await link.wire.send("frame")
+        await until(lambda: link.frames or link.codes)
+        assert (bool(link.frames), bool(link.codes)) == (arrives, not arrives)
 
 
 async def test_the_handshake_names_the_host_and_has_no_credentials() -> None:

@@ -1,6 +1,6 @@
-"""Files that an operator may change while the node runs: keys, members and tokens."""
+"""Files that an operator may change while the node runs: keys, members, tokens, certificates."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from stat import S_ISREG
 from typing import Final, Generic, TypeVar
@@ -20,26 +20,25 @@ class UnusableFile(Exception):
     """Why a file cannot be used, without quoting it."""
 
 
-class WatchedFile(Generic[T]):
-    """A file that is reloaded when it changes. An invalid change leaves the old content in use."""
+class WatchedFiles(Generic[T]):
+    """Files that are reloaded together. An invalid change leaves the old content in use."""
 
-    def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
-        """`name` is the environment variable. Raises `ConfigurationError`."""
-        self._name = f"{name}={path}"
-        self._path = path
-        self._parse = parse
+    def __init__(self, paths: Sequence[Path], load: Callable[[], T]) -> None:
+        """`load` reads the files, now and after each change. It raises `ConfigurationError`."""
+        self._paths = paths
+        self._load = load
         # Taken before reading, so that a write in between counts as a change.
-        self._seen = self._read = _stamp(path)
-        self.content = self._content()
+        self._seen = self._read = [_stamp(path) for path in paths]
+        self.content = load()
         self.problem = ""
 
     def poll(self) -> bool:
-        """Read the file if it has changed; return whether its content has."""
-        before, self._seen = self._seen, _stamp(self._path)
+        """Read the files if one has changed; return whether their content has."""
+        before, self._seen = self._seen, [_stamp(path) for path in self._paths]
         if self._seen != before or (before == self._read and not self.problem):
             return False
         try:
-            content = self._content()
+            content = self._load()
         except ConfigurationError as error:
             self.problem = f"{error}; what it held before stays in force"
             return False
@@ -48,11 +47,20 @@ class WatchedFile(Generic[T]):
         self.content = content
         return changed
 
-    def _content(self) -> T:
-        try:
-            return self._parse(_text(self._path))
-        except UnusableFile as unusable:
-            raise ConfigurationError(f"{self._name}: {unusable}") from None
+
+class WatchedFile(WatchedFiles[T]):
+    """One text file, whose content is what `parse` makes of it."""
+
+    def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
+        """`name` is the environment variable. Raises `ConfigurationError`."""
+
+        def load() -> T:
+            try:
+                return parse(_text(path))
+            except UnusableFile as unusable:
+                raise ConfigurationError(f"{name}={path}: {unusable}") from None
+
+        super().__init__([path], load)
 
 
 def _stamp(path: Path) -> tuple[int, ...] | None:

@@ -96,6 +96,7 @@ class EngineBuilder:
             fetcher=HttpFetcher(resolver, self._tls),
             offline_dir=settings.offline,
             rules=files if settings.cluster_keys_file or settings.members_file else None,
+            follow_tls=self._tls.follow,
             copies=settings.copies,
         )
         return Engine(components), database

@@ -23,6 +23,7 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 
 from gossip.core.members.admission_rules import Admission
 from gossip.runtime.websocket import BudgetedReads, UnprovenInput
+from gossip.transport.tls import FollowedTls
 from gossip.utils.log import ThrottledWarnings
 
 LINKS: Final = 0.4
@@ -158,7 +159,7 @@ class Sockets:
 class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     """One connection until it closes or becomes a WebSocket. Scopes have it in their `state`."""
 
-    def __init__(self, sockets: Sockets, tls: ssl.SSLContext | None, **options: Any) -> None:
+    def __init__(self, sockets: Sockets, tls: FollowedTls | None, **options: Any) -> None:
         self._state = {"connection": self}
         super().__init__(**options | {"app_state": self._state})
         self.sockets = sockets
@@ -183,7 +184,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self._serve(transport)
         else:
             transport.pause_reading()
-            self._handshake = asyncio.create_task(self._serve_tls(transport, self._tls))
+            self._handshake = asyncio.create_task(self._serve_tls(transport, self._tls.context))
 
     async def _serve_tls(self, plain: asyncio.Transport, tls: ssl.SSLContext) -> None:
         # With uvicorn's own option, we would not learn of a socket until its handshake has ended.

@@ -20,9 +20,9 @@ from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets, force_exit
 from gossip.host.uvicorn_protocols import CLOSE_TIMEOUT, HttpProtocol, Sockets, WebSocketProtocol
-from gossip.runtime.tasks import report_failure
+from gossip.runtime.tasks import Tasks, report_failure
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT, message_limit
-from gossip.transport.tls import server_context
+from gossip.transport.tls import FollowedTls, server_tls
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
 
@@ -58,11 +58,16 @@ def run(main: Coroutine[Any, Any, int]) -> NoReturn:
 async def serve(application: Application, settings: NodeSettings) -> AsyncIterator[None]:
     """Serve on `HOST` and `PORT` during this block. Raises `ConfigurationError`."""
     logging.getLogger("uvicorn.error").addFilter(_is_a_defect)
-    server = _Server(_config(application, settings))
+    certificate = settings.tls_cert_file
+    tls = server_tls(certificate, settings.tls_key_file) if certificate else None
+    server = _Server(_config(application, settings, tls))
     listening = _listen(settings.host, settings.port)
     address = _in_url(*listening.getsockname()[:2])
     serving = asyncio.create_task(server.serve([listening]))
     serving.add_done_callback(report_failure)
+    following = Tasks()
+    if tls is not None:
+        following.start(tls.follow())
     _log.info("listening", address=address)
     try:
         yield
@@ -70,11 +75,12 @@ async def serve(application: Application, settings: NodeSettings) -> AsyncIterat
         server.stopping.set()
         await asyncio.wait([serving], timeout=CLOSE_WITHIN)
         serving.cancel()
+        await following.stop()
 
 
-def _config(application: Application, settings: NodeSettings) -> uvicorn.Config:
-    certificate = settings.tls_cert_file
-    tls = server_context(certificate, settings.tls_key_file) if certificate else None
+def _config(
+    application: Application, settings: NodeSettings, tls: FollowedTls | None
+) -> uvicorn.Config:
     http: Any = partial(HttpProtocol, Sockets(accepted_sockets(SOCKETS), settings.admission), tls)
     return uvicorn.Config(
         RequestGuard(application),

@@ -22,18 +22,22 @@ class RulesFiles(Protocol):
         """Return new rules if a file has changed. Blocks as long as the disk does."""
 
 
-_process_problems: Callable[[], tuple[str, ...]] = tuple
+_process_problems: dict[Callable[[], tuple[str, ...]], None] = {}
 
 
 def register_problems(problems: Callable[[], tuple[str, ...]]) -> None:
     """Add to the health report the problems of a file that each process reads for itself."""
-    global _process_problems  # noqa: PLW0603
-    _process_problems = problems
+    _process_problems[problems] = None
+
+
+def unregister_problems(problems: Callable[[], tuple[str, ...]]) -> None:
+    """Undo `register_problems`."""
+    del _process_problems[problems]
 
 
 def process_problems() -> tuple[str, ...]:
-    """Return what the function given to `register_problems` returns now."""
-    return _process_problems()
+    """Return what the functions given to `register_problems` return now. Thread-safe."""
+    return tuple(problem for problems in _process_problems.copy() for problem in problems())
 
 
 async def reload_rules(files: RulesFiles, changed: Callable[[Rules], None]) -> None:

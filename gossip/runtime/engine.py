@@ -10,10 +10,10 @@ that was taken over sends no `leave`, because it continues in the other process.
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain
-from typing import Protocol
+from typing import Any, Protocol
 
 from gossip.core.config import Config
 from gossip.core.events import Copies, Restored, Started
@@ -81,6 +81,8 @@ class EngineComponents:
     """The data directory whose copy this node serves read-only; empty for a normal node."""
     rules: RulesFiles | None = None
     """The files with the admission rules, if there are any."""
+    follow_tls: Callable[[], Coroutine[Any, Any, None]] | None = None
+    """Reloads the certificates with which we dial, until it is cancelled."""
     copies: Copies = 1
     """The default for writes that name none."""
 
@@ -221,6 +223,8 @@ class Engine:
             self._background.start(
                 reload_rules(self._components.rules, self._prepared.change_rules)
             )
+        if self._components.follow_tls is not None:
+            self._background.start(self._components.follow_tls())
         self._driver_task = asyncio.create_task(self._prepared.run())
         self._driver_task.add_done_callback(self._on_task_done)
         self._journal_task = asyncio.create_task(self._prepared.journal.wait_ended())

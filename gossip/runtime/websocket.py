@@ -20,7 +20,7 @@ MESSAGE_LIMIT: Final = Limits().frame_accepted_plain
 limits for other peers."""
 UNPROVEN_LIMIT: Final = 4 * Limits().frame_of_stranger
 """Bytes that a peer may send in all before its proof is accepted. It needs two frames. The rest is
-room for their headers and for pings, and lets the core name the fault of a frame that is too long."""
+room for their headers and for pings, and lets the core refuse a frame that is a little too long."""
 PING_INTERVAL: Final = 20.0
 """Seconds between pings of a quiet socket."""
 PING_TIMEOUT: Final = 20.0

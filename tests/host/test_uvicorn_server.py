@@ -18,6 +18,8 @@ from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.host import uvicorn_protocols, uvicorn_server
+from gossip.runtime.config_reload import process_problems
+from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.certificate import certified
 from tests.support.ports import free_port
@@ -300,6 +302,41 @@ async def test_requests_and_links_work_over_tls(
     large = b"x" * 200_000
     client.writer.write(header_of_frame(len(large)) + large)
     assert (await asyncio.wait_for(client.reader.readexactly(200_010), DEADLINE))[10:] == large
+
+
+@pytest.mark.parametrize("first", ["cert", "key"])
+async def test_a_renewed_certificate_is_served_once_its_key_fits(
+    served: Served, files: dict[str, Path], monkeypatch: pytest.MonkeyPatch, first: str
+) -> None:
+    async def has_problem() -> bool:
+        return bool(process_problems())
+
+    async def serves_the_new_one() -> bool:
+        with suppress(ssl.SSLCertVerificationError):
+            return await served.is_served(**new)
+        return False
+
+    monkeypatch.setattr(tls, "POLL_INTERVAL", 0.01)
+    await served.start(tls_cert_file=files["cert"], tls_key_file=files["key"])
+    old = trusting(files["cert"])
+    kept = await served.connect(**old)
+    renewed = certified("localhost", files["other"].parent)
+    new = trusting(renewed)
+
+    files[first].write_text(renewed.read_text())
+    await until(has_problem)
+    assert process_problems() == (
+        (
+            f"certificate: GOSSIP_TLS_KEY_FILE={files['key']}: the key does not belong to the"
+            " certificate; what it held before stays in force"
+        ),
+    )
+    assert await served.is_served(**old)
+
+    files["key" if first == "cert" else "cert"].write_text(renewed.read_text())
+    await until(serves_the_new_one)
+    assert process_problems() == ()
+    assert await kept.ask()
 
 
 @pytest.mark.usefixtures("hasty", "two_sockets")

@@ -9,8 +9,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 
-def certified(name: str, folder: Path) -> Path:
-    """Create a file with a key and a self-signed certificate for this host name."""
+def certified(name: str, folder: Path, *, age: float = 1, left: float = 1) -> Path:
+    """Create a file with a key and a self-signed certificate for this host name.
+
+    It has been valid for `age` hours, and stays so for `left` more.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     now = dt.datetime.now(dt.UTC)
@@ -20,8 +23,8 @@ def certified(name: str, folder: Path) -> Path:
         .issuer_name(subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - dt.timedelta(hours=1))
-        .not_valid_after(now + dt.timedelta(hours=1))
+        .not_valid_before(now - dt.timedelta(hours=age))
+        .not_valid_after(now + dt.timedelta(hours=left))
         .add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), critical=False)
         .sign(key, hashes.SHA256())
     )

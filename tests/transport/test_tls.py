@@ -1,5 +1,6 @@
 """Peers with a certificate from an authority that the system does not trust."""
 
+import asyncio
 import datetime as dt
 import ssl
 from collections.abc import AsyncIterator
@@ -11,15 +12,23 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
+from structlog.testing import capture_logs
 
 from gossip.core.effects import Fetch
 from gossip.core.errors import ConfigurationError
+from gossip.runtime.config_reload import process_problems
 from gossip.runtime.ports import DialRefused, FetchRefused
+from gossip.runtime.tasks import cancel
+from gossip.transport import tls as tls_module
 from gossip.transport.fetcher import HttpFetcher
-from gossip.transport.tls import PeerTls
+from gossip.transport.tls import PeerTls, server_tls
 from tests.support.certificate import certified
 from tests.support.http_peer import http_peer, sized
 from tests.support.naming import leading_to
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.runtime import until
+from tests.support.waiting import eventually
 from tests.transport.test_connecting import HERE, linked, node
 
 
@@ -147,3 +156,86 @@ def test_a_client_certificate_needs_its_own_key_without_a_password(
         with pytest.raises(ConfigurationError) as refused:
             PeerTls(certificate=file)
         assert str(refused.value) == f"GOSSIP_CLIENT_CERT_FILE={file}: {fault}"
+
+
+# Renewal and expiry
+
+DAY = 24
+
+
+@asynccontextmanager
+async def following(tls: PeerTls) -> AsyncIterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(tls_module, "POLL_INTERVAL", 0.01)
+        task = asyncio.create_task(tls.follow())
+        try:
+            yield
+        finally:
+            await cancel(task)
+
+
+@pytest.mark.parametrize("renewed", ["authority", "client"])
+async def test_new_links_use_a_renewed_file(tmp_path: Path, own: Path, renewed: str) -> None:
+    client = certified("client", tmp_path)
+    tls = PeerTls(own, client)
+    before = tls.context
+    async with following(tls):
+        certified(*(("client", tmp_path) if renewed == "client" else ("own.example", own.parent)))
+        await until(lambda: tls.context is not before)
+    strict = serving(own)
+    strict.load_verify_locations(client)
+    strict.verify_mode = ssl.CERT_REQUIRED
+    async with (
+        node(HERE, ssl=strict) as port,
+        linked(leading_to(HERE), port, "own.example", tls=tls) as link,
+    ):
+        assert link.tls
+
+
+@pytest.mark.parametrize(
+    ("age", "left", "verb"),
+    [
+        (80 * DAY, 10 * DAY, ""),
+        (82 * DAY, 8 * DAY, "expires"),
+        (16, 8, ""),
+        (22, 2, "expires"),
+        (3650 * DAY, 31 * DAY, ""),
+        (3650 * DAY, 29 * DAY, "expires"),
+        (2, -1, "expired"),
+    ],
+)
+def test_the_last_tenth_of_a_lifetime_is_reported_but_at_most_thirty_days(
+    tmp_path: Path, age: int, left: int, verb: str
+) -> None:
+    file = certified("localhost", tmp_path, age=age, left=left)
+    found = [problem.partition(" on 20")[0] for problem in server_tls(file, None).problems()]
+    assert found == ([f"certificate: GOSSIP_TLS_CERT_FILE={file}: it {verb}"] if verb else [])
+
+
+async def test_an_expiry_is_logged_once_and_reported_until_the_renewal(tmp_path: Path) -> None:
+    tls = PeerTls(certificate=certified("client", tmp_path, age=100))
+    with capture_logs() as logs:
+        async with following(tls):
+            await until(process_problems)
+            certified("client", tmp_path)
+            await until(lambda: not process_problems())
+            certified("client", tmp_path, age=100)
+            await until(process_problems)
+    assert [each["event"] for each in logs[:3]] == ["tls_problem", "tls_reloaded", "tls_reloaded"]
+    assert process_problems() == ()
+
+
+def test_a_certificate_that_only_openssl_reads_is_served_with_a_warning(own: Path) -> None:
+    own.write_text(own.read_text().replace(" CERTIFICATE-", " TRUSTED CERTIFICATE-"))
+    with capture_logs() as logs:
+        assert server_tls(own, None).problems() == ()
+    assert [each["detail"] for each in logs] == [f"{own}: cannot tell when its certificate expires"]
+
+
+def test_health_names_an_expiring_client_certificate_and_the_node_stays_ready(
+    tmp_path: Path,
+) -> None:
+    settings = {"GOSSIP_CLIENT_CERT_FILE": str(certified("client", tmp_path, age=100))}
+    with NodeProcess(free_port(), tmp_path / "n", settings=settings) as process:
+        eventually(lambda: "certificate: GOSSIP_CLIENT" in str(process.client.health()["reasons"]))
+        process.wait_ready()

@@ -1,0 +1,83 @@
+"""Checks at the start that uvicorn and Daphne still have the internals that our bounds rely on.
+
+Our requirements admit later versions, and these may rename what they never documented. Python does
+not complain of an override that nobody calls, or of an attribute that nobody reads: the node would
+run without that bound. So we look for each name first, before our subclasses are imported.
+"""
+
+from collections.abc import Iterator, Mapping
+from importlib.metadata import version
+from inspect import unwrap
+from pkgutil import resolve_name
+from typing import Final, NamedTuple
+
+from gossip.core.errors import ConfigurationError
+
+
+class Needs(NamedTuple):
+    """What we need of one class or module, as names with spaces between them."""
+
+    has: str = ""
+    """What we override, call or import."""
+    uses: str = ""
+    """What the class's own methods must refer to: our hooks, and attributes of its instances."""
+
+
+UVICORN: Final = {
+    "uvicorn:Server": Needs(has="main_loop capture_signals", uses="main_loop capture_signals"),
+    "uvicorn.protocols.utils": Needs(has="ClientDisconnected"),
+    "uvicorn.protocols.http.httptools_impl:HttpToolsProtocol": Needs(
+        has="data_received on_header on_headers_complete on_body on_message_complete",
+        uses="app_state ws_protocol_class set_protocol",
+    ),
+    "uvicorn.protocols.websockets.websockets_sansio_impl:WebSocketsSansIOProtocol": Needs(
+        has="data_received", uses="app_state ws_max_size"
+    ),
+}
+DAPHNE: Final = {
+    "daphne.cli": Needs(has="DEFAULT_HOST DEFAULT_PORT"),
+    "daphne.cli:CommandLineInterface": Needs(
+        uses="server_class parser host port unix_socket file_descriptor socket_strings"
+    ),
+    "daphne.server:Server": Needs(
+        has="handle_reply",
+        uses="handle_reply handle_exception ready_callable http_factory ws_factory"
+        " websocket_max_message_size websocket_max_frame_size websocket_timeout",
+    ),
+    "daphne.http_protocol:WebRequest": Needs(
+        has="handleContentChunk handle_exception", uses="transport wrappedProtocol"
+    ),
+    "daphne.ws_protocol:WebSocketProtocol": Needs(uses="transport application_queue"),
+    "twisted.web.http:HTTPChannel": Needs(uses="requestFactory handleContentChunk"),
+    "twisted.internet.tcp:Connection": Needs(uses="bufferSize"),
+    "twisted.protocols.policies:WrappingFactory": Needs(uses="protocols"),
+}
+
+
+def check(internals: Mapping[str, Needs]) -> None:
+    """Raise `ConfigurationError` if one of these internals is missing."""
+    for place, needs in internals.items():
+        try:
+            found = resolve_name(place)
+        except (ImportError, AttributeError) as error:
+            raise _unsupported(place, f"{place} ({error})") from error
+        missing = [name for name in needs.has.split() if not hasattr(found, name)]
+        if needs.uses and not missing:
+            missing = sorted(set(needs.uses.split()).difference(_names_in_methods(found)))
+        if missing:
+            raise _unsupported(place, f"{', '.join(missing)} in {place}")
+
+
+def _names_in_methods(cls: type) -> Iterator[str]:
+    for base in cls.__mro__:
+        for member in vars(base).values():
+            if code := getattr(unwrap(member), "__code__", None):
+                yield from code.co_names
+
+
+def _unsupported(place: str, missing: str) -> ConfigurationError:
+    package = place.replace(":", ".").partition(".")[0]
+    return ConfigurationError(
+        f"{package} {version(package)} lacks {missing}, which the node needs to bound its clients:"
+        f" upgrade gossipnode, or install the {package} that its constraints.txt names"
+    )

@@ -1,0 +1,72 @@
+"""A version of uvicorn or Daphne that lacks an internal stops the start."""
+
+import shutil
+from importlib.util import find_spec
+from pathlib import Path
+
+import pytest
+
+from gossip.host.server_internals import DAPHNE, UVICORN
+from tests.support.ports import free_port
+from tests.support.process import Launch, NodeProcess
+from tests.support.serving import running
+
+OVERRIDES = """
+import asyncio, django
+django.setup()
+from gossip.host import daphne_server, uvicorn_protocols, uvicorn_server
+
+for module in daphne_server, uvicorn_protocols, uvicorn_server:
+    for ours in vars(module).values():
+        if isinstance(ours, type) and ours.__module__ == module.__name__:
+            for base in ours.__bases__:
+                if base.__module__.startswith(("uvicorn", "daphne")):
+                    for name in vars(ours):
+                        if hasattr(base, name) and not hasattr(asyncio.Protocol, name):
+                            print(base.__name__, name)
+"""
+
+
+def test_every_method_that_we_override_is_checked(tmp_path: Path) -> None:
+    checked = {
+        f"{place.partition(':')[2]} {name}"
+        for place, needs in (UVICORN | DAPHNE).items()
+        for name in needs.has.split()
+    }
+    # In another process, because importing Daphne installs Twisted's reactor.
+    lines = NodeProcess(free_port(), tmp_path).run(OVERRIDES)
+    overrides = {line for line in lines if "__" not in line}
+    assert "Server main_loop" in overrides
+    assert overrides <= checked
+
+
+@pytest.mark.parametrize(
+    ("package", "old", "new", "named"),
+    [
+        ("uvicorn", "def on_header(", "def on_field(", "on_header in uvicorn.protocols.http"),
+        ("uvicorn", "self.main_loop()", "self.tick()", "main_loop in uvicorn:Server"),
+        ("uvicorn", "WebSocketsSansIOProtocol", "Renamed", "uvicorn.protocols.websockets"),
+        ("daphne", "self.server_class(", "Server(", "server_class in daphne.cli"),
+        ("daphne", "application_queue", "inbox", "application_queue in daphne.ws_protocol"),
+    ],
+    ids=["method renamed", "not called", "class renamed", "hook ignored", "attribute renamed"],
+)
+def test_a_changed_server_stops_the_start_with_one_line(
+    tmp_path: Path, package: str, old: str, new: str, named: str
+) -> None:
+    spec = find_spec(package)
+    assert spec is not None
+    assert spec.origin is not None
+    later = tmp_path / "later"
+    shutil.copytree(Path(spec.origin).parent, later / package)
+    for file in later.rglob("*.py"):
+        file.write_text(file.read_text().replace(old, new))
+    launch = Launch.DAPHNE if package == "daphne" else Launch.RUNGOSSIP
+    settings = {"PYTHONPATH": str(later)}
+    node = NodeProcess(free_port(), tmp_path / "n", launch=launch, settings=settings)
+    # Not a fork of the warm process, which has imported the real server.
+    with running(node.command(), node.environment()) as process:
+        assert process.ended() == 1
+    [line] = process.lines
+    assert line.startswith(f"gossipnode: {package} ")
+    assert f" lacks {named}" in line

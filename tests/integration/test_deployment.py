@@ -209,6 +209,11 @@ def test_the_deployment_files_name_only_existing_variables(file: str) -> None:
     assert named - known == set()
 
 
+def test_every_systemd_unit_restarts_a_node_that_sighup_has_stopped() -> None:
+    units = [file.read_text() for file in FILES.glob("*.service")]
+    assert [re.findall(r"^Restart=(.*)", unit, re.MULTILINE) for unit in units] == [["always"]] * 3
+
+
 @pytest.mark.parametrize("file", sorted(FILES.glob("*.service")), ids=lambda path: Path(path).name)
 @pytest.mark.full
 def test_every_systemd_unit_starts_an_existing_command(file: Path) -> None:

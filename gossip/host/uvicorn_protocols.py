@@ -21,7 +21,9 @@ from typing import Any, Final
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
-from gossip.runtime.websocket import BudgetedReads
+from gossip.core.members.admission_rules import Admission
+from gossip.runtime.websocket import BudgetedReads, UnprovenInput
+from gossip.transport.tls import FollowedTls
 from gossip.utils.log import ThrottledWarnings
 
 LINKS: Final = 0.4
@@ -58,8 +60,9 @@ uvicorn declines the offer. So the parser never sees this line."""
 class Socket:
     """One connection, from its accept to its close, whatever its protocol."""
 
-    def __init__(self, transport: asyncio.Transport) -> None:
+    def __init__(self, transport: asyncio.Transport, admission: Admission) -> None:
         self.transport = transport
+        self.unproven = UnprovenInput(admission)
         self._deadline: asyncio.TimerHandle | None = None
 
     def set_deadline(self, seconds: float) -> None:
@@ -77,7 +80,8 @@ class Socket:
 class Sockets:
     """All open sockets of one server."""
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, admission: Admission) -> None:
+        self.admission = admission
         self._limit = limit
         self._open: set[Socket] = set()
         self._links: set[Socket] = set()
@@ -155,7 +159,7 @@ class Sockets:
 class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     """One connection until it closes or becomes a WebSocket. Scopes have it in their `state`."""
 
-    def __init__(self, sockets: Sockets, tls: ssl.SSLContext | None, **options: Any) -> None:
+    def __init__(self, sockets: Sockets, tls: FollowedTls | None, **options: Any) -> None:
         self._state = {"connection": self}
         super().__init__(**options | {"app_state": self._state})
         self.sockets = sockets
@@ -171,7 +175,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
 
     def connection_made(self, transport: Any) -> None:
         """Count the socket and start its deadline, before any TLS handshake."""
-        self.socket = Socket(transport)
+        self.socket = Socket(transport, self.sockets.admission)
         if not self.sockets.admit(self.socket):
             transport.abort()
             return
@@ -180,7 +184,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self._serve(transport)
         else:
             transport.pause_reading()
-            self._handshake = asyncio.create_task(self._serve_tls(transport, self._tls))
+            self._handshake = asyncio.create_task(self._serve_tls(transport, self._tls.context))
 
     async def _serve_tls(self, plain: asyncio.Transport, tls: ssl.SSLContext) -> None:
         # With uvicorn's own option, we would not learn of a socket until its handshake has ended.
@@ -350,7 +354,13 @@ class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.Buffere
         super().connection_made(transport)
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Pass on what was read. Drop a peer that pings but does not read: its pongs pile up."""
+        """Pass on what was read, unless a stranger sends too much.
+
+        Also drop a peer that pings but does not read: its pongs pile up.
+        """
+        if not self._socket.unproven.admit(nbytes):
+            self._socket.transport.abort()
+            return
         waiting = self._transport.get_write_buffer_size()
         super().buffer_updated(nbytes)
         if self._transport.is_closing():

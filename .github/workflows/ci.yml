@@ -1,0 +1,41 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    # Two cores need about half an hour.
+    timeout-minutes: 90
+    container:
+      # The Makefile installs Debian's packages, as root. Ubuntu has Chromium only as a snap.
+      image: python:3.11-bookworm
+      # The tests create network and mount namespaces, and leave orphans that an init must reap.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # The tests of upgrades take earlier releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Give the checkout to root, because git refuses a repository of another user
+        run: chown -R root:root .
+      # The guide's service needs Node.js 20, and Debian 12 has 18.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 20
+      # The Makefile installs Consul and Traefik with it.
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - run: .ci/run

@@ -17,7 +17,9 @@ class EntryRow(models.Model):
     """One entry of the replicated state, with the hashes by which readers check it."""
 
     key = AnyText(primary_key=True)
-    version = models.BigIntegerField(help_text="Greater wins; by custom the writer's milliseconds.")
+    version = models.BigIntegerField(
+        help_text="Of two writes, the one with the greater version wins."
+    )
     value = models.TextField(null=True, help_text="Compact JSON text; empty (NULL) is a tombstone.")
     expires_at = models.BigIntegerField("expires at", null=True, help_text="Milliseconds.")
     timestamp = models.BigIntegerField(help_text="Milliseconds of the writer's clock.")
@@ -83,7 +85,7 @@ class PeerRow(models.Model):
     api_endpoint = AnyText("API endpoint", null=True)
     region = AnyText()
     capabilities = Words(help_text="A list of words.")
-    version = AnyText(help_text="Version of its software.")
+    version = AnyText(help_text="Version of its protocol.")
     incarnation = models.BigIntegerField(help_text="0 for a legacy node, which has none.")
     last_seen = models.BigIntegerField("last seen", help_text="Milliseconds of our clock.")
     row = AnyText(null=True, help_text="Its signed record, and what members say of it.")
@@ -129,7 +131,7 @@ class NodeRow(models.Model):
         "clock floor", help_text="Milliseconds: the wall time persisted last."
     )
     epoch = models.BigIntegerField(
-        default=0, help_text="Greater with each takeover; who has a lesser one stores nothing."
+        default=0, help_text="Rises whenever another process takes over this node."
     )
 
     class Meta:

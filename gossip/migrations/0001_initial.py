@@ -18,7 +18,7 @@ class Migration(migrations.Migration):
                 (
                     "version",
                     models.BigIntegerField(
-                        help_text="Greater wins; by custom the writer's milliseconds."
+                        help_text="Of two writes, the one with the greater version wins."
                     ),
                 ),
                 (
@@ -106,7 +106,7 @@ class Migration(migrations.Migration):
                 ("api_endpoint", models.TextField(null=True, verbose_name="API endpoint")),
                 ("region", models.TextField()),
                 ("capabilities", models.JSONField(help_text="A list of words.")),
-                ("version", models.TextField(help_text="Version of its software.")),
+                ("version", models.TextField(help_text="Version of its protocol.")),
                 (
                     "incarnation",
                     models.BigIntegerField(help_text="0 for a legacy node, which has none."),

@@ -14,7 +14,7 @@ class Migration(migrations.Migration):
             name="epoch",
             field=models.BigIntegerField(
                 default=0,
-                help_text="Greater with each takeover; who has a lesser one stores nothing.",
+                help_text="Rises whenever another process takes over this node.",
             ),
         ),
     ]

@@ -316,7 +316,7 @@ class AfterKeyFilter(admin.SimpleListFilter):
 
     def lookups(self, _request: HttpRequest, _model_admin: Any) -> list[tuple[str, str]]:
         """Return the present position, if there is one."""
-        return [(key, f"Behind {key}")] if (key := self.value()) else []
+        return [(key, f"After {key}")] if (key := self.value()) else []
 
     def queryset(self, _request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
         """Return the rows unchanged."""

@@ -125,8 +125,8 @@ class EntryAdmin(LargeTableAdmin):
     ordering = ("key",)
     search_fields = ("key",)
     search_help_text = (
-        f"Keys that begin with this, in any case. A list ends after {MAX_ROWS:,} keys; below its"
-        " last page is a link to those behind."
+        f"Finds keys by their beginning, in upper or lower case. The list shows {MAX_ROWS:,} keys"
+        " at most, and its last page links to the next ones."
     )
     actions = (delete_selected,)
     change_list_template = "gossip/admin/entries.html"

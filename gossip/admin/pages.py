@@ -21,8 +21,8 @@ from gossip import services
 from gossip.core.errors import GossipError
 from gossip.core.stats import MemberView
 from gossip.dashboard import summaries
-from gossip.dashboard.rows import display_name, member_row, shown_tags, tag_texts
-from gossip.dashboard.texts import REFUSED
+from gossip.dashboard.rows import STATUS_TEXTS, display_name, member_row, tag_texts, with_this_node
+from gossip.dashboard.texts import REFUSED, with_code
 from gossip.utils.escaping import literal
 
 PER_PAGE: Final = 100
@@ -35,7 +35,7 @@ _STATUSES: Final[dict[str, Callable[[MemberView], bool]]] = {
     "active": lambda view: view.status == "active",
     "suspected": lambda view: view.status == "suspected",
     "lost": lambda view: view.status == "lost",
-    "inactive": lambda view: view.status == "inactive",
+    "left": lambda view: view.status == "inactive",
 }
 _KINDS: Final[dict[str, Callable[[summaries.HistoryLine], bool]]] = {
     "trouble": lambda line: line.trouble
@@ -74,15 +74,16 @@ class AdminPage(NamedTuple):
 
 
 def members(request: HttpRequest, site: AdminSite) -> HttpResponse:
-    """List the members, with their status and their last sign of life."""
+    """List this node and the other members, with their status and their last sign of life."""
 
     def context() -> dict[str, Any]:
         me = services.overview().me
-        all_members = services.members("all")
+        others = sorted(services.members("all"), key=lambda view: display_name(view.record).lower())
+        all_members = with_this_node(me, others)
         found = _search_context(request, all_members, _texts_of_member, _STATUSES)
         rows = [(view, member_row(view, me.last_seen)) for view in found["page"]]
         lost = sum(view.status == "lost" for view in all_members)
-        return {**found, "rows": rows, "lost": lost, "own_tags": shown_tags(me)}
+        return {**found, "rows": rows, "lost": lost, "me": me}
 
     stored = reverse("admin:gossip_peerrow_changelist", current_app=site.name)
     return _render(request, site, MEMBERS, context, links=[("Stored peers", stored)])
@@ -189,7 +190,7 @@ def _search_context(
 def _texts_of_member(view: MemberView) -> tuple[str, ...]:
     record = view.record
     fields = record.name, record.node_id, record.gossip_endpoint or "", record.region
-    return *fields, *tag_texts(record), view.status
+    return *fields, *tag_texts(record), STATUS_TEXTS[view.status]
 
 
 def _render(
@@ -204,6 +205,7 @@ def _render(
     try:
         found = context()
     except (services.NoEngine, services.Unavailable) as error:
-        template, status, found = "gossip/admin/no_node.html", 503, {"message": str(error)}
+        template, status = "gossip/admin/no_node.html", 503
+        found = {"message": with_code(str(error))}
     shared = site.each_context(request) | {"title": page.title, "links": links}
     return TemplateResponse(request, template, shared | found, status=status)

@@ -51,7 +51,7 @@ class PeerAdmin(_ReadOnly):
     """Members that the node dials after a restart."""
 
     related_pages = (MEMBERS, FORGET)
-    list_display = ("node_id", "gossip_endpoint", "seen", "region", "version")
+    list_display = ("node_id", "gossip_endpoint", "seen", "region")
     fields = (
         *("node_id", "public_key", "gossip_endpoint", "api_endpoint", "region", "capabilities"),
         *("version", "incarnation", "seen", "row"),

@@ -65,7 +65,7 @@ def _founding() -> str:
         return "at once, if new"
     if node.found_after is None:
         return "only with all bootstrap peers"
-    return f"after {duration(node.found_after // 1000)}, if new"
+    return f"after {duration(node.found_after // 1000).removesuffix(' 0 s')}, if new"
 
 
 def _writing() -> str:

@@ -17,6 +17,8 @@ PREVIEW = 120
 """Characters of a value that are shown beside its key."""
 SHOWN = 16_384
 """Bytes of a value that are shown when it is opened; a page has 25 values."""
+STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
+"""What the pages call each status of a member."""
 _LAST = 253_402_300_799_000
 """The last second of the year 9999, in milliseconds; Python has no later dates."""
 _DATA = {None: "", True: "same as here", False: "differs"}
@@ -28,6 +30,7 @@ class MemberTableRow(NamedTuple):
     name: str
     """See `display_name`."""
     status: str
+    status_text: str
     since: str
     """ISO 8601: its last sign of life."""
     ago: str
@@ -56,6 +59,11 @@ class EntryTableRow(NamedTuple):
     """Seconds until it expires; 0 if it does not."""
 
 
+def with_this_node(me: PeerRecord, others: list[MemberView]) -> list[MemberView]:
+    """Return all members, beginning with this node: the services list only the others."""
+    return [MemberView(record=me, status="active", heartbeat_count=0, linked=False), *others]
+
+
 def member_row(view: MemberView, now: int) -> MemberTableRow:
     """`now` is the node's wall clock in milliseconds."""
     record = view.record
@@ -65,6 +73,7 @@ def member_row(view: MemberView, now: int) -> MemberTableRow:
         node_id=record.node_id,
         name=display_name(record),
         status=view.status,
+        status_text=STATUS_TEXTS[view.status],
         since=iso(since),
         ago=ago(now - since),
         address=visible(address),

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from django.template.defaultfilters import pluralize
 
 from gossip.core.stats import MemberView
-from gossip.dashboard.rows import display_name, duration, iso, moment, short_id
+from gossip.dashboard.rows import STATUS_TEXTS, display_name, duration, iso, moment, short_id
 from gossip.dashboard.texts import LOST, SUSPECTED, Explanation, explain_reason, explain_status
 from gossip.services import Health, Record
 from gossip.utils.escaping import in_line
@@ -116,8 +116,8 @@ def _silence_headline(silent: list[MemberView]) -> Headline:
 def by_status(statuses: Iterable[str] | Mapping[str, int]) -> str:
     """Count members, as in `2 active, 1 suspected`. Empty without any."""
     counts = Counter(statuses)
-    words = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
-    return ", ".join(f"{counts[name]:,} {word}" for name, word in words.items() if counts[name])
+    found = ((counts[status], text) for status, text in STATUS_TEXTS.items())
+    return ", ".join(f"{count:,} {text}" for count, text in found if count)
 
 
 def line(record: Record) -> HistoryLine:

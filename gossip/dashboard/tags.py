@@ -3,7 +3,6 @@
 from collections import defaultdict
 from typing import Final, NamedTuple
 
-from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
 from gossip.dashboard.queries import WORST_FIRST, Page, PageParams, paged
 from gossip.dashboard.rows import display_name
@@ -34,15 +33,15 @@ class Service(NamedTuple):
     values: list[TagValue]
     left_out: int
     href: str
-    """The other members that have the tag."""
+    """The members that have the tag."""
 
 
-def services(query: PageParams, me: PeerRecord, others: list[MemberView]) -> Page[Service]:
+def services(query: PageParams, all_members: list[MemberView]) -> Page[Service]:
     """Return one page of the tags whose `name=value` contains the text, ordered by name."""
     text = literal(query.tag).casefold()
-    members = [(view.record, view.status) for view in others if view.status != "inactive"]
+    members = [(view.record, view.status) for view in all_members if view.status != "inactive"]
     found = defaultdict[str, dict[str, list[Holder]]](dict)
-    for record, status in ((me, "active"), *members):
+    for record, status in members:
         holder = Holder(display_name(record), status)
         for name, value in record.tags.items():
             if text in f"{name}={value}".casefold():

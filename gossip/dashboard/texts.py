@@ -1,6 +1,15 @@
 """The texts of the status page: explanations of health, and labels of counters and refusals."""
 
+import re
 from typing import NamedTuple
+
+from django.utils.html import escape
+from django.utils.safestring import SafeString
+
+
+def with_code(text: str) -> SafeString:
+    """Return the text as HTML, in which whatever stood between backticks is code."""
+    return SafeString(re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(text)))
 
 
 class Explanation(NamedTuple):
@@ -60,8 +69,10 @@ LOST = Explanation(
     "Members are lost",
     "A lost member fell silent and did not come back. It may have stopped, or it may be cut off and"
     " hold writes that this node lacks.",
-    "Look at its machine, and start it again. If it will not return, forget it: with"
-    " `gossipnode forget`, or in the administration, under Members.",
+    with_code(
+        "Look at its machine, and start it again. If it will not return, forget it with"
+        " `gossipnode forget`, or under Members in the admin."
+    ),
 )
 OTHER = Explanation(
     "other",
@@ -88,7 +99,7 @@ REASONS = (
         "behind",
         "This node could not catch up",
         "This node could not fetch all of the cluster's data. It serves what it has and keeps"
-        " trying. A key that is missing here may exist on other nodes, so it is not ready.",
+        " trying. A key that is missing here may exist elsewhere, so the node is not ready.",
         "Bring back or repair the peer that has the data. If that peer is gone for good, restart"
         " this node.",
     ),
@@ -109,7 +120,8 @@ REASONS = (
     Explanation(
         "clock",
         "Clocks differ",
-        "The clock of this node differs from those of the others. Far off, it takes no writes.",
+        "The clock of this node differs from those of the others. If it is far off, the node"
+        " refuses writes.",
         "Synchronise the clocks of the machines, with NTP for example.",
     ),
     Explanation(
@@ -117,16 +129,17 @@ REASONS = (
         "Stored keys are damaged",
         "The stored rows of these keys failed their check. Each answers 503 here until a peer"
         " supplies it, or somebody writes or deletes it.",
-        "Check the disk. If no peer has a key, write it again with `gossipnode set`, or delete it"
-        " with `gossipnode delete`.",
+        with_code(
+            "Check the disk. If no peer has a key, write it again with `gossipnode set`, or delete"
+            " it with `gossipnode delete`."
+        ),
     ),
     Explanation(
         "differs",
         "The data differs from that of peers",
         "The data of this node has differed from that of the named peers for minutes, so clients"
         " may read different values there.",
-        "Look at the refused input here (`refused` in /gossip/stats), and at the health and the"
-        " refused input of those peers.",
+        "Look at the refused input under Counters, here and at those peers, and at their health.",
     ),
     Explanation(
         "fetch",

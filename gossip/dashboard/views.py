@@ -17,7 +17,7 @@ from gossip import services
 from gossip.api.responses import own_sources
 from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.stats import MemberFilter, MemberView, Overview
-from gossip.dashboard import charts, facts, folders, queries, summaries, tags, texts
+from gossip.dashboard import charts, facts, folders, queries, rows, summaries, tags, texts
 from gossip.dashboard.queries import PageParams
 from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags
 from gossip.services import SAMPLE, Health, Record
@@ -208,9 +208,10 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "clock": clock(seen.now),
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
-        "reasons": reasons,
+        # The headline's own reasons get no notice. It names lost members without their reason.
+        "details": [reason for reason, word in reasons if word == head.word != texts.LOST],
+        "reasons": [(reason, word) for reason, word in reasons if word != head.word],
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),
-        "counts": summaries.by_status(seen.node.by_status),
         "live": f"{seen.node.live:,}",
         "history_known": seen.history is not None,
     } | _VIEWS[view](seen)
@@ -222,6 +223,7 @@ def _overview(seen: Snapshot) -> dict[str, Any]:
     pips = [status for status in queries.WORST_FIRST for _ in range(min(counts[status], PIPS))]
     records = seen.history.records if seen.history else []
     return {
+        "counts": summaries.by_status(seen.node.by_status),
         "pips": pips[:PIPS],
         "pips_left_out": max(0, counts.total() - PIPS),
         "picture": charts.picture(seen.node.me, seen.members) if _is_drawn(seen.node) else None,
@@ -237,15 +239,18 @@ def _overview(seen: Snapshot) -> dict[str, Any]:
 
 
 def _members(seen: Snapshot) -> dict[str, Any]:
+    members = rows.with_this_node(seen.node.me, seen.members)
     return {
-        "page": queries.members(seen.query, seen.members, seen.now),
-        "statuses": queries.STATUSES,
+        "page": queries.members(seen.query, members, seen.now),
+        "counts": summaries.by_status(view.status for view in members),
+        "alone": not seen.members,
+        "statuses": {"all": "all"} | rows.STATUS_TEXTS,
         "sorts": {name: seen.query.link(sort=name, page=1) for name in queries.SORTS},
     }
 
 
 def _services(seen: Snapshot) -> dict[str, Any]:
-    return {"page": tags.services(seen.query, seen.node.me, seen.members)}
+    return {"page": tags.services(seen.query, rows.with_this_node(seen.node.me, seen.members))}
 
 
 def _keys(seen: Snapshot) -> dict[str, Any]:

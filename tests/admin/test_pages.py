@@ -7,12 +7,13 @@ import pytest
 from django.contrib.admin.models import LogEntry
 from django.contrib.auth.models import Permission, User
 from django.test import Client
+from django.utils.html import strip_tags
 
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.core.members.record import PeerRecord
 from gossip.runtime.ports import Unavailable
 from gossip.stores.rows import upsert_peers
-from tests.support.fake_port import FakePort
+from tests.support.fake_port import ME, NOW, FakePort
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("gossip.admin.urls")]
 
@@ -41,7 +42,38 @@ def test_a_silent_member_with_an_open_socket_is_not_called_connected(
     port.views = [msgspec.structs.replace(port.views[0], linked=True, silent_since=1)]
     page = client.get("/admin/now/members/").content.decode()
     assert "<td>does not answer</td>" in page
-    assert "<td>yes</td>" not in page
+
+
+def table(page: str) -> list[dict[str, str]]:
+    """Return the rows of the list, with the text of each cell under its heading."""
+    listed = page.partition('class="plain"')[2]
+    headings, *rows = (
+        [strip_tags(cell).strip() for cell in re.findall(r"<t[hd]\b.*?</t[hd]>", row)]
+        for row in re.findall(r"<tr>.*?</tr>", listed, re.DOTALL)
+    )
+    return [dict(zip(headings, row, strict=True)) for row in rows]
+
+
+def test_the_members_begin_with_this_node_which_cannot_be_forgotten(
+    client: Client, port: FakePort
+) -> None:
+    port.tell(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
+    port.know("0xa", name="a", last_seen=NOW - 3_000)
+    port.views = [msgspec.structs.replace(port.views[0], linked=True, encryption="none")]
+    port.know("0x1", "inactive", name="b", last_seen=NOW - 9_000)
+    rows = table(client.get("/admin/now/members/").text)
+    assert [(it["Member"], it["Status"], it["Link"], it["Last seen"]) for it in rows] == [
+        ("me", "active", "this node", "just now"),
+        ("a", "active", "not encrypted", "3 s ago"),
+        ("b", "left Forget…", "none", "9 s ago"),
+    ]
+    for query, found in {"q=own=yes": "me", "only=left": "b", "q=left": "b"}.items():
+        [row] = table(client.get(f"/admin/now/members/?{query}").text)
+        assert row["Member"] == found
+
+
+def test_the_message_that_no_node_runs_shows_its_code_as_code(client: Client) -> None:
+    assert "<code>gossip.embed</code>" in client.get("/admin/now/members/").text
 
 
 def test_the_pages_forget_a_member(client: Client, port: FakePort) -> None:
@@ -96,10 +128,10 @@ def test_more_lost_members_than_a_form_may_have_fields_are_forgotten_in_turns(
 def test_the_pages_say_that_the_node_is_unavailable(
     client: Client, port: FakePort, path: str
 ) -> None:
-    port.unavailable = Unavailable("the view does not answer")
+    port.unavailable = Unavailable("the <view> does not answer")
     answer = client.get(path)
     assert answer.status_code == 503
-    assert "There is nothing to show: the view does not answer." in answer.content.decode()
+    assert "There is nothing to show: the &lt;view&gt; does not answer." in answer.text
 
 
 def test_an_action_says_that_the_node_is_unavailable_and_changes_nothing(

@@ -81,7 +81,7 @@ def test_the_logins_and_links_of_the_admin_work_behind_a_proxy(
     page.get_by_label("Username").fill(NAME)
     page.get_by_label("Password").fill(PASSWORD)
     page.get_by_role("button", name="Log in").click()
-    expect(page.get_by_text("Nobody.")).to_be_visible()
+    expect(page.get_by_role("cell", name="this node")).to_be_visible()
     page.get_by_role("link", name="View site").click()
     page.wait_for_selector("#live[data-state=live]")
 

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from gossip.api.schema import document
-from tests.support.browser import Visit
+from tests.support.browser import PHONE, Visit
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
@@ -66,9 +66,21 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
     expect(page.get_by_role("link", name="by/hand").first).to_be_visible()
     assert node.client.data()["by/hand"] == {"a": [1, 2]}
     page.get_by_role("link", name="Members").first.click()
-    expect(page.get_by_text("Nobody.")).to_be_visible()
+    expect(page.get_by_role("cell", name="this node")).to_be_visible()
     page.get_by_role("link", name="Stored peers").click()
     expect(page.get_by_text("0 peers")).to_be_visible()
+
+
+@pytest.mark.parametrize("path", ["now/members/", "now/history/"])
+def test_a_table_keeps_its_headings_on_a_phone_and_scrolls_within_the_page(
+    visit: Visit, path: str
+) -> None:
+    visit.page.set_viewport_size({"width": PHONE["width"], "height": PHONE["height"]})
+    page = logged_in(visit, f"admin/{path}")
+    heading = page.locator("#content thead th").last
+    heading.scroll_into_view_if_needed()
+    expect(heading).to_be_in_viewport()
+    assert page.evaluate("document.documentElement.scrollWidth") == PHONE["width"]
 
 
 def test_fields_of_a_user_have_names_for_screen_readers(visit: Visit) -> None:

@@ -112,6 +112,46 @@ async def test_the_headline_names_the_gravest_problem(
     assert await headline(client) == said
 
 
+async def test_the_overview_reports_a_lost_member_once(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.know("0xa", "lost", name="node2")
+    port.views[-1] = msgspec.structs.replace(port.views[-1], silent_since=SILENT)
+    port.tell(reasons=("lost: node2 since 06:02",))
+    notices = (await page(client)).partition("<main")[2].partition('id="tiles"')[0]
+    assert notices.count("node2") == 1
+    # A graver problem takes the headline.
+    port.tell(reasons=("lost: node2 since 06:02", "journal: full"))
+    assert "lost: node2" in await page(client)
+
+
+@pytest.mark.parametrize("view", ["overview", "keys"])
+async def test_the_problem_in_the_headline_is_named_once_with_its_details(
+    client: httpx.AsyncClient, port: FakePort, view: str
+) -> None:
+    port.tell(reasons=("journal: disk full", "quota: 90%"))
+    text = plain((await page(client, f"?view={view}")).partition("<main")[2])
+    for said in ("The store takes no writes", "disk full", "near or at its quota", "90%"):
+        assert text.count(said) == 1, said
+
+
+async def test_commands_in_advice_are_shown_as_code(client: httpx.AsyncClient) -> None:
+    text = await page(client, "help")
+    assert "<code>gossipnode forget</code>" in text
+    assert "`" not in text
+
+
+async def test_the_members_include_this_node(client: httpx.AsyncClient, port: FakePort) -> None:
+    port.tell(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
+    port.know("0xa", "suspected")
+    text = plain(await page(client, "?view=members"))
+    assert "Members 1 active, 1 suspected" in text
+    assert re.search(r"me \S+ own=yes active just now .* this node 1–2 of 2", text)
+    assert "No other node has joined" not in text
+    assert ">this node<" in await page(client, "?member=own%3D")
+    assert ">this node<" not in await page(client, "?status=suspected")
+
+
 async def test_past_events_are_described_in_words(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
@@ -228,7 +268,7 @@ async def test_links_to_other_pages_keep_the_rest_of_the_query(
         port.know(f"0x{number:02}")
     port.hold(*(Entry(f"k&{number:02}", 1, b"1") for number in range(60)))
     text = await page(client, "?page=2&status=active")
-    assert "26–50 of 60" in text
+    assert "26–50 of 61" in text
     assert 'href="?view=members&amp;status=active"' in text
     assert 'href="?view=members&amp;status=active&amp;page=3"' in text
     assert text.count('class="member"') == 25
@@ -384,6 +424,7 @@ async def test_the_overview_counts_members_and_encrypted_links(
         ({"copies": "all"}, "Copies of a write all nodes"),
         ({"bootstrap_peers": ()}, "Founds a cluster at once"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": 5_000}, "a cluster after 5 s"),
+        ({"bootstrap_peers": ("ws://b/ws",), "found_after": 60_000}, "after 1 min, if new"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": None}, "only with all bootstrap"),
         ({"local_http": True}, "HTTP access this machine only"),
         ({"local_http": True}, "Writing this machine only"),

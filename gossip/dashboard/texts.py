@@ -118,6 +118,14 @@ REASONS = (
         "Wait until /readyz answers 200, and keep the other nodes running until then.",
     ),
     Explanation(
+        "certificate",
+        "A certificate needs attention",
+        "A TLS certificate of this node expires soon or has expired, or its files have changed and"
+        " cannot be used. The node goes on with the certificate that it has.",
+        "Renew the certificate, or correct the file that is named here. This node reads the files"
+        " again by itself.",
+    ),
+    Explanation(
         "clock",
         "Clocks differ",
         "The clock of this node differs from those of the others. If it is far off, the node"

@@ -34,6 +34,8 @@ which misses its pings while the client reads nothing."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
 """Values of `Gossip-Stale` under which a listing must not replace what a client has."""
 
+_DATA_KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})
+
 
 class _EventCache:
     """The latest encoded events, so that a change is encoded once for all its watchers."""
@@ -69,8 +71,11 @@ async def stream(
     """Yield the lines of a stream that begins after the event with the id `after`.
 
     With `current` it begins with the present entries, unless it can resume. Raises `EntryFault`,
-    `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
+    `OutOfScope`, `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
     """
+    # Clients watch the members alone by a prefix that matches no key.
+    if key is None and kinds <= _DATA_KINDS:
+        permissions.require_readable(rights, prefix)
     now = asyncio.get_running_loop().time
     async with services.watch(kinds=kinds, prefix=prefix, key=key, after=after) as watch:
         lists = current and not watch.resumed
@@ -159,6 +164,9 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
     """Yield the watched entries after this key."""
     prefix, key = watch.interest.prefix, watch.interest.key
     await watch.wait_for_turn()
+    if not rights.within("read", prefix):
+        # The stream has begun all the same, for the events of the members.
+        return
     if key is None:
         async for page in permissions.slices(rights, prefix=prefix, after=after):
             yield page

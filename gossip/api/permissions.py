@@ -11,7 +11,11 @@ node, or one behind a proxy, is not open to the world. Pages of other sites may 
 a token, unless `GOSSIP_CORS_ORIGINS` has their origin. Listening follows the rules of writing:
 messages are meant for the programs of the cluster.
 
-Everybody may read everything, unless `GOSSIP_READ_ACCESS=token`.
+Everybody may read everything, unless `GOSSIP_READ_ACCESS=token`. Pages of other origins are the
+exception. A browser hides our responses from them, but not whether a script or a frame has loaded,
+and that is enough to spell out the names of keys. So the guard refuses what `Sec-Fetch-Site` shows
+to come from such a page. Browsers send that header only over TLS and to loopback, so responses also
+have `ISOLATION`, with which the browser itself refuses.
 """
 
 import asyncio
@@ -45,6 +49,10 @@ BASIC_CHALLENGE = 'Basic realm="gossip", charset="UTF-8"'
 """The challenge for reads. A browser asks for the password and sends it with all that our pages
 load, events included: scripts cannot set a header on an `EventSource`. A cookie would need a login
 page, and browsers would send it with requests from other sites."""
+
+ISOLATION: Final = {"Cross-Origin-Resource-Policy": "same-origin", "X-Frame-Options": "DENY"}
+"""The first covers scripts, styles and images, the second frames and objects. Neither applies to a
+link or to a request with CORS."""
 
 REVOKED: Final = "the token was removed, or its rights have changed"
 
@@ -104,6 +112,12 @@ class RouteGuard:
             return None
         return self._check(request, node)
 
+    def isolate(self, request: HttpRequest, response: HttpResponseBase) -> None:
+        """Add `ISOLATION` to the response of a read."""
+        if self._needs.get(request.method or "") in _READS:
+            for name, value in ISOLATION.items():
+                response[name] = value
+
     def _check(self, request: HttpRequest, node: NodeSettings) -> HttpResponse | None:
         need = self._needs.get(request.method or "")
         if node.local_http and need is not AccessLevel.PROBE and not is_local(request):
@@ -148,6 +162,7 @@ def guarded(
         if (refused := guard.refusal(request)) is not None:
             return refused
         response: HttpResponseBase = await view(request, **arguments)
+        guard.isolate(request, response)
         return response
 
     vars(checked)["guard"] = guard
@@ -172,6 +187,16 @@ def require_right(request: HttpRequest, right: Right, subject: str) -> None:
         shown = subject[: LIMITS.key]
         key = shown if right in {"read", "write"} else None
         raise OutOfScope(f"Token '{rights.name}' lacks the right `{right}` for '{shown}'", key)
+
+
+def require_readable(rights: Rights, prefix: str) -> None:
+    """Raise `OutOfScope` if the client may read no key with this prefix.
+
+    It would take an empty listing, or a silent watch, for the state of the cluster.
+    """
+    if not rights.within("read", prefix):
+        below = f" that begins with '{prefix[: LIMITS.key]}'" if prefix else ""
+        raise OutOfScope(f"Token '{rights.name}' lacks the right `read` for any key{below}")
 
 
 def require_unscoped(request: HttpRequest) -> None:
@@ -203,6 +228,8 @@ def _check_unscoped(rights: Rights) -> None:
 
 
 def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
+    if _is_cross_origin(request) and not (_is_link(request) or _may_use_cors(request, node)):
+        raise PermissionDenied("Pages of other origins may not read: see GOSSIP_CORS_ORIGINS")
     if not node.reads_need_token:
         return UNLIMITED
     token = _bearer(request) or _password(request)
@@ -219,8 +246,7 @@ def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
 def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
     # A browser sends no `Origin` for an image or a frame. The page could not read the stream, but
     # it would take the place of a listener.
-    foreign = request.headers.get("Sec-Fetch-Site") in {"cross-site", "same-site"}
-    if foreign and "Origin" not in request.headers:
+    if _is_cross_origin(request) and "Origin" not in request.headers:
         raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
     try:
         return _writer_rights(request, node)
@@ -278,6 +304,24 @@ def _or_file(node: NodeSettings) -> str:
     return " or GOSSIP_TOKENS_FILE" if node.tokens_file else ""
 
 
+def _is_cross_origin(request: HttpRequest) -> bool:
+    # `same-site` is another port of this host, or another host of its domain.
+    return request.headers.get("Sec-Fetch-Site") in {"cross-site", "same-site"}
+
+
+def _is_link(request: HttpRequest) -> bool:
+    """Whether the browser will show the response in a window of its own, not in a frame."""
+    navigates = request.headers.get("Sec-Fetch-Mode") == "navigate"
+    # The destination is `empty` if a service worker of a host project has passed the request on.
+    return navigates and request.headers.get("Sec-Fetch-Dest") in {"document", "empty"}
+
+
+def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
+    """A read has an `Origin` only with CORS. In a host project, its middleware decides on that."""
+    origin = request.headers.get("Origin")
+    return origin is not None and (node.embedded or _is_allowed_origin(origin, request, node))
+
+
 def _is_allowed_origin(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
     # `HostCheck` has checked the `Host` of every write. A request over TLS came through a proxy,
     # which may not say so: hence `https` in any case.
@@ -323,8 +367,12 @@ def _is_one_of(given: bytes, tokens: frozenset[str]) -> bool:
 
 
 def slices(rights: Rights, **options: Any) -> AsyncIterator[list[Entry]]:
-    """The steps of a `Listing` of the keys that the client may read. `limit` counts only those."""
+    """The steps of a `Listing` of the keys that the client may read. `limit` counts only those.
+
+    Raises what `require_readable` raises.
+    """
     wanted = Listing(**options)
+    require_readable(rights, wanted.prefix)
     return aslices_of(wanted) if rights.scope is None else _scoped_slices(rights, wanted)
 
 

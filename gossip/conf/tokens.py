@@ -1,6 +1,6 @@
 """Tokens with a scope: the file of `GOSSIP_TOKENS_FILE`, and the rights that it gives.
 
-The file has a TOML table for each token. No message quotes a value: it may be a token itself.
+The file has a TOML table for each token. No error quotes a value: it may be a token itself.
 Each process reads the file for itself, so that a web process needs no worker to check a request.
 """
 
@@ -11,7 +11,7 @@ import re
 import threading
 import time
 import tomllib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -104,6 +104,7 @@ class TokensFile:
         self._file = WatchedFile("GOSSIP_TOKENS_FILE", path, partial(_parse, taken))
         self._by_digest = self._file.content
         self._poll_lock = threading.Lock()
+        _warn_of_stars(self._by_digest.values())
 
     def problems(self) -> tuple[str, ...]:
         """Return why a changed file is not used, for health."""
@@ -128,6 +129,7 @@ class TokensFile:
             for rights in revoked:
                 rights.revoke()
         _log.info("tokens_changed", tokens=len(new), revoked=[each.name for each in revoked[:20]])
+        _warn_of_stars(new.values())
 
     def poll_forever(self) -> None:
         """Poll the file until the process ends."""
@@ -165,6 +167,20 @@ class _Fault(Exception):
     def __init__(self, why: str, field: str = "") -> None:
         super().__init__(why)
         self.field = field
+
+
+def _warn_of_stars(tokens: Iterable[Rights]) -> None:
+    """Warn of a prefix that ends in `*`. It stays in force, since a key may have a star."""
+    starred = {
+        f"[{rights.name}] {prefix}"
+        for rights in tokens
+        for prefixes in (rights.scope or {}).values()
+        for prefix in prefixes
+        if prefix.endswith("*")
+    }
+    if starred:
+        detail = "a scope lists prefixes, in which `*` matches only a star: leave it out"
+        _log.warning("scope_ends_in_star", prefixes=sorted(starred)[:20], detail=detail)
 
 
 def _digest(token: bytes) -> str:

@@ -8,6 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 from django.conf import settings
+from structlog.testing import capture_logs
 
 from gossip import services
 from gossip.api import permissions
@@ -61,9 +62,9 @@ def change(shop: httpx.AsyncClient, file: Path) -> Callable[[str], None]:
 
 
 @asynccontextmanager
-async def streaming(path: bytes, token: str = "shop") -> AsyncIterator[Browser]:
+async def streaming(path: bytes, token: str = "shop", query: bytes = b"") -> AsyncIterator[Browser]:
     browser = Browser()
-    request = scope("GET", path, headers={"authorization": f"Bearer {token}"})
+    request = scope("GET", path, query=query, headers={"authorization": f"Bearer {token}"})
     task = asyncio.create_task(ApiHandler()(request, browser.receive, browser.send))
     try:
         await until(lambda: browser.body)
@@ -81,7 +82,8 @@ async def streaming(path: bytes, token: str = "shop") -> AsyncIterator[Browser]:
         ("limit=1&after=b/2", ["d/1"]),
         ("prefix=b", ["b/1", "b/2"]),
         ("prefix=b/1", ["b/1"]),
-        ("prefix=c", []),
+        ("prefix=b/3", []),
+        ("after=g", []),
     ],
 )
 async def test_listings_page_through_the_keys_of_the_scope(
@@ -91,6 +93,51 @@ async def test_listings_page_through_the_keys_of_the_scope(
     assert list(data.json()["data"]) == keys
     assert data.text.count(":1") == len(keys)
     assert list((await shop.get(f"/gossip/state?{query}")).json()["state"]["data"]) == keys
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        *("/gossip/data?prefix=c", "/gossip/state?prefix=c", "/gossip/export?prefix=c"),
+        *(
+            "/v1/kv/c?recurse",
+            "/v1/kv/c?keys",
+            "/v1/kv/c?keys&separator=/",
+            "/v1/kv/c?keys&index=1",
+        ),
+        "/gossip/events?prefix=c&types=data_deleted",
+        "/gossip/events?prefix=c&types=data_set,data_deleted&current=true",
+    ],
+)
+async def test_a_listing_or_watch_that_can_never_show_a_key_is_refused(
+    shop: httpx.AsyncClient, path: str
+) -> None:
+    async with asyncio.timeout(10):
+        refused = await shop.get(path)
+    message = "Token 'shop' lacks the right `read` for any key that begins with 'c'"
+    assert (refused.status_code, refused.json()["message"]) == (403, message)
+
+
+@pytest.mark.parametrize("types", [b"", b"&types=data_set,peer_joined"])
+async def test_a_stream_with_the_events_of_members_is_never_refused_for_its_prefix(
+    shop: httpx.AsyncClient, types: bytes
+) -> None:
+    async with streaming(b"/gossip/events", query=b"prefix=c&current=true" + types) as watcher:
+        assert [event.kind for event in await heard(watcher, 1)] == ["synced"]
+
+
+def test_a_prefix_that_ends_in_a_star_gets_a_warning_at_the_start_and_after_a_change(
+    file: Path,
+) -> None:
+    file.write_text(table("shop", 'write = ["flags/*", "a*b"]'))
+    with capture_logs() as lines:
+        tokens = TokensFile(file, frozenset())
+        for text in (SHOP, table("web", 'listen = ["*"]')):
+            file.write_text(text)
+            tokens.poll()
+            tokens.poll()
+    warned = [line["prefixes"] for line in lines if line["log_level"] == "warning"]
+    assert warned == [["[shop] flags/*"], ["[web] *"]]
 
 
 async def test_an_export_has_and_counts_only_the_keys_of_the_scope(shop: httpx.AsyncClient) -> None:

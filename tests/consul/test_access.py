@@ -13,19 +13,20 @@ from gossip.api.parsers import MAX_BODY
 from gossip.consul import urls
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
-from tests.api.test_routes import ANY_TOKEN, ANYBODY, UNKNOWN, UNSCOPED, tokens
+from tests.api.test_routes import ANY_TOKEN, ANYBODY, MAY_LIST, UNKNOWN, UNSCOPED, tokens
 from tests.support.asgi import ask, scope
 from tests.support.fake_port import NOW, FakePort
 
 __all__ = ["tokens"]
 
 READS = (
-    *("kv/?recurse", "kv/?keys", "catalog/services", "catalog/service/a", "catalog/nodes"),
+    *("catalog/services", "catalog/service/a", "catalog/nodes"),
     *("health/service/a", "health/state/any", "agent/members", "agent/self", "status/leader"),
 )
 WRITES = [("PUT", "kv/shop/k"), ("DELETE", "kv/shop/k"), ("DELETE", "kv/shop/?recurse")]
 REQUESTS = [
     *(("GET", where, ANY_TOKEN) for where in (*READS, "session/list")),
+    *(("GET", f"kv/?{option}", MAY_LIST) for option in ("recurse", "keys")),
     ("GET", "kv/shop/k", UNSCOPED | {"read", "write"}),
     ("HEAD", "kv/shop/k?raw", UNSCOPED | {"read", "write"}),
     *((method, where, {"api", "write"}) for method, where in WRITES),
@@ -65,7 +66,7 @@ async def test_a_listing_has_only_the_keys_of_its_token_even_beside_another(
     client = configure(**tokens)
     port.hold(KEY, Entry("secret", 5, b"1"))
     where = "/v1/kv/?keys&index=7"
-    asked = (client.get(where, headers={"X-Consul-Token": t}) for t in ("api", "read", "empty"))
+    asked = (client.get(where, headers={"X-Consul-Token": t}) for t in ("api", "read", "other"))
     found = [response.json() for response in await asyncio.gather(*asked)]
     assert found == [["secret", "shop/k"], ["shop/k"], []]
 

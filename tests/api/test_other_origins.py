@@ -1,0 +1,84 @@
+"""Every route that shows data, requested as a browser does for a page of another origin."""
+
+from typing import Any
+
+import pytest
+from django.core.handlers.asgi import ASGIHandler
+
+from gossip.api.handler import ApiHandler
+from tests.api import test_routes
+from tests.api.conftest import Configure
+from tests.consul import test_access
+from tests.support.asgi import ask, scope
+from tests.support.fake_port import FakePort
+
+APP = "https://app.example"
+OPEN = (*test_routes.PROBES, "/favicon.ico")
+READS = [
+    *(path for method, path, *_ in test_routes.REQUESTS if method == "GET" and path not in OPEN),
+    *(f"/v1/{path}" for method, path, _ in test_access.REQUESTS if method == "GET"),
+]
+
+
+def fetch(site: str, mode: str, destination: str, **more: str) -> dict[str, str]:
+    return {"sec-fetch-site": site, "sec-fetch-mode": mode, "sec-fetch-dest": destination, **more}
+
+
+async def head(handler: Any, url: str, headers: dict[str, str]) -> Any:
+    path, _, query = url.encode().partition(b"?")
+    return await ask(handler, scope("HEAD", path, query=query, headers=headers))
+
+
+@pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
+async def test_no_route_but_the_probes_can_be_loaded_as_a_script(
+    port: FakePort, kind: type[ASGIHandler]
+) -> None:
+    handler, script = kind(), fetch("cross-site", "no-cors", "script")
+    for path in (*READS, *OPEN):
+        assert ((await head(handler, path, script)).status == 403) == (path in READS), path
+
+
+@pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
+async def test_every_response_with_data_tells_the_browser_to_isolate_it(
+    port: FakePort, kind: type[ASGIHandler]
+) -> None:
+    handler = kind()
+    # The head of a listener's stream is the same whatever the node holds.
+    for path in sorted(set(READS) - {"/gossip/messages"}):
+        headers = (await head(handler, path, {})).headers
+        assert headers["cross-origin-resource-policy"] == "same-origin", path
+        assert headers["x-frame-options"] == "DENY", path
+
+
+@pytest.mark.parametrize(
+    ("headers", "status"),
+    [
+        (fetch("same-site", "no-cors", "image"), 403),
+        (fetch("cross-site", "no-cors", "empty"), 403),
+        (fetch("cross-site", "navigate", "iframe"), 403),
+        (fetch("cross-site", "navigate", "object"), 403),
+        (fetch("cross-site", "cors", "empty", origin="https://other.example"), 403),
+        (fetch("cross-site", "cors", "empty", origin=APP), 200),
+        (fetch("cross-site", "navigate", "document"), 200),
+        (fetch("cross-site", "navigate", "empty"), 200),
+        (fetch("same-origin", "no-cors", "script"), 200),
+        (fetch("none", "navigate", "document"), 200),
+        # The `fetch` of Node.js.
+        ({"sec-fetch-mode": "cors"}, 200),
+    ],
+    ids=str,
+)
+async def test_links_our_own_pages_and_named_origins_may_read(
+    configure: Configure, port: FakePort, headers: dict[str, str], status: int
+) -> None:
+    client = configure(cors_origins=frozenset({APP}))
+    for path in ("/", "/gossip/data", "/v1/kv/?keys"):
+        assert (await client.get(path, headers=headers)).status_code == status, path
+
+
+async def test_a_host_project_decides_on_cors_itself(configure: Configure, port: FakePort) -> None:
+    client = configure(embedded=True)
+    with_cors = fetch("cross-site", "cors", "empty", origin=APP)
+    assert (await client.get("/gossip/data", headers=with_cors)).status_code == 200
+    script = fetch("cross-site", "no-cors", "script")
+    assert (await client.get("/gossip/data", headers=script)).status_code == 403

@@ -1,0 +1,72 @@
+"""What a page of another origin can find out about a node's keys, in a real browser."""
+
+from collections.abc import Iterator
+
+import pytest
+from playwright.sync_api import Browser, Page, expect
+
+from tests.support.browser import CHROMIUM, OPTIONS
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+
+pytestmark = [
+    pytest.mark.full,
+    # As on a LAN, the browser sends no `Sec-Fetch-Site` to the second name.
+    pytest.mark.parametrize("host", ["localhost", "lan.test"]),
+]
+
+LOAD = """([tag, url]) => new Promise(done => document.body.append(Object.assign(
+    document.createElement(tag),
+    {src: url, href: url, data: url, rel: "stylesheet"},
+    {onload: () => done("load"), onerror: () => done("error")},
+)))"""
+READ = "url => fetch(url).then(response => response.json(), () => 'refused')"
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+    port = free_port()
+    settings = {
+        "GOSSIP_ALLOWED_HOSTS": "lan.test",
+        "GOSSIP_CORS_ORIGINS": f"http://app.test:{port}",
+    }
+    with NodeProcess(port, tmp_path_factory.mktemp("origins") / "node", settings=settings) as node:
+        node.client.set("secret", 1)
+        yield node
+
+
+@pytest.fixture(scope="module")
+def page(browser: Browser) -> Iterator[Page]:
+    names = ("--no-proxy-server", "--host-resolver-rules=MAP *.test 127.0.0.1")
+    with browser.browser_type.launch(executable_path=CHROMIUM, args=(*OPTIONS, *names)) as own:
+        yield own.new_page()
+
+
+def visit(page: Page, node: NodeProcess, name: str) -> None:
+    """Open a page of this origin. A probe serves as one, since it accepts any name."""
+    page.goto(f"http://{name}:{node.port}/healthz")
+
+
+@pytest.mark.parametrize("tag", ["script", "link", "img", "iframe", "object"])
+def test_a_key_that_exists_loads_like_one_that_does_not(
+    page: Page, node: NodeProcess, host: str, tag: str
+) -> None:
+    visit(page, node, "other.test")
+    for path in ("/v1/kv/{}?keys", "/v1/kv/{}?raw", "/gossip/data/{}"):
+        url = f"http://{host}:{node.port}{path}"
+        present, absent = (page.evaluate(LOAD, [tag, url.format(key)]) for key in ("secret", "no"))
+        assert present == absent, path
+
+
+def test_only_a_named_origin_reads(page: Page, node: NodeProcess, host: str) -> None:
+    for name, expected in (("other.test", "refused"), ("app.test", ["secret"])):
+        visit(page, node, name)
+        assert page.evaluate(READ, f"http://{host}:{node.port}/v1/kv/?keys") == expected
+
+
+@pytest.mark.parametrize("path", ["/?view=keys", "/gossip/data"])
+def test_a_link_leads_to_the_node(page: Page, node: NodeProcess, host: str, path: str) -> None:
+    visit(page, node, "other.test")
+    page.set_content(f'<a href="http://{host}:{node.port}{path}">the node</a>')
+    page.click("a")
+    expect(page.locator("body")).to_contain_text("secret")

@@ -12,6 +12,7 @@ from typing import Any, Final
 from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler, ASGIRequest
 
+from gossip.api.requests import parse_request
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
@@ -69,8 +70,6 @@ class AdminRequest(ASGIRequest):
 class AdminHandler(ASGIHandler):
     """Looks up paths in the URLs of the admin."""
 
-    request_class = AdminRequest
-
     def __init__(self) -> None:
         super().__init__()
         self._slots = asyncio.Semaphore(AT_ONCE)
@@ -110,10 +109,11 @@ class AdminHandler(ASGIHandler):
         return outgoing
 
     def create_request(self, scope: Mapping[str, Any], body_file: Any) -> Any:
-        request, refusal = super().create_request(scope, body_file)
-        if request is not None:
-            request.urlconf = URLS
-        return request, refusal
+        request = parse_request(AdminRequest, scope, body_file)
+        if not isinstance(request, AdminRequest):
+            return None, request
+        request.urlconf = URLS  # type: ignore[attr-defined]  # documented, but not in the stubs
+        return request, None
 
 
 def _load() -> Application:

@@ -29,7 +29,7 @@ from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.middleware import Cors, HostCheck, LocalCheck, add_cors_headers
 from gossip.api.parsers import MAX_BODY
 from gossip.api.permissions import View, guard_of
-from gossip.api.requests import ApiRequest
+from gossip.api.requests import ApiRequest, parse_request
 from gossip.api.responses import failure, retry_response
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.utils.asgi import Receive, Scope
@@ -51,8 +51,6 @@ cancels no view then, so a long poll must watch it."""
 
 class ApiHandler(ASGIHandler):
     """An ASGI application for HTTP, whose views are coroutines. Create it once Django is set up."""
-
-    request_class = ApiRequest
 
     def __init__(self, urlconf: str | None = None) -> None:
         """`urlconf` replaces `ROOT_URLCONF`."""
@@ -88,10 +86,9 @@ class ApiHandler(ASGIHandler):
             await (_send_while_connected(sending, receive) if response.streaming else sending)
 
     async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
-        request, _refusal = self.create_request(scope, upload.body)
-        if request is None:
-            refused = failure(400, "The query string is not valid UTF-8")
-            return add_cors_headers(_bare_request(scope), refused)
+        request = parse_request(ApiRequest, scope, upload.body)
+        if not isinstance(request, ApiRequest):
+            return add_cors_headers(_bare_request(scope), request)
         # Each request is a task, which begins with Django's defaults for both.
         if prefix := request.META["SCRIPT_NAME"]:
             set_script_prefix(prefix)
@@ -131,8 +128,9 @@ class ApiHandler(ASGIHandler):
 
 
 def _bare_request(scope: Scope) -> HttpRequest:
-    """Return a request without query and body, for a refusal that never reaches the middleware."""
-    return ApiRequest({**scope, "query_string": b""}, BytesIO())
+    """Return a request without what may be malformed, for a refusal outside the middleware."""
+    headers = [header for header in scope["headers"] if header[0] != b"content-type"]
+    return ApiRequest({**scope, "query_string": b"", "headers": headers}, BytesIO())
 
 
 def _stopping(request: HttpRequest) -> HttpResponseBase:

@@ -1,12 +1,37 @@
-"""A request whose headers are cheap to look up: Django's take a tenth of the time of a write."""
+"""Creates Django's requests, and refuses what it cannot parse.
+
+Those of the API have headers that are cheap to look up: Django's take a tenth of a write's time.
+"""
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import IO, Any, TypeVar
 
 from django.core.handlers.asgi import ASGIRequest
+from django.http import HttpResponse
 from django.utils.functional import cached_property
 
+from gossip.api.responses import failure
+from gossip.utils.asgi import Scope
+
+R = TypeVar("R", bound=ASGIRequest)
+
 _UNPREFIXED = ("CONTENT_TYPE", "CONTENT_LENGTH")
+
+
+def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpResponse:
+    """Return the request, or a 400. Django's own handlers would log a traceback, or raise."""
+    try:
+        scope["query_string"].decode()
+    except UnicodeDecodeError:
+        return failure(400, "The query string is not valid UTF-8")
+    try:
+        request = kind(scope, body)
+        # Django decodes forms with any codec that Python has by this name, even `hex`.
+        b"\xff".decode(request.encoding or "utf-8", errors="replace")
+    except (LookupError, TypeError, ValueError):
+        # It parses no other header so early. Which error it raises depends on its version.
+        return failure(400, "The header Content-Type is malformed")
+    return request
 
 
 class _Headers(Mapping[str, str]):

@@ -119,7 +119,7 @@ _VALUE: Final = OpenApiResponse(
     "The value; with GOSSIP_COMPAT_MISSING_200, also that there is none",
 )
 _BATCH: Final = PolymorphicProxySerializer(
-    "Batch", [bodies.WritesSerializer, bodies.EntriesSerializer], None
+    "Batch", [bodies.WritesSerializer, bodies.EntriesSerializer, bodies.CheckSerializer], None
 )
 _BATCHED: Final = OpenApiResponse(
     PolymorphicProxySerializer(
@@ -137,10 +137,11 @@ _BATCHED: Final = OpenApiResponse(
                 copies=bodies.copies(),
                 warnings=bodies.warnings(),
             ),
+            bodies.CheckedSerializer,
         ],
         None,
     ),
-    "All of it is on disk and on its way to the other nodes",
+    "All of it is on disk and on its way to the other nodes, or the check has passed",
 )
 _TAG: Final = "[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}"
 _NAME: Final = OpenApiParameter("name", str, "path", pattern=f"^{_TAG}$", description="Of the tag")
@@ -374,7 +375,7 @@ class NodeSchema(AutoSchema):
 
 def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
     """Add what no annotation can say. A postprocessing hook."""
-    writes = ("Write", "Writes", "Entries", "BatchSet", "BatchDelete")
+    writes = ("Write", "Writes", "Entries", "Check", "BatchSet", "BatchDelete")
     for name in (*writes, "Message", "Query", "Messages"):
         result["components"]["schemas"][name]["additionalProperties"] = False
     for operations in result["paths"].values():

@@ -200,6 +200,22 @@ class EntriesSerializer(CopyingSerializer):
     )
 
 
+class CheckSerializer(serializers.Serializer[Any]):
+    check = serializers.ListField(
+        child=_key(),
+        max_length=LIMITS.batch_keys,
+        help_text="Keys to check against the token's scope and their owners; nothing is written",
+    )
+
+
+class CheckedSerializer(serializers.Serializer[Any]):
+    success = TrueField()
+    foreign = serializers.ListField(child=_key(), help_text="Keys that only another node may write")
+    signaturesRequired = serializers.BooleanField(
+        help_text="Whether a merged entry of an owned key needs its owner's signature"
+    )
+
+
 class ResultSerializer(serializers.Serializer[Any]):
     key = _key()
     version = CountField(max_value=MAX_VERSION, help_text="0: there was no value to delete")

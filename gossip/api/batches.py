@@ -21,6 +21,8 @@ class BatchBody(msgspec.Struct, forbid_unknown_fields=True):
     writes: list[msgspec.Raw] | None = None
     entries: list[msgspec.Raw] | None = None
     """Lines of an export."""
+    check: list[str] | None = None
+    """Keys that the client would write. No flag of a write, which an older node might ignore."""
     copies: parsers.CopiesField = msgspec.UNSET
 
 
@@ -50,8 +52,10 @@ async def read(request: HttpRequest) -> BatchBody:
     text = parsers.body(request, MAX_BATCH)
     await throttling.throttle(len(text), services.WriteRefused)
     batch = parsers.decoded(text, _decode_batch, BatchBody)
-    if (batch.writes is None) == (batch.entries is None):
-        raise ParseError("Invalid request body: expected either `writes` or `entries`")
+    if [batch.writes, batch.entries, batch.check].count(None) != 2:
+        raise ParseError("Invalid request body: expected either `writes` or `entries`, or `check`")
+    if batch.check is not None and batch.copies is not msgspec.UNSET:
+        raise ParseError("Invalid request body: `check` writes nothing, so it takes no `copies`")
     return batch
 
 

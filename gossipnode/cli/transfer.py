@@ -11,7 +11,7 @@ from typing import Final, cast
 from gossip.core.errors import GossipError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from gossip.core.replica.owned_keys import OWNED, is_forged, owner_of
+from gossip.core.replica.owned_keys import OWNED, forgery, is_forged, owner_of
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.management.terminating import exit_at_sigterm
@@ -43,6 +43,8 @@ from gossipnode.client import (
     Write,
     in_batches,
 )
+from gossipnode.client.batches import Checked, check
+from gossipnode.client.endpoints import json_text
 
 FEW: Final = 100
 """Up to so many keys are read one by one: a listing may have a million others between them."""
@@ -112,7 +114,7 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
         client.health()
     elif plan.options.dry_run:
         client.check_writable(merge=plan.merges, copies=copies)
-        (_try_merge if plan.merges else _try_writes)(client, plan)
+        (_check_merge if plan.merges else _check_writes)(client, plan)
     elif not plan.merges and not plan.options.overwrite:
         _compare_values(client, plan)
     if plan.options.dry_run:
@@ -126,14 +128,36 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
     return plan.finish(changed)
 
 
-# Only the node knows its mode of admission and the scope of a token. So a dry run asks it, with
-# batches that cannot change anything: each has a version that no node ever takes or holds.
-
-
-def _try_merge(client: Client, plan: ImportPlan) -> None:
+def _check_merge(client: Client, plan: ImportPlan) -> None:
     """Drop the entries that are not newer, and raise what the node would refuse."""
-    if (key := _compare_versions(client, plan)) is None:
+    if (unsigned := _compare_versions(client, plan)) is None:
         return
+    if (checked := _check(client, [])) is None:
+        _probe_merge(client, unsigned)
+    elif checked.signatures_required:
+        raise Refused(str(forgery(unsigned)))
+
+
+def _check_writes(client: Client, plan: ImportPlan) -> None:
+    """Drop the entries that would not be written, and raise what the node would refuse."""
+    _compare_values(client, plan)
+    for keys in in_batches(json_text(entry.key) for entry in plan.spool):
+        if (checked := _check(client, keys)) is None:
+            _probe_writes(client, plan)
+            return
+        for owner in filter(None, set(map(owner_of, checked.foreign))):
+            plan.drop_owned(owner)
+
+
+def _check(client: Client, keys: list[bytes]) -> Checked | None:
+    return client._call(check(keys))  # noqa: SLF001  # only this command needs the request
+
+
+# A node before version 0.4 has no `check`. It shows the scope of a token and its mode of admission
+# only by refusing a write. So it gets writes with a version that no node ever takes or holds.
+
+
+def _probe_merge(client: Client, key: str) -> None:
     try:
         client.merge([encode_entry(Entry(key, MAX_VERSION, b"null"))], copies=1)
     except (BadRequest, Unavailable) as error:
@@ -142,9 +166,7 @@ def _try_merge(client: Client, plan: ImportPlan) -> None:
             raise
 
 
-def _try_writes(client: Client, plan: ImportPlan) -> None:
-    """Drop the entries that would not be written, and raise what the node would refuse."""
-    _compare_values(client, plan)
+def _probe_writes(client: Client, plan: ImportPlan) -> None:
     for batch in in_batches(_impossible_write(entry.key) for entry in plan.spool):
         # A node checks the scope of all keys first.
         with suppress(ConditionFailed, Unavailable):

@@ -1,7 +1,7 @@
 """Requests with many keys: batches, deletes by prefix, and exports. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 import httpx
 
@@ -79,6 +79,27 @@ def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
 def empty(copies: Copies | None, *, merges: bool) -> Call[Any]:
     """Write or merge nothing. The node checks token and copies all the same."""
     return merge((), copies) if merges else batch((), copies)
+
+
+class Checked(NamedTuple):
+    """What a node has found out about keys, without writing them."""
+
+    foreign: list[str]
+    """The keys that only another node may write."""
+    signatures_required: bool
+    """Whether a merge needs the owner's signature on each entry of an owned key."""
+
+
+def check(keys: Sequence[bytes]) -> Call[Checked | None]:
+    """Check keys, given as JSON, against the token's scope. None: the node is too old for that."""
+
+    def read(response: httpx.Response) -> Checked | None:
+        if response.status_code == 400 and "unknown field `check`" in response.text:
+            return None
+        found = _fields(response)
+        return Checked(found["foreign"], found["signaturesRequired"])
+
+    return Call(read, "POST", "gossip/batch", body=_body(b"check", keys, None))
 
 
 def checked_prefix(prefix: str) -> str:

@@ -78,6 +78,9 @@ def test_one_bad_write_refuses_all_and_is_named(
         (b"[]", "Expected `object`"),
         (b"{}", "either `writes` or `entries`"),
         (b'{"writes":[],"entries":[]}', "either `writes` or `entries`"),
+        (b'{"writes":[],"check":[]}', "either `writes` or `entries`"),
+        (b'{"check":[],"copies":2}', "takes no `copies`"),
+        (b'{"check":[""]}', "A key has 1 to"),
         (b'{"writes":[{"value":1}]}', "`writes[0]`"),
         (b'{"writes":[{"key":"\xff","value":1}]}', "UTF-8"),
         (b'{"entries":[1]}', "nvalid entry"),
@@ -95,6 +98,14 @@ def test_a_malformed_body_gets_its_cause(http: httpx.Client, body: bytes, cause:
     answer = http.post("/gossip/batch", content=body, headers=JSON)
     assert answer.status_code == 400
     assert cause in answer.json()["message"]
+
+
+def test_a_check_takes_as_many_keys_as_a_batch_and_writes_none(http: httpx.Client) -> None:
+    keys = [f"checked/{number}" for number in range(LIMITS.batch_keys)]
+    answer = http.post("/gossip/batch", json={"check": keys})
+    assert answer.json() == {"success": True, "foreign": [], "signaturesRequired": False}
+    assert http.post("/gossip/batch", json={"check": [*keys, "more"]}).status_code == 413
+    assert data(http, "checked/") == {}
 
 
 def test_options_for_the_whole_batch_are_refused(http: httpx.Client) -> None:

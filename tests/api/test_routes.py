@@ -37,9 +37,10 @@ UNKNOWN = {"", "wrong"}
 UNSCOPED = {"api", "reader"}
 ANY_TOKEN = UNSCOPED | SCOPES.keys()
 ANYBODY = ANY_TOKEN | UNKNOWN
+MAY_LIST = UNSCOPED | {"read", "write", "other"}
 PROBES = ("/health", "/healthz", "/readyz", "/ws")
 FOR_ANY_TOKEN = (
-    *("/gossip/data", "/gossip/state", "/gossip/export", "/gossip/events", "/gossip/aside"),
+    *("/gossip/events", "/gossip/aside"),
     *("/gossip/peers", "/gossip/tags", "/gossip/health", "/gossip/stats", "/metrics"),
     *("/p2p/peers", "/p2p/stats", "/api/schema", "/api/docs", "/help"),
 )
@@ -49,6 +50,7 @@ MESSAGE = b'{"topic":"shop/t","value":1}'
 REQUESTS: list[tuple[str, str, bytes, set[str]]] = [
     *(("GET", each, b"", ANYBODY) for each in (*PROBES, "/favicon.ico")),
     *(("GET", each, b"", ANY_TOKEN) for each in FOR_ANY_TOKEN),
+    *(("GET", f"/gossip/{each}", b"", MAY_LIST) for each in ("data", "state", "export")),
     ("GET", "/", b"", UNSCOPED),
     ("GET", "/gossip/history", b"", UNSCOPED),
     ("GET", "/gossip/data/shop/k", b"", UNSCOPED | {"read", "write"}),
@@ -60,6 +62,8 @@ REQUESTS: list[tuple[str, str, bytes, set[str]]] = [
     ("POST", "/gossip/batch", b'{"writes":[%b]}' % WRITE, {"api", "write"}),
     ("POST", "/gossip/batch", b'{"writes":[{"key":"x","value":1},%b]}' % WRITE, {"api"}),
     ("POST", "/gossip/batch", b'{"entries":[]}', {"api"}),
+    ("POST", "/gossip/batch", b'{"check":["shop/k"]}', {"api", "write"}),
+    ("POST", "/gossip/batch", b'{"check":["shop/k","x"]}', {"api"}),
     ("DELETE", "/gossip/peers/0xa", b"", {"api"}),
     ("PUT", "/gossip/tags/shop", b'"1"', {"api", "tags"}),
     ("DELETE", "/gossip/tags/shop", b"", {"api", "tags"}),

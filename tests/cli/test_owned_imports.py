@@ -5,6 +5,7 @@ import json
 import pytest
 
 from gossip.conf.cluster_key import new_key, write_key
+from tests.support import released
 from tests.support.asked_node import url
 from tests.support.command import Script
 from tests.support.ports import free_port
@@ -57,6 +58,31 @@ def test_a_dry_run_of_a_restore_leaves_out_what_the_restore_leaves_out(strict, l
     for way in ([], ["--url", url(strict)]):
         done = local("import", "-", "--restore", "--dry-run", *way, given=UNSIGNED)
         assert (done.output, "only their own node" in done.errors) == ("plain\n", True)
+
+
+def test_a_dry_run_sends_no_write_and_keeps_the_keys_of_the_node_itself(strict, local):
+    own = f"@{strict.client.node_id()}/new"
+    before = strict.client.stats()["writesRefused"]
+    asked = ("import", "-", "--dry-run", "--url", url(strict))
+    done = local(*asked, given=json.dumps({own: 1, KEY: 1, "plain": 1}))
+    assert (done.code, done.output) == (0, f"{own}\nplain\n")
+    assert local(*asked, given=UNSIGNED).code == 6
+    assert strict.client.stats()["writesRefused"] == before
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("admission", ["accept", "require"])
+def test_a_dry_run_finds_the_same_at_a_node_that_has_no_check(strict, local, tmp_path, admission):
+    settings = strict.settings | {"GOSSIP_ADMISSION": admission}
+    old, new = (NodeProcess(free_port(), tmp_path / name, settings=settings) for name in "ab")
+    released.run_from(old, released.checkout(tmp_path / "code", released.WITHHOLDING))
+    with old, new:
+        for how in ([], ["--restore"]):
+            asked = ("import", "-", "--dry-run", *how, "--url")
+            assert local(*asked, url(old), given=UNSIGNED) == local(
+                *asked, url(new), given=UNSIGNED
+            )
+        assert old.client.data() == {}
 
 
 @pytest.mark.parametrize("how", [[], ["--restore"]])

@@ -32,8 +32,11 @@ from gossip.api.responses import (
 )
 from gossip.api.serializers import ExportQuerySerializer, PageQuerySerializer
 from gossip.api.views.base import NodeView
+from gossip.core.members.admission_rules import Admission
+from gossip.core.members.record import bound_id
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.owned_keys import owner_of
 from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
@@ -128,6 +131,8 @@ class BatchView(NodeView):
     async def post(self, request: Request) -> HttpResponseBase:
         """Write or merge many keys in one commit: all or none at this node."""
         batch = await batches.read(request)
+        if batch.check is not None:
+            return await _check(request, batch.check)
         copies = parsers.none_if_unset(batch.copies)
         if batch.writes is None:
             require_unscoped(request)
@@ -235,6 +240,22 @@ async def _set(
         fields["expiresAt"] = entry.expires_at
     fields |= warnings.warnings_field([(entry.key, given, entry.value)])
     return acknowledged(written, status=201, **fields)
+
+
+async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
+    """Tell a dry run what only the node knows: the token's scope, and the rules for owned keys."""
+    if len(keys) > services.LIMITS.batch_keys:
+        most = services.LIMITS.batch_keys
+        raise services.EntryFault("batch-size", f"a batch has at most {most:,} keys")
+    for key in keys:
+        require_right(request, "write", services.checked_key(key))
+    admission = settings.GOSSIP.admission
+    own = f"@{bound_id(bytes.fromhex((await services.aoverview()).me.node_key))}/"
+    foreign = [key for key in keys if owner_of(key) not in {None, own}]
+    return success(
+        foreign=[] if admission is Admission.OFF else foreign,
+        signaturesRequired=admission is Admission.REQUIRE,
+    )
 
 
 def _require_all_keys(node: Overview) -> None:

@@ -32,19 +32,27 @@ def members(
     token: Token = None,
     status: Annotated[
         StatusChoice | None,
-        typer.Option(help="Only these; all if not given, with --tag the active."),
+        typer.Option(
+            metavar="STATUS",
+            help=f"List only members with this status: {', '.join(StatusChoice)}. The default is"
+            " all, or active with --tag.",
+        ),
     ] = None,
     tags: Annotated[
         list[str] | None,
         typer.Option(
             "--tag",
             metavar="NAME[=VALUE]",
-            help="Only those with this tag; of several, all must hold. Exit code 3 if none has it.",
+            help="List only members with this tag. Repeat it to require several. The exit code is"
+            " 3 if no member matches.",
         ),
     ] = None,
     json: Json = False,
 ) -> None:
-    """List the members of the cluster, the node that is asked first."""
+    """List the members of the cluster.
+
+    The node that you ask comes first.
+    """
     with node(url, token) as client:
         found = client.members(
             status or (StatusChoice.ACTIVE if tags else StatusChoice.ALL), tag=tags or ()
@@ -87,18 +95,26 @@ def members(
 
 def tag(
     name: Annotated[
-        str | None, typer.Argument(metavar="NAME", help="Or NAME=VALUE; all tags if not given.")
+        str | None,
+        typer.Argument(
+            metavar="NAME", help="Leave it out to print all tags. NAME=VALUE sets a tag."
+        ),
     ] = None,
     value: Annotated[
-        str | None, typer.Argument(metavar="VALUE", help="The tag is printed if not given.")
+        str | None, typer.Argument(metavar="VALUE", help="Leave it out to print the tag.")
     ] = None,
     url: Url = None,
     token: Token = None,
-    ttl: Annotated[float | None, typer.Option(help="Seconds until the tag is gone.")] = None,
+    ttl: Annotated[
+        float | None, typer.Option(help="Let the tag expire after this many seconds.")
+    ] = None,
     delete: Annotated[bool, typer.Option("--delete", help="Remove the tag.")] = False,
     json: Json = False,
 ) -> None:
-    """Set, remove or print a tag of the node; of several URLs, that of the first."""
+    """Set, remove or print the tags of a node.
+
+    If you give several URLs, the command uses only the first.
+    """
     if name is not None and value is None and "=" in name:
         name, _, value = name.partition("=")
     if delete and (name is None or value is not None):
@@ -129,15 +145,17 @@ def _print_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
 
 def forget(
     named: Annotated[
-        list[str] | None, typer.Argument(metavar="[MEMBER]...", help="Its id or its name.")
+        list[str] | None,
+        typer.Argument(metavar="[MEMBER]...", help="The id or the name of a member."),
     ] = None,
-    lost: Annotated[bool, typer.Option("--lost", help="All members that are lost.")] = False,
+    lost: Annotated[bool, typer.Option("--lost", help="Forget all members that are lost.")] = False,
     url: Url = None,
     token: Token = None,
 ) -> None:
-    """Remove members that are gone for good from the lists of all nodes.
+    """Forget members that are gone for good.
 
-    A member that is alive after all comes back when it joins again.
+    All nodes remove them from their lists. A member that is alive after all comes back when it
+    joins again.
     """
     if bool(named) == lost:
         raise Failure("Name the members to forget, or give --lost, but not both", ExitCode.USAGE)
@@ -169,7 +187,10 @@ def _find(named: str, listed: list["Member"]) -> "Member":
 
 
 def health(url: Url = None, token: Token = None, json: Json = False) -> None:
-    """Say how a node is doing; exit code 4 if it is not healthy."""
+    """Print the health of a node.
+
+    The exit code is 4 if the node is not healthy.
+    """
     with node(url, token) as client:
         now = client.health()
         # The totals of health leave out lost members, so "2 of 2" would hide them.

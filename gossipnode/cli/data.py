@@ -8,7 +8,7 @@ import typer
 from gossip.utils.escaping import in_line
 from gossipnode.cli.connection import node, read_entry
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import CopiesText, Json, Key, Token, Url, parsed_copies
+from gossipnode.cli.options import CopiesText, Json, Key, Parse, Token, Url, Value, parsed_copies
 from gossipnode.cli.output import (
     as_json,
     as_text,
@@ -20,13 +20,15 @@ from gossipnode.cli.output import (
     read_input,
     show,
     waiting,
+    warn_of_dash,
 )
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Copies, Entry
 
 IfVersion: TypeAlias = Annotated[
-    int | None, typer.Option(min=0, help="Only if the key has this version; 0: no value.")
+    int | None,
+    typer.Option(min=0, help="Act only if the key has this version. 0 means that it has no value."),
 ]
 
 
@@ -35,7 +37,7 @@ def get(
     url: Url = None,
     token: Token = None,
     version: Annotated[
-        bool, typer.Option("--version", help="Print the version instead, for --if-version.")
+        bool, typer.Option("--version", help="Print the key's version, as --if-version takes it.")
     ] = False,
     as_json: Json = False,
 ) -> None:
@@ -49,26 +51,25 @@ def get(
 
 def set_value(
     key: Key,
-    value: Annotated[
-        str | None, typer.Argument(metavar="VALUE", help="From standard input if not given.")
-    ] = None,
+    value: Value = None,
     url: Url = None,
     token: Token = None,
-    parse: Annotated[
-        bool, typer.Option("--parse", help="VALUE is JSON; it is a text otherwise.")
-    ] = False,
-    ttl: Annotated[float | None, typer.Option(help="Seconds until the key is gone.")] = None,
+    parse: Parse = False,
+    ttl: Annotated[
+        float | None, typer.Option(help="Let the key expire after this many seconds.")
+    ] = None,
     if_absent: Annotated[
-        bool, typer.Option("--if-absent", help="Only if the key has no value.")
+        bool, typer.Option("--if-absent", help="Write only if the key has no value.")
     ] = False,
     if_version: IfVersion = None,
     copies: CopiesText = None,
     as_json: Json = False,
 ) -> None:
-    """Write a key; return once the node has it on its disk."""
+    """Write a key, and wait until the node has stored it."""
     if if_absent and if_version:
         raise Failure("--if-absent and --if-version exclude each other", ExitCode.USAGE)
     nodes = parsed_copies(copies)
+    warn_of_dash(value)
     given = read_input() if value is None else value
     wanted = parsed(given) if parse else given
     if not parse and sys.stderr.isatty() and given.lstrip()[:1] in {"{", "["}:
@@ -89,13 +90,14 @@ def delete(
     if_version: IfVersion = None,
     copies: CopiesText = None,
     prefix: Annotated[
-        bool, typer.Option("--prefix", help="Delete all keys that begin with KEY; not atomic.")
+        bool,
+        typer.Option("--prefix", help="Delete all keys that begin with KEY. This is not atomic."),
     ] = False,
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="With --prefix: list the keys, and delete nothing.")
+        bool, typer.Option("--dry-run", help="Only list the keys that --prefix would delete.")
     ] = False,
 ) -> None:
-    """Delete a key on all nodes, or all keys with a prefix."""
+    """Delete a key, or all keys with a prefix, on all nodes."""
     if prefix and if_version is not None:
         raise Failure("--prefix and --if-version exclude each other", ExitCode.USAGE)
     if dry_run and not prefix:
@@ -151,12 +153,14 @@ def _keys(count: int) -> str:
 
 
 def list_entries(
-    prefix: Annotated[str, typer.Argument(metavar="PREFIX", help="All keys if not given.")] = "",
+    prefix: Annotated[
+        str, typer.Argument(metavar="PREFIX", help="Leave it out to list all keys.")
+    ] = "",
     url: Url = None,
     token: Token = None,
     as_json: Json = False,
 ) -> None:
-    """List the keys that begin with PREFIX, and their values."""
+    """List keys and their values."""
     with node(url, token) as client:
         entries = counted(client.entries(prefix), "entries:")
         if as_json:

@@ -25,16 +25,16 @@ class DjangoCommand(NamedTuple):
 
 
 DJANGO_COMMANDS: Final = {
-    "run": DjangoCommand(("rungossip",), "Run a node, or a process of one that is several."),
-    "backup": DjangoCommand(("gossip", "backup"), "Copy the directory of a node, which may run."),
-    "export": DjangoCommand(("gossip", "export"), "Write the state of the node to a file."),
-    "import": DjangoCommand(
-        ("gossip", "import"), "Write the keys of a file or backup to the node."
+    "run": DjangoCommand(("rungossip",), "Run a node."),
+    "backup": DjangoCommand(("gossip", "backup"), "Back up the data directory of a node."),
+    "export": DjangoCommand(("gossip", "export"), "Write the keys of a node to a file."),
+    "import": DjangoCommand(("gossip", "import"), "Load keys from a file or a backup into a node."),
+    "key": DjangoCommand(("gossip", "key"), "Print a new cluster key."),
+    "keys": DjangoCommand(("gossip", "keys"), "Show which cluster keys each member accepts."),
+    "token": DjangoCommand(("gossip", "token"), "Make a token with a scope."),
+    "identity": DjangoCommand(
+        ("gossip", "identity"), "Print the id and the public key of this node."
     ),
-    "key": DjangoCommand(("gossip", "key"), "Print a new key for the cluster."),
-    "keys": DjangoCommand(("gossip", "keys"), "Show who accepts which key of the cluster."),
-    "token": DjangoCommand(("gossip", "token"), "Print a new token, and its table of rights."),
-    "identity": DjangoCommand(("gossip", "identity"), "Print the line that lets this node in."),
     "simulate": DjangoCommand(("simulategossip",), "Simulate a cluster in virtual time."),
 }
 
@@ -139,9 +139,11 @@ def _transfer_parser(name: str) -> "ArgumentParser":
     parser = CommandParser(prog=f"gossipnode {name}", description=description)
     add_options(parser)
     parser.add_argument(
-        "--url", help="of a running node; without it, the local database, whatever GOSSIP_URL is"
+        "--url",
+        help="Ask the running node at this URL. Without this option the command uses the local"
+        " database, even if GOSSIP_URL is set.",
     )
-    parser.add_argument("--token", help="for that node; GOSSIP_TOKEN if not given")
+    parser.add_argument("--token", help="Send this token instead of GOSSIP_TOKEN.")
     if name == "import":
         parser.add_argument("--copies", metavar="NUMBER|all", help=f"{COPIES} It needs --url.")
     return parser

@@ -5,7 +5,7 @@ import os
 import signal
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from gossipnode.cli.connection import read_entry
 from gossipnode.cli.exit_codes import ExitCode, Failure
@@ -13,6 +13,11 @@ from gossipnode.cli.output import print_stderr, print_value
 
 if TYPE_CHECKING:
     import typer
+
+_AFTER_DASHES: Final = (
+    "An argument that begins with a dash goes after the options and `--`, as in"
+    " `gossipnode set KEY -- -1`"
+)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -64,7 +69,11 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
     try:
         status: int | None = command.main(arguments, prog_name="gossipnode", standalone_mode=False)
     except typer.TyperException as error:
-        print_stderr(error.format_message().replace("Value error, ", ""))
+        line = error.format_message().replace("Value error, ", "")
+        # Typer exports no class for this error. If it suggests an option, that is the better hint.
+        if line.startswith("No such option") and "(Possible options" not in line:
+            line += f". {_AFTER_DASHES}"
+        print_stderr(line)
         return error.exit_code
     except typer.Abort:
         return ExitCode.INTERRUPTED
@@ -85,6 +94,7 @@ def application() -> "typer.Typer":
         context_settings={"help_option_names": ["-h", "--help"]},
     )
     app.callback(invoke_without_command=True)(options.global_options)
+    # Without `short_help`, the list of commands cuts a summary off at the end of its line.
     for name, function in (
         ("get", data.get),
         ("set", data.set_value),
@@ -100,7 +110,7 @@ def application() -> "typer.Typer":
         ("listen", messages.listen),
         ("ask", messages.ask),
     ):
-        app.command(name)(function)
+        app.command(name, short_help=(function.__doc__ or "").partition("\n")[0])(function)
     for name, command in DJANGO_COMMANDS.items():
-        app.command(name, cls=Forwarded, help=command.help)(run_django_command)
+        app.command(name, cls=Forwarded, short_help=command.help)(run_django_command)
     return app

@@ -10,7 +10,7 @@ import typer
 from gossipnode.cli.connection import node
 from gossipnode.cli.exec_handler import Program, Report, deliver, follow
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import Json, Token, Url
+from gossipnode.cli.options import Json, Parse, Token, Url, Value
 from gossipnode.cli.output import (
     as_json,
     as_text,
@@ -20,20 +20,15 @@ from gossipnode.cli.output import (
     print_stderr,
     read_input,
     tab_line,
+    warn_of_dash,
 )
 
 if TYPE_CHECKING:
     from gossipnode.client import Client, Gap, Message
 
 Topic: TypeAlias = Annotated[str, typer.Argument(metavar="TOPIC")]
-Value: TypeAlias = Annotated[
-    str | None, typer.Argument(metavar="VALUE", help="From standard input if not given.")
-]
 To: TypeAlias = Annotated[
-    str | None, typer.Option(metavar="ID", help="Only to this member; to all if not given.")
-]
-Parse: TypeAlias = Annotated[
-    bool, typer.Option("--parse", help="VALUE is JSON; it is a text otherwise.")
+    str | None, typer.Option(metavar="ID", help="Send to this member instead of to all.")
 ]
 
 
@@ -45,7 +40,7 @@ def send(
     to: To = None,
     parse: Parse = False,
 ) -> None:
-    """Send a message to those who listen now; it is not stored."""
+    """Send a message to the programs that are listening now."""
     given = _value(value, parse=parse)
     with node(url, token) as client:
         client.send(topic, given, to=to)
@@ -58,16 +53,21 @@ def ask(
     token: Token = None,
     to: To = None,
     parse: Parse = False,
-    wait: Annotated[float, typer.Option(metavar="SECONDS", help="How long to take replies.")] = 5.0,
+    wait: Annotated[
+        float, typer.Option(metavar="SECONDS", help="Wait this long for replies.")
+    ] = 5.0,
     count: Annotated[
         int | None,
         typer.Option(
-            min=1, help="End once so many members have replied, and print one reply of each."
+            min=1, help="End once this many members have replied, and print one reply of each."
         ),
     ] = None,
     json: Json = False,
 ) -> None:
-    """Send a query, and print the replies as they come; exit code 124 if too few came."""
+    """Send a query, and print the replies as they arrive.
+
+    The exit code is 124 if too few members reply.
+    """
     if to is not None:
         if count not in {None, 1}:
             raise Failure("--to asks one member, so --count can only be 1", ExitCode.USAGE)
@@ -92,7 +92,9 @@ def ask(
 
 
 def listen(
-    prefix: Annotated[str, typer.Argument(metavar="PREFIX", help="All topics if not given.")] = "",
+    prefix: Annotated[
+        str, typer.Argument(metavar="PREFIX", help="Leave it out to hear all topics.")
+    ] = "",
     url: Url = None,
     token: Token = None,
     command: Annotated[
@@ -100,17 +102,18 @@ def listen(
         typer.Option(
             "--exec",
             metavar="COMMAND",
-            help="Run this for each message, with the value as its input and the topic in"
-            " GOSSIP_MESSAGE_TOPIC; no shell reads it. Its output is the reply to a query.",
+            help="Run this program for each message, without a shell. It gets the value as its"
+            " input and the topic in GOSSIP_MESSAGE_TOPIC. Its output is the reply to a query.",
         ),
     ] = None,
     parse: Annotated[
-        bool, typer.Option("--parse", help="The output of COMMAND is JSON; it is a text otherwise.")
+        bool,
+        typer.Option("--parse", help="Read the output of COMMAND as JSON instead of as a text."),
     ] = False,
     once: Annotated[bool, typer.Option("--once", help="End after the first message.")] = False,
     json: Json = False,
 ) -> None:
-    """Print each message whose topic begins with PREFIX, or let a program answer it."""
+    """Print messages as they arrive, or run a program for each."""
     if parse and command is None:
         raise Failure("--parse needs --exec", ExitCode.USAGE)
     program = None if command is None else Program(command, "GOSSIP_MESSAGE_")
@@ -175,6 +178,7 @@ def _described(message: "Message") -> str:
 
 
 def _value(argument: str | None, *, parse: bool) -> Any:
+    warn_of_dash(argument)
     if argument is None:
         # Many messages need no value, so a terminal is not asked for one.
         argument = "" if sys.stdin.isatty() else read_input()

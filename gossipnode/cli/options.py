@@ -19,16 +19,27 @@ Url: TypeAlias = Annotated[
     str | None,
     typer.Option(
         envvar="GOSSIP_URL",
-        help="Of the node, or of several with commas between; http://localhost:3001 if not given.",
+        help="The URL of the node, or several separated by commas. The default is"
+        " http://localhost:3001.",
     ),
 ]
 Token: TypeAlias = Annotated[
     str | None,
     typer.Option(envvar="GOSSIP_TOKEN", help="A token that the node accepts."),
 ]
-Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print JSON, an object a line.")]
-COPIES: Final = "Wait until so many nodes, or `all`, have it on their disks."
+Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print one JSON object per line.")]
+COPIES: Final = "Wait until this many nodes, or `all`, have stored the write."
 CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
+Value: TypeAlias = Annotated[
+    str | None,
+    typer.Argument(
+        metavar="VALUE",
+        help="Leave it out to read standard input. If it begins with a dash, put `--` before it.",
+    ),
+]
+Parse: TypeAlias = Annotated[
+    bool, typer.Option("--parse", help="Read VALUE as JSON instead of as a text.")
+]
 
 MAX_COMPLETIONS: Final = 50
 """Keys that completion offers at once."""
@@ -74,11 +85,13 @@ def global_options(
     version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False,
     # Without `envvar`: some commands must distinguish the option from the variable.
     url: Annotated[
-        str | None, typer.Option(help="Of the node, or several with commas; see GOSSIP_URL.")
+        str | None, typer.Option(help="Ask this node instead of the one in GOSSIP_URL.")
     ] = None,
-    token: Annotated[str | None, typer.Option(help="For the node; see GOSSIP_TOKEN.")] = None,
+    token: Annotated[
+        str | None, typer.Option(help="Send this token instead of GOSSIP_TOKEN.")
+    ] = None,
 ) -> None:
-    """Run a node of gossipnode, and ask any node."""
+    """Run a node, or work with the keys, members and messages of a cluster."""
     # The options of each command read these variables.
     given = {"GOSSIP_URL": url, "GOSSIP_TOKEN": token}
     os.environ.update({name: text for name, text in given.items() if text})

@@ -4,6 +4,8 @@ Control sequences from a node never reach a terminal.
 """
 
 import json
+import os
+import stat
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -36,6 +38,18 @@ Row = tuple[str, ...]
 def read_input() -> str:
     """Return standard input. Raises `Failure`."""
     return decoded(sys.stdin.buffer.read(LONGEST_INPUT + 1), "the input")
+
+
+def warn_of_dash(value: str | None) -> None:
+    """Say how to read piped input if the value is `-`, which many other commands take for it.
+
+    The dash stays the value: in a loop of a shell, the input belongs to the loop.
+    """
+    if value != "-" or sys.stdin is None:
+        return
+    # Terminals and `/dev/null` are character devices.
+    if not stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode):
+        print_stderr("the value is a dash; to read it from standard input, leave VALUE out")
 
 
 def decoded(read: bytes, source: str) -> str:

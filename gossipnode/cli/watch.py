@@ -130,7 +130,9 @@ class Debouncer(Generic[T]):
 
 
 def watch(
-    prefix: Annotated[str, typer.Argument(metavar="PREFIX", help="All keys if not given.")] = "",
+    prefix: Annotated[
+        str, typer.Argument(metavar="PREFIX", help="Leave it out to watch all keys.")
+    ] = "",
     url: Url = None,
     token: Token = None,
     command: Annotated[
@@ -138,26 +140,27 @@ def watch(
         typer.Option(
             "--exec",
             metavar="COMMAND",
-            help="Run this for each change, with the value as its input and the key in"
-            " GOSSIP_WATCH_KEY; no shell reads it.",
+            help="Run this program for each change, without a shell. It gets the value as its"
+            " input and the key in GOSSIP_WATCH_KEY.",
         ),
     ] = None,
     current: Annotated[
-        bool, typer.Option("--current", help="Begin with the values that there are.")
+        bool, typer.Option("--current", help="Begin with the current values.")
     ] = False,
     once: Annotated[bool, typer.Option("--once", help="End after the first change.")] = False,
     exact: Annotated[
-        bool, typer.Option("--exact", help="Follow only the key PREFIX, and no longer ones.")
+        bool, typer.Option("--exact", help="Watch only the key that equals PREFIX.")
     ] = False,
     members: Annotated[
-        bool, typer.Option("--members", help="Follow the status and tags of members, not keys.")
+        bool,
+        typer.Option("--members", help="Watch the status and tags of members instead of keys."),
     ] = False,
     debounce: Annotated[
         float | None,
         typer.Option(
             metavar="SECONDS",
-            help="Gather changes until none came for so long. The program runs once for them,"
-            " with a line for each key as its input.",
+            help="Collect changes until there has been none for this long. The program then runs"
+            " once, and its input has a line for each key.",
         ),
     ] = None,
     changed_only: Annotated[
@@ -165,7 +168,7 @@ def watch(
     ] = False,
     json: Json = False,
 ) -> None:
-    """Print each change of the keys that begin with PREFIX, as it happens."""
+    """Print changes as they happen, or run a program for each."""
     if members and (prefix or exact):
         raise Failure("--members takes no PREFIX and no --exact", ExitCode.USAGE)
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
@@ -219,11 +222,12 @@ def wait(
         int, typer.Option(metavar="VERSION", help="Wait for a greater version than this.")
     ] = 0,
     timeout: Annotated[
-        float | None, typer.Option(min=0, help="Seconds; exit code 124 after them.")
+        float | None,
+        typer.Option(min=0, help="Give up after this many seconds, with exit code 124."),
     ] = None,
     json: Json = False,
 ) -> None:
-    """Wait until a key has a value, and print that."""
+    """Wait until a key has a value, and print it."""
     with node(url, token) as client, waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
     print_entry(entry, whole=json)

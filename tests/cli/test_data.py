@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.command import Ended, Script
+from tests.support.command import Ended, Script, on_terminal
 from tests.support.nowhere import CLOSED
 from tests.support.process import NodeProcess
 
@@ -26,6 +26,22 @@ def test_set_reads_the_value_from_standard_input(script: Script) -> None:
         done = script("set", "long", "--parse", given=text)
         assert (done.code, done.output) == (2, "")
         assert done.errors.startswith("gossipnode: the value is not JSON: ")
+
+
+@pytest.mark.parametrize("value", ["-1", "-0.5", "-----BEGIN KEY-----"])
+def test_the_error_for_a_value_with_a_dash_says_how_to_write_it(script: Script, value: str) -> None:
+    done = script("set", "minus", value)
+    assert (done.code, "`gossipnode set KEY -- -1`" in done.errors) == (2, True)
+    assert script("set", "minus", "--", value) == Ended(0, "")
+    assert script("get", "minus").output == f"{value}\n"
+
+
+def test_a_dash_stays_a_dash_and_piped_input_gets_a_hint(script: Script) -> None:
+    for command in ("set", "send"):
+        done = script(command, "dash", "-", given="piped")
+        assert (done.code, "leave VALUE out" in done.errors) == (0, True)
+    assert script("get", "dash").output == "-\n"
+    assert on_terminal(script.environment, "set", "dash", "-") == Ended(0, "")
 
 
 def test_json_output_has_all_fields_of_an_entry(script: Script) -> None:

@@ -1,5 +1,6 @@
 """The command `gossipnode` as a whole: start, help, errors and completion."""
 
+import re
 import subprocess
 import sys
 import tomllib
@@ -9,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from gossip import __version__
-from gossipnode.cli.main import main
+from gossipnode.cli.main import application, main
 from tests.support.command import Ended, Script, environment, on_terminal
 from tests.support.process import ROOT, NodeProcess
 
@@ -62,6 +63,18 @@ def test_help_and_version_are_printed(script: Script) -> None:
     assert script().output == script("--help").output
     assert script("get", "-h").output.startswith("Usage: gossipnode get ")
     assert "─" in on_terminal(script.environment, "--help").output
+
+
+@pytest.mark.parametrize("columns", ["60", "200"])
+def test_the_list_of_commands_has_a_whole_sentence_for_each(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, columns: str
+) -> None:
+    monkeypatch.setenv("COLUMNS", columns)
+    assert main(["--help"]) == 0
+    listed = capsys.readouterr().out.partition("Commands:")[2]
+    summaries = [" ".join(each.split()) for each in re.split(r"\n  \w+", listed)[1:]]
+    assert len(summaries) == len(application().registered_commands)
+    assert [each for each in summaries if not re.fullmatch(r"[A-Z][^.;:]+\.", each)] == []
 
 
 @pytest.mark.parametrize(

@@ -24,29 +24,30 @@ from gossip.management.transfer.options import (
 from gossip.utils.escaping import for_stream
 
 BACKUP = (
-    "Copy the directory of this node to a new one, for its owner alone: the state, the node's key,"
-    " the users of the admin. The node may run meanwhile. `rungossip --offline` shows the copy."
+    "Back up the data directory of this node, which may keep running. The copy has the state, the"
+    " node's key and the users of the admin, so only its owner may read it. To look into it, use"
+    " `rungossip --offline`."
 )
-KEY = "Print a new key for the cluster, a line of the file that GOSSIP_CLUSTER_KEYS_FILE names."
+KEY = "Print a new cluster key, as a line for the file that GOSSIP_CLUSTER_KEYS_FILE names."
 TOKEN = (
     "Make a token with a scope. Its table goes to standard output, to be appended to the file that"  # noqa: S105
     " GOSSIP_TOKENS_FILE names. The token itself is the last line on standard error."
 )
 IDENTITY = (
-    "Show the id and the public key of this node, and print the line that lets it in where"
-    " GOSSIP_MEMBERS_FILE is used. A node that never ran gets its key now."
+    "Print the id and the public key of this node, as a line for the file that GOSSIP_MEMBERS_FILE"
+    " names. A node that has never run gets its key now."
 )
 
 KEYS = (
-    "Show who accepts which cluster key, members that are away included: names of keys, status,"
-    " id, name. The node must run."
+    "Show which cluster keys each member accepts, even if it is away. Each line has the names of"
+    " the keys, and the member's status, id and name. The node must be running."
 )
 
 
 class Command(BaseCommand):
     """Writes the state of a node to files and reads it, and prints keys and identities."""
 
-    help = "Back up, export or import the state of a node; make a key or a token; show who it is."
+    help = "Back up, export or import the state of a node, and manage its keys and tokens."
     requires_system_checks = ()
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -54,13 +55,13 @@ class Command(BaseCommand):
         metavar = "backup|export|import|key|keys|token|identity"
         verbs = parser.add_subparsers(dest="verb", metavar=metavar, required=True)
         backup: ArgumentParser = verbs.add_parser("backup", help=BACKUP, description=BACKUP)
-        backup.add_argument("file", metavar="directory", help="it must not exist yet")
+        backup.add_argument("file", metavar="directory", help="The new directory for the copy.")
         add_export_options(verbs.add_parser("export", help=EXPORT, description=EXPORT))
         add_import_options(verbs.add_parser("import", help=IMPORT, description=IMPORT))
         verbs.add_parser("key", help=KEY, description=KEY)
         verbs.add_parser("keys", help=KEYS, description=KEYS)
         token: ArgumentParser = verbs.add_parser("token", help=TOKEN, description=TOKEN)
-        token.add_argument("name", type=token_name, help="for logs and refusals")
+        token.add_argument("name", type=token_name, help="The name that logs and refusals show.")
         verbs.add_parser("identity", help=IDENTITY, description=IDENTITY)
 
     def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:

@@ -36,9 +36,9 @@ class Command(BaseCommand):
     """Simulates a cluster and prints the measurements."""
 
     help = (
-        "Simulate a cluster of real nodes in virtual time, and print how long it takes to form,"
-        " what it sends at rest, how writes spread, and how soon failures are seen: to choose"
-        " intervals and time-outs before there is a cluster."
+        "Simulate a cluster in virtual time, so that you can choose intervals and timeouts before"
+        " you build it. The command prints how long the cluster takes to form, what it sends at"
+        " rest, how writes spread, and how soon it notices failures."
     )
     requires_system_checks = ()
 
@@ -49,46 +49,59 @@ class Command(BaseCommand):
             "--nodes",
             type=int,
             default=plan.nodes,
-            help=f"3 to {Limits().members} (default: %(default)s)",
+            help=f"The number of nodes, from 3 to {Limits().members} (default: %(default)s).",
         )
-        parser.add_argument("--seed", type=int, default=plan.seed, help="chooses all chances")
         parser.add_argument(
-            "--preset", choices=PRESETS, default="lan", help="the network (default: %(default)s)"
+            "--seed", type=int, default=plan.seed, help="The seed of all random choices."
         )
-        parser.add_argument("--latency", type=float, help="ms from one node to another, at least")
-        parser.add_argument("--jitter", type=float, help="ms that may be added to it")
+        parser.add_argument(
+            "--preset",
+            choices=PRESETS,
+            default="lan",
+            help="The kind of network (default: %(default)s).",
+        )
+        parser.add_argument(
+            "--latency", type=float, help="The least delay between two nodes, in ms."
+        )
+        parser.add_argument("--jitter", type=float, help="The most that is added to it, in ms.")
         parser.add_argument(
             "--loss",
             type=float,
             default=0.0,
-            help="share of the frames lost, 0 to 1; sent again later",
+            help="The share of frames that are lost and sent again, from 0 to 1.",
         )
         parser.add_argument(
             "--no-resend",
             action="store_true",
-            help="what is lost stays lost: harsher than TCP, and shows what repair takes",
+            help="Never send a lost frame again. This is harsher than TCP, and tests the repair.",
         )
         parser.add_argument(
-            "--churn", type=float, default=plan.churn, help="nodes a minute that crash and return"
+            "--churn",
+            type=float,
+            default=plan.churn,
+            help="How many nodes crash and return per minute.",
         )
         parser.add_argument(
             "--quiet-seconds",
             type=float,
             default=plan.quiet,
-            help="watched at rest (default: %(default)s)",
+            help="How long to measure the cluster at rest (default: %(default)s).",
         )
         parser.add_argument(
-            "--writes", type=int, default=plan.writes, help="keys (default: %(default)s)"
+            "--writes",
+            type=int,
+            default=plan.writes,
+            help="How many keys to write (default: %(default)s).",
         )
         parser.add_argument(
             "--kills",
             type=int,
-            help=f"nodes that are ended (default: {plan.kills}, or all but two)",
+            help=f"How many nodes to kill (default: {plan.kills}, or all but two).",
         )
         for field in SETTINGS:
-            unit = "" if field == "fanout" else "ms, "
-            parser.add_argument(_flag(field), help=f"{unit}as {_variable(field)}")
-        parser.add_argument("--picture", type=Path, help="SVG file for the curves")
+            unit = "" if field == "fanout" else ", in ms"
+            parser.add_argument(_flag(field), help=f"The value of {_variable(field)}{unit}.")
+        parser.add_argument("--picture", type=Path, help="Draw the curves into this SVG file.")
 
     def handle(self, *_args: Any, **options: Any) -> None:
         """Simulate, with progress on standard error and the figures on standard output."""

@@ -12,8 +12,8 @@ STDIO: Final = "-"
 
 EXPORT: Final = "Write the state to a file of JSON lines, with its versions, deletes and expiries."
 IMPORT: Final = (
-    "Check a whole file or backup, then write its entries. An export is merged: for each key the"
-    " greater version stays. Other formats and restores write only keys that have no value."
+    "Load keys from a file or a backup, after checking all of it. An export is merged, so each key"
+    " keeps its greater version. Other formats and restores write only keys that have no value."
 )
 
 
@@ -37,34 +37,43 @@ class Options:
 
 def add_export_options(parser: ArgumentParser) -> None:
     """Add the arguments of `export`."""
-    parser.add_argument("file", help="replaced once the new one is whole; - is the output")
-    parser.add_argument("--prefix", type=text, default="", help="only keys that begin with it")
+    parser.add_argument(
+        "file",
+        help="The file to write, or - for standard output. An existing file is replaced"
+        " only when the new one is complete.",
+    )
+    parser.add_argument(
+        "--prefix", type=text, default="", help="Export only keys with this prefix."
+    )
 
 
 def add_import_options(parser: ArgumentParser) -> None:
     """Add the arguments of `import`."""
     parser.add_argument(
         "file",
-        help="an export, the directory of a backup, or the JSON of `list --json`, /gossip/data,"
-        " /gossip/state, `consul kv export` or a plain object; - is the input",
+        help="The source, or - for standard input. It may be an export, the directory of a backup,"
+        " a plain JSON object, or the output of `list --json`, /gossip/data, /gossip/state or"
+        " `consul kv export`.",
     )
-    parser.add_argument("--prefix", type=prefix, help="only keys that begin with it")
+    parser.add_argument("--prefix", type=prefix, help="Import only keys with this prefix.")
     parser.add_argument(
         "--restore",
         action="store_true",
-        help="write the values of an export anew instead of merging it, so that deleted keys come"
-        " back; a backup is always restored",
+        help="Write the values of an export anew instead of merging it, so that deleted keys come"
+        " back. A backup is always restored.",
     )
     parser.add_argument(
-        "--overwrite", action="store_true", help="restore, and also replace keys that have a value"
+        "--overwrite", action="store_true", help="Restore, and also replace keys that have a value."
     )
     parser.add_argument(
-        "--dry-run", action="store_true", help="print the keys that would change; write nothing"
+        "--dry-run",
+        action="store_true",
+        help="Print the keys that would change, and write nothing.",
     )
     parser.add_argument(
         "--format",
         choices=[each.value for each in Format],
-        help="needed only if the file fits several",
+        help="Name the format of a file that fits several.",
     )
 
 

@@ -16,10 +16,10 @@ from gossipnode.client import (
     UnexpectedAnswer,
     WaitTimeout,
 )
-from gossipnode.client.endpoints import KeyPage
+from gossipnode.client.endpoints import KeyPage, Roster
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.watch import IDLE_TIMEOUT, Watcher, check_stream
-from gossipnode.client.watch_targets import KeysTarget
+from gossipnode.client.watch_targets import KeysTarget, MembersTarget
 from tests.client.responses import URL, answer, refused, state
 
 
@@ -294,3 +294,23 @@ def test_a_watch_says_once_that_it_has_reported_the_present_values(keys: dict[st
         for change in following.take(following.to_read.parse_response(state("p/", **keys))):
             seen += [change.value]
     assert seen == [*keys.values(), "synced"]
+
+
+def test_a_watch_does_not_resume_past_a_reading_that_failed() -> None:
+    watcher = Watcher(MembersTarget(current=True), NodeSelector(1), retries=0)
+    watcher.request()
+    list(watcher.receive(event("hello", 0, resumed=False)))
+    list(watcher.take(Roster([], "")))
+    list(watcher.receive(event("peer_joined", 1)))
+    watcher.retry_delay(Unavailable("the reading failed"))
+    assert "Last-Event-ID" not in watcher.request()["headers"]
+
+
+def test_on_synced_is_not_called_at_a_provisional_node() -> None:
+    calls: list[str] = []
+    watcher = follow("", current=True, retries=0, on_synced=lambda: calls.append("synced"))
+    watcher.request()
+    list(watcher.receive(event("hello", 0, resumed=False)))
+    with pytest.raises(Unavailable, match="provisional"):
+        list(watcher.take(KeyPage((), None, "provisional")))
+    assert calls == []

@@ -5,7 +5,6 @@ administers never loads its modules.
 """
 
 import asyncio
-from collections.abc import Mapping
 from importlib import import_module
 from typing import Any, Final
 
@@ -108,11 +107,11 @@ class AdminHandler(ASGIHandler):
             await super().__call__(scope, receive, send)
         return outgoing
 
-    def create_request(self, scope: Mapping[str, Any], body_file: Any) -> Any:
+    def create_request(self, scope: Any, body_file: Any) -> Any:
         request = parse_request(AdminRequest, scope, body_file)
         if not isinstance(request, AdminRequest):
             return None, request
-        request.urlconf = URLS  # type: ignore[attr-defined]  # documented, but not in the stubs
+        request.urlconf = URLS
         return request, None
 
 

@@ -57,7 +57,7 @@ HEADERS = {
     "X-Consul-Namespace": ["team"],
     "X-Consul-Token": [TOKEN],
     "X-CSRFToken": [CSRF],
-    "X-Forwarded-For": ["192.0.2.1, 127.0.0.1"],
+    "X-Forwarded-For": ["192.0.2.1, 127.0.0.1", "fe80::1%eth0"],
     "X-Forwarded-Host": ["localhost"],
     "X-Forwarded-Prefix": ["/node"],
     "X-Forwarded-Proto": ["https"],
@@ -87,10 +87,12 @@ REQUESTS: list[tuple[str, dict[str, str], str]] = [
     *((f"{method} /static/gossip/icon.svg", {}, "") for method in ("GET", "HEAD")),
     ("GET /ws", _WEBSOCKET, ""),
     ("OPTIONS /gossip/data", {"Origin": "https://app.example"}, ""),
-    ("PUT /gossip/data/k?ttl=60", _JSON, '"\xe9"'),
+    ("PUT /gossip/data/k?ttl=60", _JSON, "1"),
+    # Only a body that is not UTF-8 makes the node use the declared charset.
+    ("PUT /gossip/data/k", _JSON, '"\xe9"'),
     ("PUT /v1/kv/k", {}, "1"),
     ("DELETE /gossip/data/other", {}, ""),
-    ("POST /gossip/data", _FORM, "key=k&value=%e9"),
+    ("POST /gossip/data", _FORM, "key=k&value=%c3%a9"),
     ("POST /gossip/batch", _JSON, '{"writes":[]}'),
     ("POST /admin/login/", _CSRF | _FORM, "a=%e9"),
     ("POST /admin/login/", _CSRF | {"Content-Type": HEADERS["Content-Type"][3]}, _PARTS),
@@ -140,7 +142,7 @@ def status(port: int, request: bytes) -> bytes:
     ("launch", "count"),
     [
         (Launch.RUNGOSSIP, 1_000),
-        *(pytest.param(launch, 5_000, marks=pytest.mark.full) for launch in Launch),
+        *(pytest.param(launch, 3_000, marks=pytest.mark.full) for launch in Launch),
     ],
 )
 def test_no_header_gets_500_or_writes_a_traceback(

@@ -5,13 +5,13 @@ administers never loads its modules.
 """
 
 import asyncio
-from collections.abc import Mapping
 from importlib import import_module
 from typing import Any, Final
 
 from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler, ASGIRequest
 
+from gossip.api.requests import parse_request
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
@@ -69,8 +69,6 @@ class AdminRequest(ASGIRequest):
 class AdminHandler(ASGIHandler):
     """Looks up paths in the URLs of the admin."""
 
-    request_class = AdminRequest
-
     def __init__(self) -> None:
         super().__init__()
         self._slots = asyncio.Semaphore(AT_ONCE)
@@ -109,11 +107,12 @@ class AdminHandler(ASGIHandler):
             await super().__call__(scope, receive, send)
         return outgoing
 
-    def create_request(self, scope: Mapping[str, Any], body_file: Any) -> Any:
-        request, refusal = super().create_request(scope, body_file)
-        if request is not None:
-            request.urlconf = URLS
-        return request, refusal
+    def create_request(self, scope: Any, body_file: Any) -> Any:
+        request = parse_request(AdminRequest, scope, body_file)
+        if not isinstance(request, AdminRequest):
+            return None, request
+        request.urlconf = URLS
+        return request, None
 
 
 def _load() -> Application:

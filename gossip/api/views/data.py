@@ -193,7 +193,7 @@ class ExportView(NodeView):
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
-        """All entries and tombstones, as the file that `gossipnode export` writes."""
+        """All entries and tombstones, in the format of an export file."""
         query = self.query.read(request)
         found = await prefetch(permissions.slices(rights_of(request), **query, tombstones=True))
         if not query["partial"]:

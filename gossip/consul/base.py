@@ -19,7 +19,14 @@ DATACENTER: Final = "dc1"
 DEFAULT_WAIT, LONGEST_WAIT = 300.0, 600.0
 """Seconds, as in Consul."""
 
-_BLOCKING_OPTIONS: Final = frozenset({"index", "wait", "consistent", "stale", "cached"})
+_BLOCKING_OPTIONS: Final = frozenset({"index", "wait"})
+_IGNORED_OPTIONS: Final = frozenset(
+    {"cached", "consistent", "leader", "max_stale", "stale"}
+    | {"merge-central-config", "near", "pretty"}
+)
+"""They choose the server that reads, the defaults of a mesh, the order or the indentation."""
+_IGNORED_IF_EMPTY: Final = frozenset({"filter", "ns", "partition", "peer", "token"})
+_REGISTRATION: Final = re.compile(r"/v1/(agent/(service|check)|catalog)/(de)?register")
 _SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 _SPAN: Final = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,18}})?)({'|'.join(_SECONDS)})"
 
@@ -34,7 +41,7 @@ class UnsupportedFeature(APIException):
 
 
 class ConsulView(NodeView):
-    """Refuses every option that it does not know: the client relies on it."""
+    """Refuses every option that might change the result: the client relies on it."""
 
     checks_query = False
 
@@ -47,6 +54,8 @@ class ConsulView(NodeView):
             *(_BLOCKING_OPTIONS if method == "GET" else ()),
         }
         for name, values in request.GET.lists():
+            if method == "GET" and _is_ignored(name, values):
+                continue
             if name in {"acquire", "release"}:
                 raise UnsupportedFeature("sessions and locks")
             if name not in known:
@@ -70,6 +79,10 @@ class UnsupportedView(ConsulView):
     def initial(self, request: Request, *_args: Any, **_kwargs: Any) -> None:
         if "/v1/session/" in request.path:
             raise UnsupportedFeature("sessions and locks")
+        if _REGISTRATION.search(request.path):
+            raise UnsupportedFeature(
+                "registration. Use tags, as in `gossipnode tag shop http://shop1:8080 --ttl 15`"
+            )
         raise UnsupportedFeature(f"{request.method} {request.path[:200]!r}")
 
     async def get(self, _request: Request) -> HttpResponseBase:
@@ -82,6 +95,7 @@ class QueryView(ConsulView):
     """A view whose `GET` may be a blocking query."""
 
     needs: ClassVar[Mapping[str, AccessLevel]] = {"GET": AccessLevel.READ}
+    is_one_key = False
 
     def body(self) -> AsyncIterator[bytes]:
         """Yield the body in parts, or no part for a 404. Equal data give equal bytes everywhere."""
@@ -95,26 +109,30 @@ class QueryView(ConsulView):
         """Return which of the watched changes may outdate the last body."""
         return blocking.any_change
 
+    def version(self) -> int:
+        """Return the version of the key in the last body; 0 for a 404. Only if `is_one_key`."""
+        raise NotImplementedError
+
     async def get(self, request: Request, **_path: str) -> HttpResponseBase:
         index, wait = integer(request, "index") or 0, _wait(request.GET.get("wait", ""))
-        options = tuple(
-            (n, *v) for n, v in sorted(request.GET.lists()) if n not in _BLOCKING_OPTIONS
-        )
+        own = self.parameters.get("GET", ())
+        options = tuple((n, *v) for n, v in sorted(request.GET.lists()) if n in own)
         # One token has one object, which lives as long as its requests.
-        query = blocking.BlockingQuery(
-            (request.path, options, id(rights_of(request))), self.body, self.concerns
-        )
+        identity = request.path, options, id(rights_of(request))
+        version = self.version if self.is_one_key else None
+        query = blocking.BlockingQuery(identity, self.body, self.concerns, version)
         if index:
             if not hasattr(request, "scope"):
                 raise UnsupportedFeature(
                     "blocking queries under WSGI, where each would hold a worker"
                 )
             async with self.watch() as watch:
-                result = await query.wait(request, watch, index, wait)
+                result, index = await query.wait(request, watch, index, wait)
         else:
             result = await query.read()
+            index = result.index_after(0)
         response = _response(result)
-        response["X-Consul-Index"] = str(result.index(index))
+        response["X-Consul-Index"] = str(index)
         response["X-Consul-KnownLeader"] = "true"
         response["X-Consul-LastContact"] = str(int(services.stale_for() * 1000))
         return response
@@ -127,6 +145,11 @@ def integer(request: Request, name: str) -> int | None:
     if not re.fullmatch("[0-9]{1,20}", text) or int(text) >= 2**64:
         raise ParseError(f"`{name}` must be an integer from 0 to 2^64 - 1")
     return int(text)
+
+
+def _is_ignored(name: str, values: list[str]) -> bool:
+    """Whether this option of a read cannot change which data is right."""
+    return name in _IGNORED_OPTIONS or (name in _IGNORED_IF_EMPTY and not any(values))
 
 
 def _wait(text: str) -> float:

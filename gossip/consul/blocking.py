@@ -8,6 +8,10 @@ waiting across restarts and behind a balancer.
 The high bits count the changes that this client has seen: it sends the count in its `index`. So
 its index grows, although no node remembers it. Many clients ignore a response with a smaller one.
 
+The index of one key with a value is its version instead, because clients mix it with `ModifyIndex`:
+they wait with the one and write with the other. If the response has changed and the version is not
+above the client's index, as after a delete or a tie, the client gets a hash again.
+
 A waiting request is a watcher, and holds no body. Equal queries share a read, if it began after
 they requested it. So a change costs one listing, however many clients wait for it. A change that
 cannot concern the last result costs none.
@@ -60,6 +64,8 @@ class Result:
         self.parts: list[bytes] = []
         self.size = 0
         self.concerns: Concerns = any_change
+        self.version = 0
+        """The version of the key, if the body is about one key that has a value."""
         self._hash = sha256()
 
     def __del__(self) -> None:
@@ -74,12 +80,22 @@ class Result:
         if self.size > SMALL and Result.held > HELD:
             raise Unavailable(f"responses take {HELD >> 20} MiB at most: ask for a longer prefix")
 
-    def index(self, known: int = 0) -> int:
-        """Return `known` if it is an index of this body, else the next index. Never 0."""
-        seen, old = divmod(known, HASHES)
+    @property
+    def hash(self) -> int:
         # A 404 differs from an empty body.
-        new = int(self._hash.hexdigest(), 16) % HASHES if self.parts else 0
-        return known if seen and old == new else (seen % COUNTS + 1) * HASHES + new
+        return int(self._hash.hexdigest(), 16) % HASHES if self.parts else 0
+
+    def has_index(self, index: int) -> bool:
+        """Whether a client with this index, which is not 0, has the body already."""
+        if index <= self.version:
+            return index == self.version
+        return index >= HASHES and index % HASHES == self.hash
+
+    def index_after(self, index: int) -> int:
+        """Return the index for a client that has another body, or none (0). Never 0."""
+        if index < self.version:
+            return self.version
+        return (index // HASHES % COUNTS + 1) * HASHES + self.hash
 
 
 class _SharedRead:
@@ -96,18 +112,21 @@ _reads: Final = WeakValueDictionary[Hashable, _SharedRead]()
 class BlockingQuery:
     """Reads a body. Queries with an equal `identity` must have equal bodies.
 
-    `concerns` is called after each `body`, and says which changes may outdate it.
+    `concerns` is called after each `body`, and says which changes may outdate it. So is `version`,
+    which only a query for one key has.
     """
 
     def __init__(
         self,
         identity: Hashable,
         body: Callable[[], AsyncIterator[bytes]],
-        concerns: Callable[[], Concerns] = lambda: any_change,
+        concerns: Callable[[], Concerns],
+        version: Callable[[], int] | None,
     ) -> None:
         self._identity = asyncio.get_running_loop(), identity
         self._body = body
         self._concerns = concerns
+        self._version = version
 
     async def read(self, pause: float = 0.0) -> Result:
         """Return a result that is not older than this call. Raises `Unavailable`, `NoEngine`."""
@@ -122,19 +141,30 @@ class BlockingQuery:
                 raise Unavailable(shared.outcome)
             return shared.outcome
 
-    async def wait(self, request: HttpRequest, watch: Watch, index: int, timeout: float) -> Result:  # noqa: ASYNC109  (a result, not an error)
-        """Return the first result with another index, or the present one after `timeout`."""
+    async def wait(
+        self, request: HttpRequest, watch: Watch, index: int, seconds: float
+    ) -> tuple[Result, int]:
+        """Return the first result that the client lacks, or the last one, and its index."""
         loop, rights = asyncio.get_running_loop(), rights_of(request)
-        deadline = loop.time() + timeout
+        deadline = loop.time() + seconds
+        # After a tie a version has another value. So remember the hash of the client's body.
+        known: int | None = None
+
+        def is_known(result: Result) -> bool:
+            return result.has_index(index) and known in {None, result.hash}
+
         # Django's own handler cancels the view instead.
         disconnect = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
         disconnect.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
             with permissions.while_valid(rights, watch):
-                while (result := await self.read(PAUSE)).index(index) == index:
+                # Before the pause, in which the tie may arrive.
+                if self._version and (result := await self.read()).has_index(index):
+                    known = result.hash
+                while is_known(result := await self.read(PAUSE)):
                     if loop.time() >= deadline:
                         break
-                    concerns = result.concerns
+                    concerns, known = result.concerns, result.hash
                     del result
                     while changes := await permissions.batch(rights, "read", watch, deadline):
                         if any(map(concerns, changes)) or loop.time() >= deadline:
@@ -153,7 +183,7 @@ class BlockingQuery:
             disconnect.cancel()
         if rights.revoked.is_set():
             raise Unavailable(permissions.REVOKED)
-        return result
+        return result, index if is_known(result) else result.index_after(index)
 
     async def _outcome(self) -> Result | str:
         result = Result()
@@ -161,6 +191,7 @@ class BlockingQuery:
             async for part in self._body():
                 result.add(part)
             result.concerns = self._concerns()
+            result.version = self._version() if self._version else 0
             require_complete()
         except Unavailable as error:
             # Shared too: otherwise each query in turn would wait for the node to catch up.

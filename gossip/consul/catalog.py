@@ -1,7 +1,7 @@
 """Consul's catalog, health and agent API: members are its nodes, and their tags its services.
 
 A tag whose value is a URL or `host:port` is an instance of the service with the tag's name. The tag
-`NAME.tags` holds the Consul tags of that instance, separated by commas.
+`NAME.tags` holds the Consul tags of that instance, as a JSON list or separated by commas.
 
 A node in the minority cannot tell whether the others are down or it is cut off from them. If that
 leaves a service without an instance, its last ones stay `passing`: otherwise a proxy would drop the
@@ -43,6 +43,8 @@ class Instance(NamedTuple):
     port: int
     tags: list[str]
     status: str
+    fault: str = ""
+    """Why the instance is `critical`, whatever the status of its member."""
 
     @property
     def id(self) -> str:
@@ -61,13 +63,14 @@ class Instance(NamedTuple):
         }
 
     def check(self) -> dict[str, object]:
+        # With the address, because Traefik learns of changed instances by watching the checks.
+        output = f"The node of {self.member.tags[self.name]} is {self.member.status}"
         return {
             "Node": self.member.record.called,
             "CheckID": f"service:{self.id}",
             "Name": "Gossip membership",
             "Status": self.status,
-            # With the address, because Traefik learns of changed instances by watching the checks.
-            "Output": f"The node of {self.member.tags[self.name]} is {self.member.status}",
+            "Output": self.fault or output,
             "ServiceID": self.id,
             "ServiceName": self.name,
             "ServiceTags": self.tags,
@@ -100,16 +103,17 @@ class CatalogView(QueryView):
 
     def instances(self) -> list[Instance]:
         """Return the instances of the service in the path, if any, with all tags of the query."""
-        name, tags = self.kwargs.get("name"), set(self.request.GET.getlist("tag")) - {""}
+        name = self.kwargs.get("name")
+        tags = {tag.lower() for tag in self.request.GET.getlist("tag") if tag}
         found = list(_instances(self.members(), name))
         if self.in_minority:
             served = {each.name for each in found if each.status == "passing"}
             last = (
                 each for each in _instances(_cut_off(self.silent), name) if each.name not in served
             )
-            kept = {each.id: each._replace(status="passing") for each in last}
+            kept = {each.id: each._replace(status="passing") for each in last if not each.fault}
             found = [*(each for each in found if each.id not in kept), *kept.values()]
-        return [each for each in found if tags <= {*each.tags}]
+        return [each for each in found if tags <= {tag.lower() for tag in each.tags}]
 
 
 class ServicesView(CatalogView):
@@ -130,7 +134,7 @@ class OneServiceView(CatalogView):
         name, members = self.kwargs["name"], [self.me, *self.others]
         # A change has only the new tags, so it does not show that this one was removed.
         offering = {member.node_id for member in members if name in member.tags}
-        statuses = {each.member.status for each in _instances(members, name)}
+        statuses = {each.member.status for each in _instances(members, name) if not each.fault}
         # Then the status of any member may decide whether the last instances are kept.
         all_silent = "active" not in statuses and not statuses.isdisjoint(_SILENT)
 
@@ -228,8 +232,24 @@ def _instances(members: list[MemberView], only: str | None) -> Iterator[Instance
         status = _HEALTH.get(member.status, "critical")
         for name, value in sorted(member.tags.items()):
             if only in {None, name} and not name.endswith(".tags") and (found := _address(value)):
-                tags = map(str.strip, member.tags.get(f"{name}.tags", "").split(","))
-                yield Instance(member, name, *found, [tag for tag in tags if tag], status)
+                if (tags := _consul_tags(member.tags.get(f"{name}.tags", ""))) is not None:
+                    yield Instance(member, name, *found, tags, status)
+                else:
+                    # With only some of its tags, a proxy might serve it without authentication.
+                    fault = f"The tag {name}.tags is not a JSON list of strings"
+                    yield Instance(member, name, *found, [], "critical", fault)
+
+
+def _consul_tags(text: str) -> list[str] | None:
+    """Return the items of a JSON list or of a list with commas; None for a broken JSON list."""
+    tags = [tag for tag in map(str.strip, text.split(",")) if tag]
+    if not (tags and tags[0].startswith("[")):
+        return tags
+    try:
+        return msgspec.json.decode(text, type=list[str])
+    except msgspec.DecodeError:
+        # In `[blue],v2` the brackets belong to a tag.
+        return tags if tags[0].endswith("]") else None
 
 
 def _address(text: str | None) -> tuple[str, int] | None:

@@ -15,8 +15,8 @@ from gossip.api import parsers, permissions
 from gossip.api.permissions import AccessLevel, require_right, rights_of
 from gossip.api.responses import json_text
 from gossip.consul.base import QueryView, UnsupportedFeature, integer
-from gossip.consul.blocking import require_complete
-from gossip.services import Absent, All, AtVersion, ChangeKind, Condition, Entry, Present
+from gossip.consul.blocking import SMALL, Concerns, any_change, require_complete
+from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 
 RAW: Final = {
     # A browser must not run a value as a page or a script of this site.
@@ -25,6 +25,8 @@ RAW: Final = {
     "Content-Security-Policy": "sandbox",
 }
 _KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})
+_LAST: Final = "\U0010ffff"
+"""The greatest character."""
 
 
 class KvView(QueryView):
@@ -40,6 +42,8 @@ class KvView(QueryView):
         "PUT": {"cas", "flags"},
         "DELETE": {"recurse", "cas"},
     }
+    _version = 0
+    _listed = b""
 
     @cached_property
     def key(self) -> str:
@@ -50,10 +54,11 @@ class KvView(QueryView):
 
     async def get(self, request: Request, **path: str) -> HttpResponseBase:
         self.lists_keys = "recurse" in request.GET or "keys" in request.GET
-        if not self.lists_keys:
+        self.is_one_key = not self.lists_keys
+        if self.is_one_key:
             require_right(request, "read", services.checked_key(self.key))
         response = await super().get(request, **path)
-        if "raw" in request.GET and not self.lists_keys and response.status_code == 200:
+        if "raw" in request.GET and self.is_one_key and response.status_code == 200:
             for name, value in RAW.items():
                 response[name] = value
         return response
@@ -87,16 +92,31 @@ class KvView(QueryView):
             return services.watch(kinds=_KINDS, prefix=self.key)
         return services.watch(kinds=_KINDS, key=self.key)
 
+    def version(self) -> int:
+        return self._version
+
+    def concerns(self) -> Concerns:
+        """A write leaves a list of names as it is, if the list has the name already."""
+        listed, prefix, separator = self._listed, self.key, self.request.GET.get("separator", "")
+
+        def concerns(change: Change) -> bool:
+            line = _lines([_name(change.subject, prefix, separator)])
+            return change.kind is ChangeKind.DATA_DELETED or b"\n" + line not in listed
+
+        return concerns if listed else any_change
+
     async def body(self) -> AsyncIterator[bytes]:
         query = self.request.GET
-        if not self.lists_keys:
-            if (entry := await services.aget(self.key)) is not None:
+        if self.is_one_key:
+            entry = await services.aget(self.key)
+            self._version = 0 if entry is None else entry.version
+            if entry is not None:
                 yield _value(entry) if "raw" in query else msgspec.json.encode([_pair(entry)])
             return
         opening = b"["
-        async for items in self._names() if "keys" in query else self._pairs():
-            if items:
-                yield opening + msgspec.json.encode(items)[1:-1]
+        async for array in self._names() if "keys" in query else self._pairs():
+            if items := array[1:-1]:
+                yield opening + items
                 opening = b","
         if damaged := (await services.aoverview()).damaged:
             raise services.Unavailable(f"the list may lack keys that are damaged: {damaged}")
@@ -105,21 +125,45 @@ class KvView(QueryView):
         elif "keys" in query and not self.key:
             yield b"[]"
 
-    async def _pairs(self) -> AsyncIterator[list[object]]:
+    async def _pairs(self) -> AsyncIterator[bytes]:
+        """Yield a JSON array for each step. As objects, the pairs would take four times as much."""
         async for step in permissions.slices(rights_of(self.request), prefix=self.key):
-            yield [_pair(entry) for entry in step]
+            yield msgspec.json.encode([_pair(entry) for entry in step])
 
-    async def _names(self) -> AsyncIterator[list[object]]:
-        """Yield the keys, each cut after its first separator after the prefix."""
-        separator, last = self.request.GET.get("separator", ""), None
-        async for step in permissions.slices(rights_of(self.request), prefix=self.key):
-            names: list[object] = []
-            for entry in step:
-                at = entry.key.find(separator, len(self.key)) if separator else -1
-                name = entry.key if at < 0 else entry.key[: at + len(separator)]
-                if name != last:
-                    names.append(last := name)
-            yield names
+    async def _names(self) -> AsyncIterator[bytes]:
+        """Yield JSON arrays of the names, and remember a short list for `concerns`."""
+        listed, last = b"\n", None
+        async for step in self._steps_of_names():
+            names = [name for name in dict.fromkeys(step) if name != last]
+            last = step[-1]
+            if len(listed) <= SMALL:
+                listed += _lines(names)
+            yield msgspec.json.encode(names)
+        self._listed = listed if len(listed) <= SMALL else b""
+
+    async def _steps_of_names(self) -> AsyncIterator[list[str]]:
+        """Yield the name of each key, but skip the rest of a folder that has filled a step."""
+        rights, separator = rights_of(self.request), self.request.GET.get("separator", "")
+        after: str | None = ""
+        while after is not None:
+            steps, after = permissions.slices(rights, prefix=self.key, after=after), None
+            async for step in steps:
+                yield (names := [_name(entry.key, self.key, separator) for entry in step])
+                # Only a folder gives two keys one name.
+                if len(names) > 1 and names[0] == names[-1]:
+                    after = max(step[-1].key, names[-1] + _LAST)
+                    break
+
+
+def _name(key: str, prefix: str, separator: str) -> str:
+    """Return the key, cut after its first separator after the prefix."""
+    at = key.find(separator, len(prefix)) if separator else -1
+    return key if at < 0 else key[: at + len(separator)]
+
+
+def _lines(names: list[str]) -> bytes:
+    """Return one line of JSON for each name. A set of them would take ten times as much."""
+    return msgspec.json.Encoder().encode_lines(names)
 
 
 def _value(entry: Entry) -> bytes:

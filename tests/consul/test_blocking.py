@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator
+from hashlib import sha256
 from typing import Any
 
 import httpx
@@ -14,11 +15,12 @@ from gossip.conf.tokens import tokens_file
 from gossip.consul import blocking
 from gossip.core.replica.entries import Entry
 from gossip.runtime import watchers
+from gossip.runtime.ports import STEP
 from tests.api.conftest import Configure
 from tests.api.test_routes import tokens
 from tests.consul.test_access import READS
 from tests.support.asgi import scope
-from tests.support.fake_port import FakePort
+from tests.support.fake_port import NOW, FakePort
 from tests.support.runtime import until
 
 __all__ = ["tokens"]
@@ -49,13 +51,123 @@ async def test_a_change_that_leaves_the_body_alone_ends_no_wait(
     assert (await task).json() == ["a/1", "a/2"]
 
 
-async def test_another_value_with_the_same_version_ends_a_wait(
-    client: httpx.AsyncClient, port: FakePort
+def count_steps(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """Return a list that gets the length of each step that a listing takes."""
+    lengths, entries = list[int](), port.entries
+
+    async def counted(*given: str) -> AsyncIterator[list[Entry]]:
+        async for step in entries(*given):
+            lengths.append(len(step))
+            yield step
+
+    monkeypatch.setattr(port, "entries", counted)
+    return lengths
+
+
+@pytest.mark.parametrize("options", ["keys", "keys&separator=/"])
+async def test_a_write_to_a_listed_name_costs_no_listing(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch, options: str
 ) -> None:
-    port.hold(Entry("k", 5, b"1"))
-    [task] = await waiting(client, port, "/v1/kv/k?stale")
-    port.hold(Entry("k", 5, b"2"))
-    assert (await task).json()[0]["Value"] == "Mg=="
+    port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e"\n')))
+    [task] = await waiting(client, port, f"/v1/kv/?{options}")
+    steps = count_steps(port, monkeypatch)
+    port.hold(*(Entry(key, 6, b"2") for key in ("a/1", "bc", 'd\n"e"\n')))
+    await asyncio.wait([task], timeout=3 * blocking.PAUSE)
+    assert not steps
+    port.hold(Entry("a/1", 7, None))
+    assert len((await task).json()) == 2
+
+
+@pytest.mark.parametrize("new", ["a", "b", "c", "e", '"bc', "bc/", "z/1"])
+async def test_a_name_that_resembles_a_listed_one_ends_a_wait(
+    client: httpx.AsyncClient, port: FakePort, new: str
+) -> None:
+    port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e')))
+    [task] = await waiting(client, port, "/v1/kv/?keys&separator=/")
+    port.hold(Entry(new, 6, b"1"))
+    assert len((await asyncio.wait_for(task, 10)).json()) == 4
+
+
+async def test_a_wait_remembers_no_long_list_of_names(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    port.hold(*(Entry(f"{n:0200}", 5, b"1") for n in range(100)))
+    [task] = await waiting(client, port, "/v1/kv/?keys")
+    steps = count_steps(port, monkeypatch)
+    port.hold(Entry("0" * 200, 6, b"2"))
+    await until(lambda: steps)
+    port.hold(Entry("new", 6, b"2"))
+    assert len((await task).json()) == 101
+
+
+async def test_a_list_of_folders_skips_their_keys(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    last = "\U0010ffff"
+    sizes = {"a/": 10 * STEP, "b/": 3, "c/": 10 * STEP, f"d/{last}": 2 * STEP + 1}
+    keys = [f"{folder}{n}" for folder, size in sizes.items() for n in range(size)]
+    port.hold(*(Entry(key, 5, b"1") for key in (*keys, "a", "a0", "c0", "e")))
+    steps = count_steps(port, monkeypatch)
+    names = (await client.get("/v1/kv/?keys&separator=/")).json()
+    assert names == ["a", "a/", "a0", "b/", "c/", "c0", "d/", "e"]
+    assert len(steps) <= 7
+
+
+@pytest.mark.parametrize("options", ["", "raw"])
+async def test_the_index_of_one_key_is_its_version(
+    client: httpx.AsyncClient, port: FakePort, options: str
+) -> None:
+    where = f"/v1/kv/k?{options}"
+    [task] = await waiting(client, port, where)
+    for version in (NOW, NOW + 2):
+        port.hold(Entry("k", version, b"1"))
+        assert (await task).headers[INDEX] == str(version)
+        [task] = await waiting(client, port, where)
+    task.cancel()
+    assert (await client.put(f"/v1/kv/k?cas={version}")).json() is True
+
+
+@pytest.mark.parametrize(
+    "change", [Entry("k", NOW, b"2"), Entry("k", NOW + 2, None)], ids=["tie", "delete"]
+)
+async def test_a_change_without_a_greater_version_gets_a_greater_index(
+    client: httpx.AsyncClient, port: FakePort, change: Entry
+) -> None:
+    port.hold(Entry("k", NOW, b"1"))
+    [task] = await waiting(client, port, "/v1/kv/k?raw")
+    port.hold(change)
+    index = (changed := await task).headers[INDEX]
+    assert (changed.content, int(index) > NOW) == (change.value or b"", True)
+    assert (await client.get(f"/v1/kv/k?raw&index={index}&wait=1ms")).headers[INDEX] == index
+    port.hold(Entry("k", NOW + 4, b"3"))
+    later = await client.get(f"/v1/kv/k?raw&index={index}")
+    assert (later.content, int(later.headers[INDEX]) > int(index)) == (b"3", True)
+
+
+async def test_a_tie_during_the_first_pause_ends_a_wait(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(blocking, "PAUSE", 0.3)
+    port.hold(Entry("k", NOW, b"1"))
+    task = asyncio.create_task(client.get(f"/v1/kv/k?raw&index={NOW}&wait=1s"))
+    await until(lambda: port.watch_counts.watching == 1)
+    await asyncio.wait([task], timeout=0.05)
+    port.hold(Entry("k", NOW, b"2"))
+    assert int((await task).headers[INDEX]) > NOW
+
+
+@pytest.mark.parametrize("count", [1, 1_000])
+async def test_an_index_of_an_earlier_release_or_before_a_restore_never_goes_back(
+    client: httpx.AsyncClient, port: FakePort, count: int
+) -> None:
+    port.hold(Entry("k", NOW, b"1"))
+    hashed = int.from_bytes(sha256(b"1").digest()) % 2**32
+
+    async def index_after(index: int) -> int:
+        return int((await client.get(f"/v1/kv/k?raw&index={index}&wait=1ms")).headers[INDEX])
+
+    assert await index_after(count * 2**32 + hashed) == max(NOW, count * 2**32 + hashed)
+    assert await index_after(NOW + count) > NOW + count
 
 
 async def test_an_empty_value_is_not_taken_for_a_missing_one(

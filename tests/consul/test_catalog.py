@@ -53,6 +53,41 @@ async def test_active_is_passing_suspected_is_critical_and_others_are_gone(
     assert check["ServiceTags"] == ["suspected", "v:1"]
 
 
+@pytest.mark.parametrize(
+    ("text", "tags"),
+    [
+        ('["on", "middlewares=zip,auth"]', ["on", "middlewares=zip,auth"]),
+        ('\n [\n " a ",\n "ü"\n]\n', [" a ", "ü"]),
+        ("[]", []),
+        ("on, middlewares=zip,auth", ["on", "middlewares=zip", "auth"]),
+        ("[blue],v1", ["[blue]", "v1"]),
+        *((text, None) for text in ('["a","b=c,d"', '["a","b",]', "[a,b=c,d]", "[a[0]=b,c]")),
+        *((text, None) for text in ('["a",1]', '["a","b"],c', '["a","\\ud800"]', "[" * 900)),
+    ],
+    ids=lambda each: str(each)[:30],
+)
+@pytest.mark.parametrize("stale", [None, "minority"])
+async def test_consul_tags_are_whole_or_the_instance_is_critical(
+    client: httpx.AsyncClient, port: FakePort, text: str, tags: list[str] | None, stale: str | None
+) -> None:
+    port.stale = stale
+    port.know("0xa", "lost" if stale else "active", tags={"shop": "a:80", "shop.tags": text})
+    passing = (await client.get("/v1/health/service/shop?passing")).json()
+    assert [each["Service"]["Tags"] for each in passing] == ([] if tags is None else [tags])
+    if tags is None and not stale:
+        [check] = (await client.get("/v1/health/state/critical")).json()
+        assert "shop.tags is not a JSON list" in check["Output"]
+
+
+@pytest.mark.parametrize("where", ["catalog", "health"])
+async def test_a_query_by_tag_ignores_case(
+    client: httpx.AsyncClient, port: FakePort, where: str
+) -> None:
+    port.know("0xa", tags={"shop": "a:80", "shop.tags": "Blue,ü"})
+    assert '["Blue","ü"]' in (await client.get(f"/v1/{where}/service/shop?tag=bLUE&tag=Ü")).text
+    assert (await client.get(f"/v1/{where}/service/shop?tag=blu")).json() == []
+
+
 @pytest.mark.parametrize("status", ["suspected", "lost"])
 async def test_a_node_in_the_minority_keeps_the_last_instances_of_a_service(
     client: httpx.AsyncClient, port: FakePort, status: str
@@ -149,6 +184,7 @@ async def test_a_query_learns_of_a_minority_that_another_member_causes(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     cluster = Cluster(client, port)
+    cluster.put("broken", shop="broken:80", **{"shop.tags": "["})
     cluster.put("a", "suspected", shop="a:80")
     cluster.put("b")
     shop = await cluster.wait_for("shop")

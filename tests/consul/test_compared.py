@@ -21,6 +21,11 @@ pytestmark = pytest.mark.full
 MANUAL = (ROOT / "docs/reference/consul.md").read_text().partition("## Requests")[0]
 ODD = ("a%20b", "a%2Fb", "%C3%BC%F0%9F%99%82", "a%3Fb%23c%25", "a+b&c=d", "%22%3C%5C")
 
+IGNORED = (
+    *("pretty", "pretty&pretty", "near=_agent", "merge-central-config", "stale&max_stale=5s"),
+    *("leader", "cached", "filter=", "ns=", "partition=", "peer=", "token="),
+)
+
 SAME = [
     *("GET ?keys", "GET ?recurse", "GET missing", "GET missing?raw", "GET no/?recurse"),
     *("GET no/?keys", "DELETE missing", "DELETE no/?recurse", "DELETE missing?cas=7"),
@@ -33,6 +38,7 @@ SAME = [
     *("GET app?keys", "GET app/?keys&recurse", "GET ?keys&separator=/", "GET app?keys&separator=/"),
     *("GET app/?keys=&separator=%2F", "GET app?keys&separator=/b", "GET app?keys&separator="),
     "GET app/?recurse&separator=/",
+    *(f"GET app/?recurse&{option}" for option in IGNORED),
     *(line for key in ODD for line in (f"PUT odd/{key} x", f"GET odd/{key}")),
     *("GET odd/?keys", "GET odd/?recurse"),
     *('PUT json {"a": 1.0}', "GET json?raw", "PUT number 007", "GET number"),
@@ -164,6 +170,25 @@ def test_waits_time_out_and_end_alike(both: list[Client], query: str, change: st
     assert seen[1] == seen[0]
 
 
+@pytest.mark.parametrize("side", [0, 1], ids=["consul", "node"])
+def test_the_index_of_one_key_is_its_modify_index(both: list[Client], side: int) -> None:
+    client = both[side]
+    index = send(client, "GET index/k").headers["X-Consul-Index"]
+    for value in ("one", "two"):
+        send(client, f"PUT index/k {value}")
+        send(client, "PUT index/other x")
+        changed = send(client, f"GET index/k?index={index}")
+        index = str(changed.json[0]["ModifyIndex"])
+        began = time.monotonic()
+        unchanged = send(client, f"GET index/k?index={index}&wait=300ms")
+        assert time.monotonic() - began >= 0.3
+        answers = changed, unchanged, send(client, "GET index/k"), send(client, "GET index/k?raw")
+        assert {answer.headers["X-Consul-Index"] for answer in answers} == {index}
+    assert [send(client, f"PUT index/k?cas={index} x").json for _ in range(2)] == [True, False]
+    send(client, "DELETE index/?recurse")
+    assert int(send(client, f"GET index/k?index={index}").headers["X-Consul-Index"]) > int(index)
+
+
 OWN = {"ID", "ServiceID", "NodeID", "CheckID", "Output", "Name", "Addr", "Port", "Address", "Tags"}
 """Fields whose values each server chooses, unless they are of a service."""
 
@@ -192,6 +217,8 @@ def assert_part(ours: Any, theirs: Any, free: set[str] = OWN) -> None:
         *("catalog/service/shop", "catalog/service/none", "catalog/service/shop?tag=v2"),
         *("health/service/shop?passing", "health/service/shop?tag=v1", "health/service/none"),
         *("health/service/shop?tag=v1&tag=v2", "health/state/critical"),
+        *("health/service/shop?tag=V1", "catalog/service/shop?tag=V1&tag=v1"),
+        *("health/service/shop?near=_agent&pretty&filter=", "catalog/nodes?near=one"),
     ],
 )
 def test_the_catalog_is_a_part_of_that_of_consul(both: list[Client], path: str) -> None:

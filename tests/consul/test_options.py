@@ -1,0 +1,44 @@
+"""Which options a request may carry, and what a client is told about registration."""
+
+import httpx
+import pytest
+
+from gossip.core.replica.entries import Entry
+from tests.consul.test_access import READS
+from tests.support.fake_port import FakePort
+
+IGNORED = (
+    "pretty&pretty&near=_agent&merge-central-config&stale&max_stale=5s&leader&consistent&cached"
+    "&filter=&ns=&partition=&peer=&token="
+)
+NARROWING = ("filter=a", "filter=&filter=a", "node-meta=a:b", "ns=a", "peer=a", "token=a", "new")
+
+
+@pytest.mark.parametrize("where", [*READS, "kv/k"])
+async def test_a_read_ignores_only_what_cannot_change_its_data(
+    client: httpx.AsyncClient, port: FakePort, where: str
+) -> None:
+    port.hold(Entry("k", 5, b"1"))
+    port.know("0xa", tags={"a": "a:80"})
+    url = f"/v1/{where}{'&' if '?' in where else '?'}"
+    plain, adorned = await client.get(url), await client.get(url + IGNORED)
+    assert (adorned.status_code, adorned.content) == (200, plain.content)
+    assert {(await client.get(url + option)).status_code for option in NARROWING} == {501}
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+async def test_a_write_ignores_no_option(client: httpx.AsyncClient, method: str) -> None:
+    assert (await client.request(method, "/v1/kv/k?near=_agent")).status_code == 501
+
+
+@pytest.mark.parametrize(
+    "where",
+    [
+        *("agent/service/register?replace-existing-checks", "agent/service/deregister/shop"),
+        *("agent/check/register", "catalog/register", "catalog/deregister"),
+    ],
+)
+async def test_registration_is_told_to_use_tags(client: httpx.AsyncClient, where: str) -> None:
+    response = await client.put(f"/v1/{where}", json={"Name": "shop"})
+    assert response.status_code == 501
+    assert "Use tags" in response.json()["message"]

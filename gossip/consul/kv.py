@@ -1,6 +1,6 @@
 """Consul's key-value API, `/v1/kv/:key`, over the replicated data."""
 
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import cached_property
 from typing import ClassVar, Final, cast
@@ -114,9 +114,12 @@ class KvView(QueryView):
                 yield _value(entry) if "raw" in query else msgspec.json.encode([_pair(entry)])
             return
         opening = b"["
-        async for array in self._names() if "keys" in query else self._pairs():
-            if items := array[1:-1]:
-                yield opening + items
+        # A listing may wait long for its next step. Meanwhile it holds only what counts in `HELD`,
+        # and neither the objects of the last step nor a copy of their JSON.
+        async for items in self._names() if "keys" in query else self._pairs():
+            if items:
+                yield opening
+                yield items
                 opening = b","
         if damaged := (await services.aoverview()).damaged:
             raise services.Unavailable(f"the list may lack keys that are damaged: {damaged}")
@@ -126,19 +129,18 @@ class KvView(QueryView):
             yield b"[]"
 
     async def _pairs(self) -> AsyncIterator[bytes]:
-        """Yield a JSON array for each step. As objects, the pairs would take four times as much."""
         async for step in permissions.slices(rights_of(self.request), prefix=self.key):
-            yield msgspec.json.encode([_pair(entry) for entry in step])
+            yield _items([_pair(entry) for entry in step])
 
     async def _names(self) -> AsyncIterator[bytes]:
-        """Yield JSON arrays of the names, and remember a short list for `concerns`."""
+        """Yield each name once, and remember a short list for `concerns`."""
         listed, last = b"\n", None
         async for step in self._steps_of_names():
             names = [name for name in dict.fromkeys(step) if name != last]
             last = step[-1]
             if len(listed) <= SMALL:
                 listed += _lines(names)
-            yield msgspec.json.encode(names)
+            yield _items(names)
         self._listed = listed if len(listed) <= SMALL else b""
 
     async def _steps_of_names(self) -> AsyncIterator[list[str]]:
@@ -159,6 +161,11 @@ def _name(key: str, prefix: str, separator: str) -> str:
     """Return the key, cut after its first separator after the prefix."""
     at = key.find(separator, len(prefix)) if separator else -1
     return key if at < 0 else key[: at + len(separator)]
+
+
+def _items(items: Sequence[object]) -> bytes:
+    """Return a JSON array without its brackets."""
+    return msgspec.json.encode(items)[1:-1]
 
 
 def _lines(names: list[str]) -> bytes:

@@ -31,6 +31,9 @@ from gossip.runtime.watchers import WatchCounts
 CATCH_UP_WITHIN = 3.0
 """Seconds that a request waits for the node to catch up: enough for a small state, or to find out
 that there is none."""
+STEPS_AT_ONCE = 4
+"""Steps that all listings together take in one iteration of the event loop. A step costs its reader
+about a millisecond, and a probe or a peer needs several iterations for its response."""
 _POLL = 0.02
 
 
@@ -50,8 +53,8 @@ class InProcessPort:
     """Implements `gossip.runtime.ports.NodePort`. Create it in the node's event loop.
 
     Once the node has caught up, its reads do not yield to the event loop, so successive reads see
-    the same state. Only `entries` yields, between its steps. `offline_dir` names the data directory
-    whose copy the node serves read-only.
+    the same state. Only `entries` yields, between its steps and while many listings take turns.
+    `offline_dir` names the data directory whose copy the node serves read-only.
     """
 
     def __init__(self, node: Core, driver: Driver, owner: PortOwner, offline_dir: str = "") -> None:
@@ -61,6 +64,7 @@ class InProcessPort:
         self._offline_dir = offline_dir
         self._loop = asyncio.get_running_loop()
         self._stale: tuple[int, str | None] = -1, None
+        self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
         self.extend_vitals: Callable[[Vitals], Vitals] = lambda vitals: vitals
         """Adds the metrics of the processes that share the node."""
 
@@ -151,12 +155,21 @@ class InProcessPort:
         """See `NodePort.entries`. The first step has the keys that exist at this call."""
         if self._node.catching_up:
             return self._entries_later(prefix, after)
-        return _steps(self._node.entries(prefix, after))
+        return self._steps(self._node.entries(prefix, after))
 
     async def _entries_later(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
         await self._wait_until_sure()
-        async for step in _steps(self._node.entries(prefix, after)):
+        async for step in self._steps(self._node.entries(prefix, after)):
             yield step
+
+    async def _steps(self, entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:
+        for step in in_steps(entries, STEP, STEP_BYTES):
+            # The step is taken before the wait, so that no batch falls into it.
+            await self._turns.acquire()
+            # Not after the `yield`, where a client that does not read would keep its turn.
+            self._loop.call_soon(self._turns.release)
+            yield step
+            await asyncio.sleep(0)
 
     async def _wait_for_first_dials(self) -> None:
         await self._wait_while(lambda: self._node.starting, START_TIMEOUT + _POLL)
@@ -277,9 +290,3 @@ class InProcessPort:
 
 def _is_live(entry: Entry | None) -> bool:
     return entry is not None and entry.lasts(instant().wall)
-
-
-async def _steps(entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:
-    for step in in_steps(entries, STEP, STEP_BYTES):
-        yield step
-        await asyncio.sleep(0)

@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+import tracemalloc
 from collections.abc import AsyncIterator
 from hashlib import sha256
 from typing import Any
@@ -291,7 +292,7 @@ async def test_a_node_that_may_lack_data_gives_an_error(
     client: httpx.AsyncClient, port: FakePort, word: str
 ) -> None:
     port.stale = word
-    lines = [("GET", f"/v1/{where}") for where in (*READS, "kv/k", "kv/k?index=7")]
+    lines = [("GET", f"/v1/{where}") for where in (*READS, "kv/?keys", "kv/k", "kv/k?index=7")]
     for method, where in (*lines, ("DELETE", "/v1/kv/k"), ("DELETE", "/v1/kv/k?recurse")):
         response = await client.request(method, where)
         assert (response.status_code == 503) == (word != "minority"), where
@@ -342,3 +343,28 @@ async def test_stalled_readers_hold_a_bounded_sum_until_they_leave(
     await stalled
     await until(lambda: blocking.Result.held == 0)
     assert len((await client.get("/v1/kv/a/?recurse")).json()) == 5
+
+
+async def test_listings_between_two_steps_hold_little_more_than_they_count(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    step, paused = [Entry(f"{n:03}", 5, b'"%b"' % (b"x" * 200)) for n in range(STEP)], list[str]()
+    go_on = asyncio.Event()
+
+    async def entries(prefix: str, _after: str) -> AsyncIterator[list[Entry]]:
+        yield step
+        paused.append(prefix)
+        await go_on.wait()
+
+    await client.get("/v1/kv/?recurse")
+    monkeypatch.setattr(port, "entries", entries)
+    tracemalloc.start()
+    try:
+        crowd = asyncio.gather(*(client.get(f"/v1/kv/{n}?recurse") for n in range(20)))
+        await until(lambda: len(paused) == 20)
+        taken, counted = tracemalloc.get_traced_memory()[0], blocking.Result.held
+    finally:
+        tracemalloc.stop()
+    go_on.set()
+    await crowd
+    assert taken < 1.5 * counted

@@ -14,7 +14,7 @@ IGNORED = (
 NARROWING = ("filter=a", "filter=&filter=a", "node-meta=a:b", "ns=a", "peer=a", "token=a", "new")
 
 
-@pytest.mark.parametrize("where", [*READS, "kv/k"])
+@pytest.mark.parametrize("where", sorted({*READS, "kv/k", "kv/?recurse", "kv/?keys"}))
 async def test_a_read_ignores_only_what_cannot_change_its_data(
     client: httpx.AsyncClient, port: FakePort, where: str
 ) -> None:

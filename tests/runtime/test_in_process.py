@@ -1,0 +1,50 @@
+"""Listings take turns, so that a crowd of them leaves the event loop to others."""
+
+import asyncio
+
+from gossip.core.events import KeyWrite
+from gossip.runtime.in_process import STEPS_AT_ONCE
+from gossip.runtime.ports import STEP
+from tests.contracts.test_port import in_process
+
+CROWD = 10 * STEPS_AT_ONCE
+
+
+async def test_a_crowd_of_listings_takes_few_steps_in_one_iteration() -> None:
+    async with in_process() as made:
+        await made.port.batch([KeyWrite(str(number), b"1") for number in range(2 * STEP)])
+        steps: list[int] = []
+
+        async def read() -> None:
+            async for step in made.port.entries():
+                steps.append(len(step))  # noqa: PERF401  (another task watches the list grow)
+
+        crowd = asyncio.gather(*(read() for _ in range(CROWD)))
+        while not crowd.done():
+            before = len(steps)
+            await asyncio.sleep(0)
+            assert len(steps) - before <= STEPS_AT_ONCE
+        assert sum(steps) == CROWD * 2 * STEP
+
+
+async def test_readers_that_stall_or_leave_keep_no_turn() -> None:
+    async with in_process() as made, asyncio.timeout(10):
+        await made.port.write("k", b"1")
+        listings = [made.port.entries() for _ in range(CROWD)]
+        firsts = [asyncio.ensure_future(anext(listing)) for listing in listings]
+        await asyncio.sleep(0)
+        for leaving in firsts[::2]:
+            leaving.cancel()
+        await asyncio.wait(firsts)
+        assert len([step async for step in made.port.entries()]) == 1
+
+
+async def test_no_batch_falls_into_a_step_that_waits_for_its_turn() -> None:
+    async with in_process() as made:
+        await made.port.write("b", b"1")
+        firsts = [asyncio.ensure_future(anext(made.port.entries())) for _ in range(20 * CROWD)]
+        await asyncio.sleep(0)
+        await made.port.batch([KeyWrite("a", b"2"), KeyWrite("b", b"2")])
+        assert not firsts[-1].done()
+        steps = await asyncio.gather(*firsts)
+        assert {entry.value for step in steps for entry in step} == {b"1"}

@@ -1,6 +1,7 @@
 """Consul's command and other programs, kept away from the settings of whoever runs the tests."""
 
 import os
+import signal
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -16,9 +17,9 @@ def environment(directory: Path) -> dict[str, str]:
 
 @contextmanager
 def running(directory: Path, command: Sequence[str], **variables: str) -> Iterator[Path]:
-    """Run a program during the block; yield the file with its output."""
+    """Run a program and its children during the block; yield the file with its output."""
     log = directory / f"{command[0]}.log"
-    with log.open("wb") as output:
+    with log.open("ab") as output:
         process = subprocess.Popen(
             [program(command[0]), *command[1:]],
             cwd=directory,
@@ -26,11 +27,12 @@ def running(directory: Path, command: Sequence[str], **variables: str) -> Iterat
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
+            process_group=0,
         )
     try:
         yield log
     finally:
-        process.kill()
+        os.killpg(process.pid, signal.SIGKILL)
         process.wait()
         # pytest shows it if the test has failed.
         print(log.read_text()[-4_000:])

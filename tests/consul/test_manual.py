@@ -1,5 +1,7 @@
 """The examples of docs/clients/consul.md, with a real Traefik and a real `consul watch`."""
 
+import base64
+import json
 import re
 import shlex
 import subprocess
@@ -17,8 +19,8 @@ from tests.consul.programs import running
 from tests.support.client import Client
 from tests.support.cluster import Cluster
 from tests.support.command import COMMAND, environment
-from tests.support.manual import ROOT, Command, commands
-from tests.support.ports import free_port
+from tests.support.manual import Command, commands, text_of
+from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
@@ -26,6 +28,10 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 PAGE = "docs/clients/consul.md"
+TEXT = text_of(PAGE)
+[SETTINGS] = re.findall(r"^settings='(.*?)'$", TEXT, re.MULTILINE | re.DOTALL)
+[FOR_KEYS] = re.findall(r"^```yaml\n(  consul:.*?)^```$", TEXT, re.MULTILINE | re.DOTALL)
+LOGIN = {"Authorization": f"Basic {base64.b64encode(b'ada:secret').decode()}"}
 FIRST, SECOND = "Hello from the shop", "Hello from another"
 
 
@@ -40,20 +46,29 @@ class Shop(BaseHTTPRequestHandler):
 
 
 class Stage:
-    """Three nodes and a shop on free ports, which stand for those of the page."""
+    """Three nodes on free ports. Traefik asks the first, and the shop runs beside the second."""
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         self.directory, self.stack = directory, stack
         self.cluster = stack.enter_context(Cluster(directory, 3))
-        self.ports = {f"300{n}": node.port for n, node in enumerate(self.cluster, 1)}
-        self.ports |= {"8000": free_port(), "8080": self.shop(FIRST)}
-        for text in re.findall(
-            r"^```\w+\n(# .*?)^```$", (ROOT / PAGE).read_text(), re.MULTILINE | re.DOTALL
-        ):
+        own, beside_shop, _ = self.cluster
+        self.ports = dict(zip(("8000", "8080"), free_ports(2), strict=True)) | {"3001": own.port}
+        for text in re.findall(r"^```\w+\n(# .*?)^```$", TEXT, re.MULTILINE | re.DOTALL):
             (directory / text.split()[1]).write_text(self.local(text))
+        (installed := directory / "bin").mkdir()
+        programs = {name: [program(name)] for name in ("traefik", "consul", "curl")}
+        for name, words in (
+            programs | {"gossipnode": COMMAND, "python3": [sys.executable]}
+        ).items():
+            (installed / name).write_text(f'#!/bin/sh\nexec {shlex.join(words)} "$@"\n')
+            (installed / name).chmod(0o700)
+        self.variables = environment(
+            GOSSIP_URL=f"http://localhost:{beside_shop.port}", no_proxy="*"
+        )
+        self.variables["PATH"] = f"{installed}:{self.variables['PATH']}"
 
     def local(self, text: str) -> str:
-        return re.sub(r"\b(300[12]|80[08]0)\b", lambda found: str(self.ports[found[0]]), text)
+        return re.sub(r"\b(3001|80[08]0)\b", lambda found: str(self.ports[found[0]]), text)
 
     def shop(self, greeting: str) -> int:
         server = self.stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Shop))
@@ -63,52 +78,65 @@ class Stage:
         return server.server_port
 
     def perform(self, command: Command) -> None:
-        name, *arguments = shlex.split(self.local(command.text))
-        if arguments[-1] == "&":
-            arguments = [sys.executable if each == "python3" else each for each in arguments[:-1]]
-            self.stack.enter_context(running(self.directory, [name, *arguments]))
+        command = Command(*map(self.local, command))
+        if command.text.startswith("gossipnode run"):
+            return
+        if command.text.endswith("&"):
+            line = ["sh", "-c", f"exec {command.text.removesuffix('&')}"]
+            self.stack.enter_context(running(self.directory, line, **self.variables))
             return
 
         def shows() -> bool:
             done = subprocess.run(
-                [*(COMMAND if name == "gossipnode" else [program(name)]), *arguments],
+                ["sh", "-c", command.text],
                 check=False,
                 cwd=self.directory,
-                env=environment(GOSSIP_URL=self.local("http://localhost:3001"), no_proxy="*"),
+                env=self.variables,
                 capture_output=True,
                 text=True,
             )
             assert done.returncode == 0, done
-            assert not command.shown or done.stdout.strip() == self.local(command.shown)
+            assert command.shows(done.stdout), done
             return True
 
-        eventually(shows)
+        eventually(shows, within=30)
 
     def announce(self, service: str, greeting: str, at: int = 2) -> str:
         """Start a service beside a node; return its address."""
         address, client = f"127.0.0.1:{self.shop(greeting)}", self.cluster.clients[at]
-        for name, value in {service: address, f"{service}.tags": "traefik.enable=true"}.items():
-            assert client.request("PUT", f"/gossip/tags/{name}", f'"{value}"'.encode()).status < 300
+        settings = SETTINGS if service == "shop" else "traefik.enable=true"
+        for name, value in {f"{service}.tags": settings, service: address}.items():
+            body = json.dumps(value).encode()
+            assert client.request("PUT", f"/gossip/tags/{name}", body).status < 300
         return address
 
     def greetings(self, path: str = "/") -> set[str]:
         """The servers that get the next requests to Traefik."""
-        return {Client(self.ports["8000"]).get(path).body.decode() for _ in range(8)}
+        traefik = Client(self.ports["8000"])
+        return {traefik.request("GET", path, **LOGIN).body.decode().strip() for _ in range(8)}
 
 
 @pytest.fixture
 def stage(tmp_path: Path) -> Iterator[Stage]:
-    program("traefik"), program("consul")
     with ExitStack() as stack:
         stage = Stage(tmp_path, stack)
         file = tmp_path / "traefik.yml"
         # Without polling, only a blocking query can bring a change.
         text = file.read_text().replace("watch: true", "watch: true\n    refreshInterval: 1h")
-        file.write_text(text + "global: {checkNewVersion: false, sendAnonymousUsage: false}\n")
-        stack.enter_context(running(tmp_path, ["traefik", "--configFile=traefik.yml"]))
+        quiet = "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
+        file.write_text(text + stage.local(FOR_KEYS) + quiet)
         for command in commands(PAGE):
             stage.perform(command)
         yield stage
+
+
+def test_the_shop_returns_with_its_password_after_its_node_restarts(stage: Stage) -> None:
+    node = stage.cluster.nodes[1]
+    node.stop()
+    eventually(lambda: stage.greetings() == {"404 page not found"})
+    node.bring_up()
+    eventually(lambda: stage.greetings() == {FIRST}, within=30)
+    assert Client(stage.ports["8000"]).get("/").status == 401
 
 
 def test_a_new_instance_gets_requests_until_its_node_is_killed(stage: Stage) -> None:

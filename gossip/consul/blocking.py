@@ -37,6 +37,8 @@ PAUSE: Final = 0.05
 and keep a client from spinning between nodes that disagree."""
 HELD: Final = 64 * 1_048_576
 """Bytes of all bodies in memory. A body must be complete before its index can be sent."""
+OVERHEAD: Final = 32_768
+"""Bytes that a body counts for besides its size: what its request and its listing take."""
 SMALL: Final = 16_384
 """Bytes of a body that is never refused, so that stalled readers keep no ordinary query out."""
 HASHES: Final = 2**32
@@ -67,9 +69,10 @@ class Result:
         self.version = 0
         """The version of the key, if the body is about one key that has a value."""
         self._hash = sha256()
+        Result.held += OVERHEAD
 
     def __del__(self) -> None:
-        Result.held -= self.size
+        Result.held -= OVERHEAD + self.size
 
     def add(self, part: bytes) -> None:
         """Append to the body. Raises `Unavailable` if there is no room."""

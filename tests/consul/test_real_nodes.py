@@ -9,6 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from gossip.consul import blocking
+from gossip.host.process import raise_limit
+from tests.host.test_crowds import connect, peak
 from tests.support.client import Client
 from tests.support.cluster import Cluster
 from tests.support.ports import free_port, free_ports
@@ -168,3 +171,22 @@ def test_a_thousand_waits_cost_what_a_thousand_watchers_do(tmp_path: Path) -> No
     print(costs)
     assert seconds < 2 * their_seconds
     assert memory < 1.5 * their_memory
+
+
+@pytest.mark.full
+def test_a_thousand_different_listings_stay_near_their_bound(tmp_path: Path) -> None:
+    def is_full() -> bool:
+        return node.client.get("/v1/kv/?recurse").status == 503
+
+    raise_limit()
+    with NodeProcess(free_port(), tmp_path / "node") as node, ExitStack() as crowd:
+        for part in range(10):
+            writes = [{"key": f"{part}/{n}", "value": "v" * 100} for n in range(1_000)]
+            body = json.dumps({"writes": writes}).encode()
+            assert node.client.request("POST", "/gossip/batch", body).status == 200
+        before = node.resident()
+        for number in range(1_000):
+            request = get(f"/v1/kv/?recurse&separator={number}".encode())
+            crowd.enter_context(connect(node.port, request))
+        eventually(is_full, within=120)
+        assert peak(node) - before < 1.4 * blocking.HELD

@@ -81,7 +81,7 @@ class UnsupportedView(ConsulView):
             raise UnsupportedFeature("sessions and locks")
         if _REGISTRATION.search(request.path):
             raise UnsupportedFeature(
-                "registration. Use tags, as in `gossipnode tag shop http://shop1:8080 --ttl 30`"
+                "registration. Use tags, as in `gossipnode tag shop http://shop1:8080 --ttl 15`"
             )
         raise UnsupportedFeature(f"{request.method} {request.path[:200]!r}")
 

@@ -3,22 +3,26 @@
 Each line has one item; empty lines and comments (`#`) do not count. No message quotes a line: a
 cluster key may be in the wrong file.
 
+If the last line of a file is a comment without a line break, `>>` makes the next item a part of
+that comment. We never take an item from a comment, but we report one that is joined to its text.
+
 The files may change while the node runs. If a changed file cannot be used, its last usable content
 stays in force, so that a typo or a missing volume shuts nobody out.
 """
 
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from stat import S_IROTH
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, Generic, TypeAlias, TypeVar
 
 from gossip.conf import NodeSettings
-from gossip.conf.cluster_key import read_key
+from gossip.conf.cluster_key import PREFIX, read_key
 from gossip.conf.followed_files import UnusableFile, WatchedFile
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
-from gossip.core.members.admission_rules import ClusterKey, Rules
+from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.stores.identity import Identity
 
 T = TypeVar("T")
@@ -35,6 +39,17 @@ _KEY_LINE: Final = re.compile(r"(\S+)(\s+#.*)?")
 _MEMBER_LINE: Final = re.compile(r"(.{1,256}?)\s{1,256}(?:0x)?([0-9a-fA-F]{64})(\s+#.*)?")
 # Finds two lines that became one: `>>` joins them if the file has no final newline.
 _KEY_WITHIN: Final = re.compile(r"\s(?:0x)?[0-9a-fA-F]{64}")
+_KEY: Final = re.compile(rf"{PREFIX}[\w-]{{48}}(?!\S)")
+# Only an id of this form shows where the text before it ends.
+_MEMBER: Final = re.compile(r"0x[0-9a-f]{64}\s{1,256}(?:0x)?[0-9a-fA-F]{64}(?!\S)")
+
+
+@dataclass(frozen=True)
+class _Content(Generic[T]):
+    """What a usable file lists, and what it seems to have lost in a comment."""
+
+    items: T
+    warning: str
 
 
 class AdmissionFiles:
@@ -50,9 +65,13 @@ class AdmissionFiles:
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """Why a changed file is not used, one line each, for health and the log."""
-        files = (self._keys, self._members)
-        return tuple(f"admission-files: {file.problem}" for file in files if file and file.problem)
+        """Why a changed file or a line of a file is not used, one line each, for health."""
+        files = {"GOSSIP_CLUSTER_KEYS_FILE": self._keys, "GOSSIP_MEMBERS_FILE": self._members}
+        return tuple(
+            f"admission-files: {file.problem or f'{name}: {file.content.warning}'}"
+            for name, file in files.items()
+            if file and (file.problem or file.content.warning)
+        )
 
     def poll(self) -> Rules | None:
         """Return new rules if a file has changed. Call it every few seconds, from a thread.
@@ -76,8 +95,8 @@ class AdmissionFiles:
         return Rules(
             cluster=self._settings.cluster,
             mode=self._settings.admission,
-            keys=self._keys.content if self._keys else (),
-            members=self._members.content if self._members else None,
+            keys=self._keys.content.items if self._keys else (),
+            members=self._members.content.items if self._members else None,
         )
 
 
@@ -87,6 +106,12 @@ def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -
         yield (
             f"GOSSIP_ADMISSION={settings.admission}: whoever reaches this node can take part in the"
             " cluster and write; docs/operating/cluster-keys.md says how to let only members in"
+        )
+    elif settings.has_tokens and settings.admission is not Admission.REQUIRE:
+        yield (
+            f"GOSSIP_ADMISSION={settings.admission}: any program of this machine can take part in"
+            " the cluster, and then read and write without a token;"
+            " docs/operating/cluster-keys.md says how to let only members in"
         )
     keys = settings.cluster_keys_file
     if keys is not None and _is_world_readable(keys):
@@ -106,7 +131,7 @@ def member_line(node_id: str, node_key: str) -> str:
     """
     line = f"{node_id} {node_key}"
     try:
-        is_read_again = _members(line) == {(node_id, node_key)}
+        is_read_again = _members(line).items == {(node_id, node_key)}
     except UnusableFile:
         is_read_again = False
     if not is_read_again:
@@ -126,7 +151,7 @@ def _is_world_readable(path: Path) -> bool:
         return False
 
 
-def _keys(text: str) -> tuple[ClusterKey, ...]:
+def _keys(text: str) -> _Content[tuple[ClusterKey, ...]]:
     keys: dict[ClusterKey, None] = {}
     for number, line in _lines(text):
         found = _KEY_LINE.fullmatch(line)
@@ -136,12 +161,13 @@ def _keys(text: str) -> tuple[ClusterKey, ...]:
         keys[key] = None
         if len(keys) > KEYS:
             raise UnusableFile(f"line {number} is one key too many: there may be {KEYS}")
+    warning = _joined_to_comment(text, _KEY, "key")
     if not keys:
-        raise UnusableFile("there is no key in it: `manage.py gossip key` prints one")
-    return tuple(keys)
+        raise UnusableFile(warning or "there is no key in it: `manage.py gossip key` prints one")
+    return _Content(tuple(keys), warning)
 
 
-def _members(text: str) -> Members:
+def _members(text: str) -> _Content[Members]:
     members: set[tuple[str, str]] = set()
     for number, line in _lines(text):
         found = _MEMBER_LINE.fullmatch(line)
@@ -152,9 +178,26 @@ def _members(text: str) -> Members:
         members.add((found[1], found[2].lower()))
         if len(members) > MEMBERS:
             raise UnusableFile(f"line {number} is one member too many: there may be {MEMBERS:,}")
+    warning = _joined_to_comment(text, _MEMBER, "member")
     if not members:
-        raise UnusableFile("there is no member in it: `manage.py gossip identity` prints one")
-    return frozenset(members)
+        raise UnusableFile(
+            warning or "there is no member in it: `manage.py gossip identity` prints one"
+        )
+    return _Content(frozenset(members), warning)
+
+
+def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
+    """Return a warning about the first item that is joined to the text of a comment, if any."""
+    for number, line in enumerate(text.splitlines(), 1):
+        # An item right after the `#` that begins a line was switched off on purpose.
+        content = line.lstrip("\ufeff# \t")
+        starts = (found.start() for found in item.finditer(content))
+        if "#" in line and any(start and not content[start - 1].isspace() for start in starts):
+            return (
+                f"line {number} has a {noun} that is joined to a comment, and so does not count:"
+                " give it a line of its own"
+            )
+    return ""
 
 
 def _is_id(text: str) -> bool:

@@ -115,6 +115,8 @@ NO_KEYS = [
     ("", "there is no key in it"),
     ("# only words\n\n", "there is no key in it"),
     (f"{OLD}\n\n{NEW[:-1]}\n", "line 3 is no whole key"),
+    (f"{OLD}{NEW}\n", "line 1 is no whole key"),
+    (f"# ours{NEW}\n", "line 1 has a key that is joined to a comment"),
     (f"{OLD} {NEW}", "line 1 is no whole key"),
     (f"key={OLD}", "line 1 is no whole key"),
     ("correct horse battery staple", "line 1 is no whole key"),
@@ -143,6 +145,7 @@ NO_MEMBERS = [
     ("#\n", "there is no member in it"),
     (f"node-1 {NODE_KEY}\nnode-2\n", "line 2 is no id"),
     (NODE_KEY, "line 1 is no id"),
+    (f"# ours0x{OTHER_KEY} {NODE_KEY}", "line 1 has a member that is joined to a comment"),
     (f"node-1 {NODE_KEY}0", "line 1 is no id"),
     (f"node-1 {NODE_KEY}node-2 {NODE_KEY}", "line 1 is no id"),
     (f"node-1 {NODE_KEY} node-2 {NODE_KEY}", "line 1 is no id"),
@@ -201,6 +204,46 @@ def test_a_changed_file_takes_effect_once_two_reads_agree(operator: Operator) ->
     assert changed is files.rules
     assert changed.keys == (key(NEW), key(OLD))
     assert files.poll() is None
+    assert files.problems == ()
+
+
+MEMBER = f"0x{'1b' * 32} {OTHER_KEY}"
+ENDS_IN_A_COMMENT = ["{0}\n# ours", "{0}  # since May", "{0} #", "{0}\n## old ##", "{0}\n# {0}"]
+
+
+@pytest.mark.parametrize("layout", ENDS_IN_A_COMMENT)
+@pytest.mark.parametrize("end", ["", "\n", " # new\r\n"])
+def test_what_is_appended_to_a_comment_does_not_count_and_is_reported(
+    operator: Operator, layout: str, end: str
+) -> None:
+    keys, members = layout.format(OLD), layout.format(f"node-1 {NODE_KEY}")
+    operator.writes_keys(keys)
+    operator.writes_members(members)
+    running = operator.start()
+    before = running.rules
+    operator.writes_keys(keys + NEW + end)
+    operator.writes_members(members + MEMBER + end)
+    line = f"line {len(layout.splitlines())}"
+    for files in running, operator.start():
+        assert files.latest() == before
+        assert [problem.partition(" that is joined")[0] for problem in files.problems] == [
+            f"admission-files: GOSSIP_CLUSTER_KEYS_FILE: {line} has a key",
+            f"admission-files: GOSSIP_MEMBERS_FILE: {line} has a member",
+        ]
+        assert NEW[-20:] not in files.problems[0]
+
+    operator.writes_keys(f"{keys}\n{NEW}")
+    operator.writes_members(f"{members}\n{MEMBER}")
+    assert running.latest().keys == (key(OLD), key(NEW))
+    assert running.problems == ()
+
+
+@pytest.mark.parametrize("comment", ["# {}", "#{}", " ## {}", "\ufeff#{}", "# old: {}", "# ({})"])
+def test_what_was_commented_out_is_not_reported(operator: Operator, comment: str) -> None:
+    operator.writes_keys(f"{comment.format(NEW)}\n{OLD}")
+    operator.writes_members(f"{comment.format(MEMBER)}\nnode-1 {NODE_KEY}")
+    files = operator.start()
+    assert (files.rules.keys, files.rules.members) == ((key(OLD),), {("node-1", NODE_KEY)})
     assert files.problems == ()
 
 
@@ -284,6 +327,21 @@ def test_an_open_node_that_admits_strangers_is_a_concern(operator: Operator) -> 
     operator.variables |= {"HOST": "0.0.0.0", "GOSSIP_ADMISSION": "accept"}
     [line] = operator.concerns()
     assert line.startswith("GOSSIP_ADMISSION=accept: whoever reaches this node can take part")
+
+
+@pytest.mark.parametrize("name", ["GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_TOKENS_FILE"])
+def test_tokens_are_a_concern_until_only_members_may_join(operator: Operator, name: str) -> None:
+    operator.variables["HOST"] = "127.0.0.1"
+    assert operator.concerns() == []
+    operator.variables[name] = "t" * 32
+    [line] = operator.concerns()
+    assert line.startswith("GOSSIP_ADMISSION=off: any program of this machine can take part")
+    operator.writes_keys(OLD)
+    operator.keys.chmod(0o600)
+    assert operator.concerns() == []
+    operator.variables["GOSSIP_ADMISSION"] = "accept"
+    [line] = operator.concerns()
+    assert "without a token" in line
 
 
 def test_a_members_file_without_this_node_is_a_concern(operator: Operator) -> None:

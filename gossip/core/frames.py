@@ -90,7 +90,8 @@ class Frames:
         if message.id in self._seen:
             context.stats.duplicates += 1
             return None
-        if message.id and not _is_ignored_relay(link, message):
+        # The ids of strangers must not push those of members out of the history.
+        if message.id and not (unauthenticated or _is_ignored_relay(link, message)):
             self._seen[message.id] = None
         context.stats.messages_received += 1
         return message

@@ -74,7 +74,7 @@ class Link(msgspec.Struct, kw_only=True):
     """Decrypts all that follows the proof of the other end."""
     tls: bool = False
     join_id: str = ""
-    """Message id of the dialer's `join`, which both ends know."""
+    """Message id of the dialer's `join`, which both ends know; empty if no proof covered it."""
     introduced: bool = False
     """We sent our own `join`; no data may go out before it."""
     anew: bool = False
@@ -249,6 +249,9 @@ class Links:
         Both ends must choose the same link, so they compare only what both know. A link with a
         proof wins, then one that was dialed to replace the others, then one that the smaller node
         id dialed, then the one with the greater `join_id`.
+
+        Of a link without a `join_id` we know only whether it has a proof. If that does not decide,
+        we keep both links, and the peer closes one.
         """
         candidates = [
             link for link in self.to(peer) if link.joined and link.introduced and link.native
@@ -264,5 +267,7 @@ class Links:
         self.changed()
         survivor = max(candidates, key=strength)
         for link in candidates:
-            link.duplicate_of = None if link is survivor else survivor.id
+            by_proof = link.proven is None and survivor.proven is not None
+            decided = by_proof or (link.join_id and survivor.join_id)
+            link.duplicate_of = survivor.id if decided and link is not survivor else None
         return survivor

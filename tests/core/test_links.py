@@ -14,7 +14,7 @@ def joined(
     dialed: bool = False,
     native: bool = True,
     anew: bool = False,
-    join_id: str = "",
+    join_id: str = "m",
 ) -> Link:
     link = links.open(LinkId(number), "ws://b/ws" if dialed else None, False, NOW)
     links.identify(link, peer)

@@ -240,6 +240,19 @@ def test_under_require_a_node_that_never_saw_the_true_key_refuses_another() -> N
     assert (heard(subject.receive(1, lie)), subject.refused["post-origin"]) == ([], 1)
 
 
+@pytest.mark.parametrize("listed", [False, True])
+def test_under_require_only_a_members_file_protects_a_chosen_id(listed: bool) -> None:
+    members = {(name, meeting.key_of(name).public) for name in (meeting.DIALER, meeting.ACCEPTOR)}
+    rules = meeting.rules(members=frozenset({*members, ("b", key_of("b").public)}))
+    subject = meeting.Meeting(*[rules if listed else meeting.rules()] * 2).acceptor
+    liar, real = key_of("liar"), record("b", gossip_endpoint=None, **ABLE)
+    false = msgspec.structs.replace(real, node_key=liar.public, incarnation=WALL + 1)
+    subject.receive(1, rows(row(real), row(false, key=liar)))
+    subject.wait(1)
+    lie = subject.as_from_peer(1, signed(subject, post(1), liar))
+    assert heard(subject.receive(1, lie)) == ([] if listed else [1])
+
+
 def test_a_node_that_nobody_would_hear_says_so() -> None:
     bound = bound_id(bytes.fromhex(key_of("b").public))
     assert meeting.node(bound, meeting.rules()).node.unreachable("") == "unproven"

@@ -133,14 +133,11 @@ def test_a_replayed_session_gets_nothing_but_a_challenge(
     eventually(lambda: member.client.statuses() == {name: "inactive"})
     session = list(relay.dialer)
     assert [kind(frame) for frame in session[:3]] == ["join", "proof", "encrypted"]
-    # The node has seen the id of this message. With a new one, it answers.
-    anew = msgspec.json.decode(session[0]) | {"messageId": "anew"}
-    for first, answers in (session[0], []), (msgspec.json.encode(anew).decode(), ["challenge"]):
-        with connect(url(member.port), compression=None, proxy=None) as stranger:
-            with suppress(ConnectionClosed):
-                for frame in [first, *session[1:]]:
-                    stranger.send(frame)
-            assert rest(stranger) == (answers, NOT_ADMITTED)
+    with connect(url(member.port), compression=None, proxy=None) as stranger:
+        with suppress(ConnectionClosed):
+            for frame in session:
+                stranger.send(frame)
+        assert rest(stranger) == (["challenge"], NOT_ADMITTED)
     assert member.client.statuses() == {name: "inactive"}
 
 

@@ -1,5 +1,7 @@
 """Real nodes encrypt their links: under each server, through a web process, after an upgrade."""
 
+from collections.abc import Iterable
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -11,7 +13,7 @@ from tests.support.cluster import Cluster
 from tests.support.marks import mostly_full
 from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
-from tests.support.released import UNENCRYPTED, checkout, run_from
+from tests.support.released import UNENCRYPTED, WITHHOLDING, checkout, run_from
 from tests.support.scaled import ScaledNode
 from tests.support.serving import SERVERS
 from tests.support.traffic import Traffic
@@ -78,16 +80,70 @@ def change_key(cluster: Cluster, old: str, new: str) -> None:
         eventually(lambda: proved in client.get("/metrics").body)  # noqa: B023
 
 
-@pytest.mark.full
-def test_a_cluster_with_keys_upgrades_node_by_node_and_changes_its_key(tmp_path: Path) -> None:
-    old = checkout(tmp_path / "code", UNENCRYPTED)
-    cluster = Cluster(tmp_path, 3, settings=SETTINGS)
-    give(cluster, KEY)
-    for node in cluster:
-        # The checks of Django 6.1 open the database before that release has made it.
+RELEASES = pytest.mark.parametrize(
+    ("revision", "to_old"), [(UNENCRYPTED, "none"), (WITHHOLDING, "keys")], ids=["0.2.0", "0.3.0"]
+)
+"""Each with the encryption of a link to it."""
+
+
+def begin_with(code: Path, nodes: Iterable[NodeProcess]) -> None:
+    """Let the first start of these nodes run an earlier release."""
+    for node in nodes:
+        # The checks of Django 6.1 open the database before release 0.2.0 has made it.
         node.data_dir.mkdir(mode=0o700)
         (node.data_dir / "gossip.sqlite3").touch()
-        run_from(node, old)
+        run_from(node, code)
+
+
+@pytest.mark.full
+@RELEASES
+@pytest.mark.parametrize("old_dials", [True, False], ids=["dials", "is dialed"])
+def test_an_earlier_release_joins_whichever_end_requires_proofs(
+    tmp_path: Path, revision: str, to_old: str, old_dials: bool
+) -> None:
+    cluster = Cluster(tmp_path, 4, settings=SETTINGS)
+    give(cluster, KEY)
+    acceptors, dialers = cluster.nodes[:2], cluster.nodes[2:]
+    for node, mode in zip(cluster, ("accept", "require") * 2, strict=True):
+        node.settings["GOSSIP_ADMISSION"] = mode
+        node.settings["GOSSIP_BOOTSTRAP_PEERS"] = ",".join(each.url for each in acceptors)
+    for node in dialers:
+        node.settings["GOSSIP_PUBLIC_URL"] = "none"
+    old, new = (dialers, acceptors) if old_dials else (acceptors, dialers)
+    begin_with(checkout(tmp_path / "code", revision), old)
+    with Cluster.of(acceptors), ExitStack() as stack:
+        assert acceptors[0].client.post("before", 0).status == 201
+        for node in dialers:
+            stack.callback(node.kill)
+            node.start()
+        for node in dialers:
+            node.wait_ready(60)
+        old_ids = {node.client.node_id() for node in old}
+        for node in new:
+            eventually(lambda: proven_links(node.client, old_ids) == [to_old] * 2)  # noqa: B023
+        written = {f"from/{node.port}": 1 for node in cluster}
+        for node, key in zip(cluster, written, strict=True):
+            node.client.set(key, 1)
+        for client in cluster.clients:
+            eventually(lambda: client.data() == written | {"before": 0})  # noqa: B023
+            assert b'reason="admission"' not in client.get("/metrics").body
+
+
+def proven_links(client: Client, node_ids: set[str]) -> list[str]:
+    """The encryption of the links to these nodes, once no link of the node lacks a proof."""
+    assert not any(reason.startswith("admission") for reason in client.health().get("reasons", ()))
+    peers = client.get("/gossip/peers").json["peers"]
+    return [peer.get("encryption", "") for peer in peers if peer["nodeId"] in node_ids]
+
+
+@pytest.mark.full
+@RELEASES
+def test_a_cluster_with_keys_upgrades_node_by_node_and_changes_its_key(
+    tmp_path: Path, revision: str, to_old: str
+) -> None:
+    cluster = Cluster(tmp_path, 3, settings=SETTINGS)
+    give(cluster, KEY)
+    begin_with(checkout(tmp_path / "code", revision), cluster)
     first, second, third = cluster
     with cluster:
         with Traffic(cluster.clients) as traffic:
@@ -100,13 +156,13 @@ def test_a_cluster_with_keys_upgrades_node_by_node_and_changes_its_key(tmp_path:
                 traffic.clients = cluster.clients
 
             upgrade(first)
-            assert encryption(first.client) == ["none", "none"]
+            assert encryption(first.client) == [to_old, to_old]
             assert not unencrypted(first.client)
             upgrade(second)
             # Links of both kinds are asked again, whichever end dialed.
             change_key(cluster, KEY, NEW_KEY)
-            assert encryption(first.client) == encryption(second.client) == ["keys", "none"]
-            assert unencrypted(first.client)
+            assert encryption(first.client) == encryption(second.client) == ["keys", to_old]
+            assert unencrypted(first.client) == (to_old == "none")
             upgrade(third)
             closed = [client.stats()["linksClosed"] for client in cluster.clients]
             change_key(cluster, NEW_KEY, KEY)

@@ -10,7 +10,7 @@ import time
 import traceback
 
 from tests.property.attack import Attack
-from tests.property.handshakes import attack_handshakes
+from tests.property.handshakes import attack_first_joins, attack_handshakes
 from tests.support import proof
 
 PROVED = (
@@ -39,6 +39,7 @@ def prove(seed: int, at: str, steps: int = STEPS) -> Run:
     try:
         attack.run(steps)
         attack_handshakes(seed, steps // STEPS_A_HANDSHAKE)
+        attack_first_joins(seed, steps // STEPS_A_HANDSHAKE)
     except Exception:  # noqa: BLE001  # whatever it is: it is the outcome
         outcome = traceback.format_exc()[-2_000:]
     return Run(

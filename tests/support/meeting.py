@@ -1,11 +1,20 @@
 """Two real cores that meet, and all frames between them as bytes."""
 
 from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+import msgspec
 
 from gossip.core.effects import CloseLink, Effect, Send
-from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
+from gossip.core.members import admission_rules
+from gossip.core.members.admission_rules import Admission, ClusterKey, Handshake, Rules
 from gossip.core.members.record import NodeKey
-from tests.support.core import Subject
+from gossip.core.wire.ciphers import KeyPair
+from gossip.core.wire.decoding import decode
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import Challenge, Greeting
+from tests.support import frames
+from tests.support.core import Subject, strict_json
 
 LINK = 1
 DIALER, ACCEPTOR = "dialer", "acceptor"
@@ -23,7 +32,7 @@ def rules(mode: Admission = Admission.REQUIRE, *keys: ClusterKey, **others: obje
     return Rules(mode=mode, keys=keys or (KEY,), **others)
 
 
-def node(node_id: str, wanted: Rules, seed: int = 0) -> Subject:
+def node(node_id: str, wanted: Rules, seed: int = 0, **changes: Any) -> Subject:
     """A node with this id that admits peers by these rules."""
     return Subject(
         seed=1_000 * seed + sum(node_id.encode()),
@@ -31,7 +40,41 @@ def node(node_id: str, wanted: Rules, seed: int = 0) -> Subject:
         node_key=key_of(node_id),
         gossip_endpoint=f"ws://{node_id}.example:3001/ws",
         admission=wanted,
+        **changes,
     )
+
+
+class EarlierDialer:
+    """Dials a node as release 0.3.0 does under `accept`: one full `join`, then its proof."""
+
+    def __init__(
+        self,
+        subject: Subject,
+        link: int,
+        hello: frames.Frame,
+        between: Callable[[bytes], bytes] = lambda frame: frame,
+    ) -> None:
+        """`between` gets the `join`, and returns what arrives."""
+        name, ours = hello["from"], KeyPair(b"e" * 32)
+        key = frames.key_of(name)
+        greeting = Greeting("", key.public, "1" * 64)
+        hello = hello | {"data": hello["data"] | {"nodeKey": key.public, "nonce": greeting.nonce}}
+        subject.accept(link)
+        self.effects = subject.receive(link, between(msgspec.json.encode(hello)))
+        """The effects of the node."""
+        self.answers: list[frames.Frame] = []
+        """The encrypted frames of the node, decrypted."""
+        frame = next((each.frame for each in self.effects if isinstance(each, Send)), None)
+        challenge = frame and decode(frame, subject.config.limits).body
+        if not isinstance(challenge, Challenge):
+            return
+        handshake = Handshake(dialer=name, greeting=greeting, challenge=frame, share=ours.share)
+        _, cipher = handshake.agree(ours, challenge.share, KEY)
+        proof = handshake.prove(admission_rules.DIALER, key, KEY)
+        self.effects += subject.receive(link, framed(proof))
+        for effect in self.effects:
+            if isinstance(effect, Send) and effect.encrypted and link in effect.links:
+                self.answers.append(strict_json(cipher.decrypt(effect.frame)))
 
 
 class Meeting:

@@ -6,7 +6,8 @@ Theory of operation. Once for each link, before anything else is accepted on it:
       join, with a nonce      ─▶
                               ◀─ challenge, with a nonce and a share
       proof, with a share     ─▶
-                              ◀─ proof; then everything as without admission
+                              ◀─ proof
+      join                    ─▶ then everything as without admission
 
 A *share* is an ephemeral X25519 public key. `admission_rules` says what a proof covers. The dialer
 proves itself only to a node that says that it serves at the dialed address. Otherwise a node at an
@@ -15,6 +16,10 @@ learns where the member is, and dials that.
 
 Each end encrypts all that follows its proof (`gossip.core.wire.ciphers`). Older releases neither
 offer nor take a share, and their links stay in the clear.
+
+The first `join` comes in the clear, and the proofs cover only its id and its greeting. So the
+acceptor takes nothing else from it, and waits for the second. Under `accept`, a dialer of release
+0.3.0 or before sends no second one. It joins with the signed record of its first.
 
 If the keys change, the acceptor sends a new challenge on the same link, which keeps its encryption.
 
@@ -44,9 +49,10 @@ from gossip.core.members.member import read_row
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import CLOSE_REASONS, Reconnector
 from gossip.core.members.record import NodeKey, PeerRecord
+from gossip.core.replica.entries import Entry
 from gossip.core.wire import addresses, messages
 from gossip.core.wire.ciphers import KEY_SIZE, KeyPair
-from gossip.core.wire.encoding import framed
+from gossip.core.wire.encoding import encode_entry, framed
 from gossip.core.wire.messages import Envelope, Greeting, Join
 
 PROOF_TIMEOUT = 5.0
@@ -54,6 +60,9 @@ PROOF_TIMEOUT = 5.0
 LOG_INTERVAL = 10.0
 """Seconds between two log lines about refused peers, however many come."""
 _NONCE_SIZE = 32
+_JOINS_AGAIN = "again-"
+"""The beginning of the nonce of a dialer that sends a second `join`. The proofs of every release
+cover the nonce, so nobody in between can make us believe the first."""
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
 _BAD_SHARE = "its key for encryption is wrong"
@@ -79,11 +88,9 @@ class AdmissionControl:
         self._handshakes: dict[LinkId, Handshake] = {}
         self._logged_at = -inf
         self._changed_at = -inf
-        self.on_authenticated: Callable[[Link, tuple[Envelope, Join] | None], None] = (
-            lambda _link, _join: None
-        )
-        """Called with each link whose ends have exchanged their proofs, and the `join` that
-        waits."""
+        self.on_authenticated: Callable[[Link, Join | None], None] = lambda *_: None
+        """Called with each link whose ends have exchanged their proofs. If its dialer sends no
+        second `join`, also with the signed part of the first."""
 
     @property
     def _rules(self) -> Rules:
@@ -105,7 +112,7 @@ class AdmissionControl:
         if self._rules.mode is Admission.OFF or link.dialed is None:
             return Greeting(self._rules.cluster)
         if link.id not in self._handshakes:
-            nonce = self._context.rng.randbytes(_NONCE_SIZE).hex()
+            nonce = _JOINS_AGAIN + self._context.rng.randbytes(_NONCE_SIZE).hex()
             self._handshakes[link.id] = Handshake(
                 dialer=self._context.config.node_id,
                 greeting=Greeting(self._rules.cluster, self._key.public, nonce),
@@ -118,7 +125,7 @@ class AdmissionControl:
         """Whether admission checks this `join`. That of a legacy node cannot prove anything."""
         return bool(join.row or join.greeting.nonce) or self.awaits_proof(link)
 
-    def admits(self, link: Link, message: Envelope, join: Join) -> bool:
+    def admits(self, link: Link, join: Join) -> bool:
         """Whether to accept this `join` now. If not, we send a challenge or close the link."""
         if link.joined:
             return True
@@ -137,7 +144,7 @@ class AdmissionControl:
                     node_key=join.greeting.node_key,
                     offered=self._key_pair(),
                     record=join.record,
-                    waiting=None if join.row is None else (message, join),
+                    row=None if join.greeting.nonce.startswith(_JOINS_AGAIN) else join.row,
                 )
                 self._challenge(link)
                 return False
@@ -307,11 +314,27 @@ class AdmissionControl:
             self._complete(link, handshake)
 
     def _complete(self, link: Link, handshake: Handshake) -> None:
-        reason = handshake.waiting and self._check_join(link, handshake.waiting[1])
-        if reason:
+        try:
+            join = None if handshake.row is None else self._signed_join(handshake.row)
+        except EntryFault:
+            self.refuse(link, "its record is wrong", handshake.who)
+            return
+        if join is not None and (reason := self._check_join(link, join)):
             self.refuse(link, reason, handshake.who)
         else:
-            self.on_authenticated(link, handshake.waiting)
+            self.on_authenticated(link, join)
+
+    def _signed_join(self, text: bytes) -> Join:
+        """A `join` with nothing but what a node has signed in this row. Raises `EntryFault`."""
+        if len(text) > self._context.config.limits.row:
+            # `read_row` would remember all of it.
+            raise EntryFault("record")
+        row, record = read_row(text)
+        if row.expires_at is not None:
+            # Anybody can add a verdict to a row, and a node that has left does not dial.
+            raise EntryFault("record")
+        signed = Entry(row.key, row.version, row.value, None, self._context.now.wall, row.key)
+        return Join(record, encode_entry(signed))
 
     def _check_proof(self, handshake: Handshake, proof: messages.Proof, role: bytes) -> str | None:
         rules, key = self._rules, self._key_among((proof.key,))
@@ -348,7 +371,8 @@ class AdmissionControl:
         if handshake is None or link.dialed is not None or link.closed_with is not None:
             return
         if code == CloseCode.NOT_ADMITTED:
-            self._log_refusal(link, CLOSE_REASONS[code], handshake.who)
+            member = self._table.get(link.peer or "")
+            self._log_refusal(link, CLOSE_REASONS[code], member.record if member else handshake.who)
 
     def change(self, rules: Rules) -> None:
         """Apply new admission rules."""

@@ -1,9 +1,10 @@
 """The admission rules (mode, cluster keys, members file), and the proofs of the handshake.
 
-A proof is an HMAC with a cluster key and a signature with the node key. Both cover the first
-`join`, the challenge as it was sent, the dialer's share, and the role of the prover. So a proof is
-worthless on another link, and when it is sent back to its maker. Later proofs on an encrypted link
-cover the hash of the first exchange in place of a share, which ties them to the keys of that link.
+A proof is an HMAC with a cluster key and a signature with the node key. Both cover the id and the
+greeting of the first `join`, the challenge as it was sent, the dialer's share, and the role of the
+prover. So a proof is worthless on another link, and when it is sent back to its maker. Later proofs
+on an encrypted link cover the hash of the first exchange in place of a share, which ties them to
+the keys of that link.
 """
 
 from enum import StrEnum
@@ -15,7 +16,7 @@ import msgspec
 
 from gossip.core.members.record import NodeKey, PeerRecord, is_signed
 from gossip.core.wire.ciphers import Cipher, Ciphers, KeyPair
-from gossip.core.wire.messages import Envelope, Greeting, Join, Proof
+from gossip.core.wire.messages import Greeting, Proof
 
 SECRET = 32
 """Bytes of a cluster key."""
@@ -108,9 +109,9 @@ class Handshake(msgspec.Struct, kw_only=True):
     exchange_hash: bytes = b""
     """The hash of the exchange that encrypted the link, once that is over."""
     record: PeerRecord | None = None
-    """The dialer's unverified record, for the acceptor's log."""
-    waiting: tuple[Envelope, Join] | None = None
-    """The full `join` to accept once there is a proof."""
+    """The dialer's unverified record, for the acceptor's log until the proof."""
+    row: bytes | None = None
+    """The row in the first `join` of a dialer that sends no second one."""
 
     @property
     def who(self) -> PeerRecord | str:
@@ -152,7 +153,6 @@ class Handshake(msgspec.Struct, kw_only=True):
             node_id=self.node_id,
             node_key=self.node_key,
             exchange_hash=self._hash() if self.share else self.exchange_hash,
-            record=self.record,
         )
 
     def find_fault(self, role: bytes, proof: Proof, cluster_key: ClusterKey | None) -> str | None:

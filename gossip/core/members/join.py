@@ -15,7 +15,11 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.anti_entropy import AntiEntropy
+from gossip.core.replica.digests import Root, Stage
 from gossip.core.wire.messages import Envelope, Join, Roots
+
+_UNKNOWN_ROOT = Root(0, "0", stage=Stage.FETCHING)
+"""Stands in for a root that has yet to come. Its stage keeps us from founding a cluster."""
 
 
 class JoinHandler:
@@ -51,12 +55,18 @@ class JoinHandler:
         else:
             self._send_join(link)
 
-    def on_authenticated(self, link: Link, waiting: tuple[Envelope, Join] | None) -> None:
-        """Continue the handshake after the proofs."""
-        if waiting is not None:
-            self.joined(link, *waiting)
-        elif link.dialed is not None and not link.introduced:
+    def on_authenticated(self, link: Link, signed: Join | None) -> None:
+        """Continue after the proofs. `signed`: what counts of the dialer's only `join`."""
+        if link.joined:
+            return
+        if link.dialed is not None:
             self.introduce(link)
+        elif signed is not None:
+            link.sync("data").root = _UNKNOWN_ROOT
+            self._accept(link, signed)
+            # A pull begins with the roots, which the dialer sends by itself only if they differ.
+            for anti_entropy in self._data, self._members:
+                anti_entropy.pull_from(link, lambda _complete: None)
 
     def _send_join(self, link: Link) -> None:
         context = self._context
@@ -75,15 +85,18 @@ class JoinHandler:
 
     def joined(self, link: Link, message: Envelope, join: Join) -> None:
         """Handle the `join` of a native node."""
-        context, node_id = self._context, join.record.node_id
         if link.joined:
             return
+        if link.dialed is None:
+            link.join_id = message.id
+        self._accept(link, join)
+
+    def _accept(self, link: Link, join: Join) -> None:
+        context, node_id = self._context, join.record.node_id
         if node_id == context.config.node_id:
             self._table.own.on_id_conflict(join.record.gossip_endpoint)
             context.close(link, CloseCode.OWN_ID, "own id")
             return
-        if link.dialed is None:
-            link.join_id = message.id
         new = self._table.get(node_id) is None
         context.links.identify(link, node_id)
         link.native = True

@@ -162,9 +162,7 @@ def test_a_replayed_session_is_not_admitted() -> None:
     hello, _, proof, *_ = [frame for _, frame in meeting.frames]
     subject = meeting.acceptor
     subject.accept(2)
-    assert sent(subject.receive(2, hello)) == []
-    # With another message id it is answered, but by a new challenge.
-    assert kinds(subject.receive(2, strict_json(hello) | {"messageId": "new"}), 2) == ["challenge"]
+    assert kinds(subject.receive(2, hello), 2) == ["challenge"]
     assert closed(subject.receive(2, proof)) == {2: CloseCode.NOT_ADMITTED}
 
 
@@ -217,9 +215,10 @@ def test_a_node_proves_nothing_to_a_dialer_that_proves_nothing() -> None:
     [hello] = sent(dialer.reach(LINK, "ws://old.example:3001/ws"))
     [challenge] = sent(subject.receive(LINK, hello))
     dialer.receive(LINK, challenge)
-    answers = sent(subject.receive(LINK, exchange("x", "proof", key=KEY.name)))
-    assert answers[0]["data"] == {"x": "proof"}
-    for answer in answers:
+    [proof] = sent(subject.receive(LINK, exchange("x", "proof", key=KEY.name)))
+    assert proof["data"] == {"x": "proof"}
+    [again] = sent(dialer.receive(LINK, proof))
+    for answer in sent(subject.receive(LINK, again)):
         dialer.receive(LINK, answer)
     assert [view.proof for view in dialer.node.members()] == [None]
 
@@ -229,6 +228,40 @@ def test_a_node_that_proves_nothing_cannot_take_a_proven_id() -> None:
     effects = meeting.acceptor.joined(2, DIALER)
     assert closed(effects) == {2: CloseCode.NOT_ADMITTED}
     assert meeting.together
+
+
+def test_a_stranger_cannot_take_a_proven_id_by_answering_the_challenge() -> None:
+    meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
+    subject = meeting.acceptor
+    subject.accept(2)
+    hello = strict_json(meeting.frames[0][1])
+    assert kinds(subject.receive(2, hello | {"messageId": "first"})) == ["challenge"]
+    subject.receive(2, exchange(DIALER, "proof"))
+    effects = subject.receive(2, hello | {"messageId": "second"})
+    assert (closed(effects), sent(effects)) == ({2: CloseCode.NOT_ADMITTED}, [])
+
+
+@pytest.mark.parametrize("mode", [OFF, ACCEPT])
+def test_without_a_proven_link_a_stranger_joins_with_the_record_of_a_member(
+    mode: Admission,
+) -> None:
+    meeting = Meeting(NOBODY, NOBODY if mode is OFF else rules(mode))
+    subject = meeting.acceptor
+    subject.accept(2)
+    subject.receive(2, strict_json(meeting.frames[0][1]) | {"messageId": "copied"})
+    subject.receive(2, sync(DIALER, Entry("k", 1, b"1")))
+    assert subject.value("k") == b"1"
+
+
+def test_somebody_in_between_can_remove_proofs_only_if_neither_end_requires_them() -> None:
+    def between(number: int, frame: bytes) -> list[bytes]:
+        return [frame if number else frame.replace(b'"nonce"', b'"other"')]
+
+    meeting = Meeting(rules(ACCEPT), rules(ACCEPT), between=between)
+    assert meeting.encryption == ["none", "none"]
+    assert meeting.acceptor.reasons() == ("admission: 1 peers proved nothing: dialer",)
+    for modes in (ACCEPT, REQUIRE), (REQUIRE, ACCEPT), (REQUIRE, REQUIRE):
+        assert Meeting(*map(rules, modes), between=between).encryption == []
 
 
 def test_a_row_of_a_node_missing_from_the_members_file_is_refused() -> None:

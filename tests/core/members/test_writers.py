@@ -231,6 +231,16 @@ def test_a_silent_id_made_from_a_key_takes_another_key(ended: str) -> None:
     assert subject.record(bound).gossip_endpoint == MOVED
 
 
+def test_without_proofs_a_forger_takes_an_id_by_accusing_its_owner_first() -> None:
+    subject, said = listening(), record(BOUND, node_key=OWNER.public)
+    tell(subject, row(said, key=OWNER))
+    forged = row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)
+    tell(subject, row(said, 1, WALL + MINUTE, key=OWNER), forged)
+    assert subject.record(BOUND).node_key == OTHER_KEY.public
+    tell(subject, row(later(BOUND, 10, node_key=OWNER.public), key=OWNER))
+    assert subject.record(BOUND).node_key == OWNER.public
+
+
 OWNER = meeting.key_of("owner")
 BOUND = bound_id(bytes.fromhex(OWNER.public))
 

@@ -1,0 +1,138 @@
+"""The first `join` comes in the clear. Only what a proof or a signature covers of it counts."""
+
+import msgspec
+import pytest
+
+from gossip.core.context import CloseCode
+from gossip.core.effects import Notice, Send
+from gossip.core.events import Started
+from gossip.core.members.admission_rules import Admission
+from gossip.core.replica.digests import PARTS
+from gossip.core.replica.sync_status import NEW
+from tests.support.core import closed
+from tests.support.frames import (
+    MOVED,
+    WALL,
+    endpoint,
+    entry,
+    exchange,
+    join,
+    packed,
+    record,
+    root,
+    row,
+    wire,
+)
+from tests.support.meeting import (
+    ACCEPTOR,
+    DIALER,
+    LINK,
+    EarlierDialer,
+    Meeting,
+    node,
+    rules,
+)
+
+ACCEPT, REQUIRE = Admission.ACCEPT, Admission.REQUIRE
+DAY = 86_400_000
+OLD = "old"
+
+
+@pytest.mark.parametrize("dialing", [ACCEPT, REQUIRE])
+@pytest.mark.parametrize("accepting", [ACCEPT, REQUIRE])
+def test_a_dialer_joins_after_the_proofs(dialing: Admission, accepting: Admission) -> None:
+    until_then = Meeting(
+        rules(dialing), rules(accepting), between=lambda number, frame: [frame] * (number < 4)
+    )
+    assert until_then.acceptor.statuses() == {}
+    assert Meeting(rules(dialing), rules(accepting)).together
+
+
+def test_nobody_in_between_makes_a_dialer_look_like_one_of_an_earlier_release() -> None:
+    def between(_: int, frame: bytes) -> list[bytes]:
+        return [frame.replace(b'"nonce":"again-', b'"nonce":"')]
+
+    meeting = Meeting(rules(ACCEPT), rules(ACCEPT), between=between)
+    assert (meeting.acceptor.statuses(), meeting.codes) == ({}, {ACCEPTOR: CloseCode.NOT_ADMITTED})
+
+
+def test_a_stranger_cannot_use_up_the_message_id_of_a_member() -> None:
+    subject = Meeting(rules(), rules()).acceptor
+    subject.accept(2)
+    subject.receive(2, exchange("", "proof") | {"from": "x", "messageId": "next"})
+    frame = {"type": "sync", "from": DIALER, "data": [wire(entry())], "messageId": "next"}
+    subject.receive(LINK, frame)
+    assert subject.value("k") == b"1"
+
+
+def test_the_log_names_a_member_that_refuses_us_by_its_signed_record() -> None:
+    def between(number: int, frame: bytes) -> list[bytes]:
+        return [frame if number else frame.replace(b"dialer.example", b"forged.example")]
+
+    subject = Meeting(rules(), rules(), between=between).acceptor
+    effects = subject.lose(LINK, CloseCode.NOT_ADMITTED)
+    [detail] = [effect.detail for effect in effects if isinstance(effect, Notice)]
+    assert detail.endswith(f"({endpoint(DIALER)})")
+
+
+# Under `accept`, a dialer of release 0.3.0 or before sends only the first `join`.
+
+
+def test_an_earlier_dialer_joins_by_its_signed_record_and_is_asked_for_its_roots() -> None:
+    subject = node(ACCEPTOR, rules())
+    hello = join(OLD)
+    hello["data"] |= {"gossipEndpoint": MOVED, "capabilities": ["gx2", "mesh64"]}
+    answers = EarlierDialer(subject, LINK, hello).answers
+    assert subject.record(OLD) == msgspec.structs.replace(record(OLD), last_seen=WALL)
+    assert [view.encryption for view in subject.node.members()] == ["keys"]
+    asked = [frame["data"] for frame in answers if frame["data"].get("x") == "sketch-req"]
+    assert asked == [{"x": "sketch-req"}, {"set": "members", "x": "sketch-req"}]
+
+
+def test_a_new_node_founds_no_cluster_before_it_has_the_root_of_an_earlier_dialer() -> None:
+    subject = node(ACCEPTOR, rules(), bootstrap=(endpoint(OLD),), started=False)
+    subject.handle(Started(WALL, sync_status=NEW))
+    EarlierDialer(subject, LINK, join(OLD))
+    subject.wait(1.0)
+    assert subject.node.catching_up
+    searching = root(0, 0) | {"stage": "searching"}
+    subject.receive(LINK, exchange(OLD, "sketch", cells=packed([0] * PARTS), root=searching))
+    subject.wait(1.0)
+    assert not subject.node.catching_up
+
+
+@pytest.mark.parametrize(
+    "forged",
+    [
+        wire(row(OLD, 3, WALL + DAY)),
+        wire(row(record(OLD, left=WALL + DAY))),
+        wire(row("another")),
+        wire(row(OLD)) | {"value": "unsigned"},
+        wire(row(OLD)) | {"padding": "x" * 30_000},
+    ],
+    ids=["verdict", "left", "of another", "unsigned", "long"],
+)
+def test_an_earlier_dialer_is_refused_with_a_row_that_it_would_not_send(forged) -> None:
+    subject, hello = node(ACCEPTOR, rules(ACCEPT)), join(OLD)
+    hello["data"]["row"] = forged
+    effects = EarlierDialer(subject, LINK, hello).effects
+    assert (closed(effects), subject.statuses()) == ({LINK: CloseCode.NOT_ADMITTED}, {})
+
+
+@pytest.mark.parametrize("anew", [False, True])
+@pytest.mark.parametrize("message_id", ["a", "z"])
+def test_an_earlier_dialer_chooses_which_of_its_links_stays(anew: bool, message_id: str) -> None:
+    subject = node(ACCEPTOR, rules())
+    EarlierDialer(subject, 1, join(OLD) | {"messageId": "m"})
+    EarlierDialer(subject, 2, join(OLD, anew=anew) | {"messageId": message_id})
+    for link in 1, 2:
+        assert closed(subject.receive(link, exchange(OLD, "ping"))) == {}
+    # The older link may be dead.
+    assert {each.links for each in subject.write("k", b"1") if isinstance(each, Send)} == {(2,)}
+
+
+def test_the_proven_link_of_an_earlier_dialer_replaces_one_without_a_proof() -> None:
+    subject = node(ACCEPTOR, rules(ACCEPT))
+    subject.joined(1, OLD)
+    EarlierDialer(subject, 2, join(OLD))
+    assert closed(subject.receive(2, exchange(OLD, "ping"))) == {1: CloseCode.DUPLICATE}

@@ -7,6 +7,7 @@ from random import Random
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any
 
+from gossip.core.due_queue import _SPARE, DueQueue
 from gossip.core.effects import CloseLink, Commit, Dial, Effect, Fetch, Notice, Send, StoreEntry
 from gossip.core.events import (
     Copies,
@@ -29,9 +30,9 @@ from tests.property.mutating import KEYS, PEERS, Mutator
 from tests.support.core import BOOTSTRAP, Subject
 from tests.support.frames import join, plain_join
 
-BOUND = 64
-"""Items in any table of the node but its two sets: above each limit below, with room for the
-fixed tables of code, and far below the number of frames."""
+BOUND = 128
+"""Items in any table of the node but its two sets: above each limit below and the hundred URLs
+that a node remembers, and far below the number of frames."""
 TEXT = 4_000_000
 """Bytes of all texts that the node holds beside its state."""
 LOOK_EVERY = 500
@@ -175,11 +176,14 @@ class Attack:
         # This includes its own row, and the old rows of legacy nodes that were native.
         assert len(table) <= 2 * LIMITS.members + 1
         assert set(self._subject.statuses().values()) <= {"active", "suspected", "inactive", "lost"}
-        text = 0
+        text, bounds = 0, dict[int, int]()
         for item in _reachable(node, but=[state, table, *node.entries(), *table.entries()]):
-            if isinstance(item, dict | list | set | deque | tuple):
+            if isinstance(item, DueQueue):
+                # Its heap keeps outdated items until it is worth rebuilding.
+                bounds[id(item._heap)] = 2 * BOUND + _SPARE
+            elif isinstance(item, dict | list | set | deque | tuple):
                 # A ring of readings, one for each tick, has a bound of its own.
-                bound = getattr(item, "maxlen", None) or BOUND
+                bound = getattr(item, "maxlen", None) or bounds.get(id(item), BOUND)
                 assert len(item) <= bound, f"{len(item)} items: {str(item)[:300]}"
             elif isinstance(item, str | bytes):
                 text += len(item)

@@ -96,8 +96,8 @@ class Link(msgspec.Struct, kw_only=True):
     """Monotonic seconds until which messages for other members do not wait for it."""
     sole_way_at: float = -inf
     """Monotonic seconds when it last was the only route of user messages."""
-    marked: bool = False
-    """We sent a mark on this link: the number of frames of user messages sent so far."""
+    has_trailer: bool = False
+    """We sent a trailer on this link, which says how many frames of messages we have sent."""
     heartbeat_pending: bool = False
     """We sent a ping with our heartbeat: the next ack counts as the peer's heartbeat."""
     doubted: float = -inf

@@ -90,9 +90,10 @@ REASONS = (
     ),
     Explanation(
         "admission-files",
-        "An admission file cannot be read",
-        "The file of the cluster's keys or of its members has changed and cannot be used. What it"
-        " held before stays in force until the next start, which would fail.",
+        "An admission file has a mistake",
+        "The file of the cluster's keys or of its members is wrong. If a line is joined to a"
+        " comment, only that line does not count. Otherwise what the file held before stays in"
+        " force until the next start, which would fail.",
         "Fix the file that is named here. This node reads it again by itself.",
     ),
     Explanation(

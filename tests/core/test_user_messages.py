@@ -339,7 +339,7 @@ def test_a_frozen_peer_holds_no_sender_up() -> None:
     assert not subject.node.congested
 
 
-def test_a_forwarder_drops_what_a_blocked_link_has_no_room_for_but_passes_marks() -> None:
+def test_a_forwarder_drops_what_a_blocked_link_has_no_room_for_but_passes_trailers() -> None:
     subject = linked(limits=Limits(posts_behind=250_000))
     subject.handle(LinkBlocked(LinkId(1)))
     frames = [*(post(n, LONG) for n in range(1, 6)), post(5, items=())]
@@ -348,7 +348,7 @@ def test_a_forwarder_drops_what_a_blocked_link_has_no_room_for_but_passes_marks(
     assert (subject.refused["post-blocked"], closed(effects)) == (3, {})
 
 
-def test_a_new_link_gets_the_marks_long_after_the_last_frame() -> None:
+def test_a_new_link_gets_the_trailers_long_after_the_last_frame() -> None:
     subject = linked()
     send(subject, to="a")
     subject.wait(60)

@@ -60,7 +60,7 @@ def test_a_cut_gives_gaps_although_no_message_follows(cluster: Cluster) -> None:
     talk = Talk(cluster)
     cluster.partition(["n002"])
     chatter(talk, ["n002", "n003"], rounds=1, apart=0.5)
-    # The cut outlasts the marks.
+    # The cut outlasts the trailers.
     cluster.run(18)
     cluster.heal()
     settle(cluster)

@@ -21,6 +21,9 @@ The first `join` comes in the clear, and the proofs cover only its id and its gr
 acceptor takes nothing else from it, and waits for the second. Under `accept`, a dialer of release
 0.3.0 or before sends no second one. It joins with the signed record of its first.
 
+Under `require` we send a stranger nothing but these frames. The servers count on that to learn
+when a peer has proved itself (`gossip.runtime.websocket.UnprovenInput`).
+
 If the keys change, the acceptor sends a new challenge on the same link, which keeps its encryption.
 
     ISO/IEC 9798-3 and 9798-4: mutual authentication in three passes; FIPS 196.
@@ -125,8 +128,8 @@ class AdmissionControl:
         """Whether admission checks this `join`. That of a legacy node cannot prove anything."""
         return bool(join.row or join.greeting.nonce) or self.awaits_proof(link)
 
-    def admits(self, link: Link, join: Join) -> bool:
-        """Whether to accept this `join` now. If not, we send a challenge or close the link."""
+    def try_admit(self, link: Link, join: Join) -> bool:
+        """Return True to accept this `join` now. Otherwise send a challenge, or close the link."""
         if link.joined:
             return True
         handshake = self._handshakes.get(link.id)

@@ -114,7 +114,7 @@ class _Sender(msgspec.Struct, gc=False):
     streams: dict[str, ReorderBuffer] = {}
     """By destination: empty for all, or our id."""
     left_gracefully: bool = False
-    """The run ended gracefully, and sent us its last marks or ended before we knew it."""
+    """The run ended gracefully, and sent us its last trailers or ended before we knew it."""
     last_received_at: float = -inf
 
 
@@ -225,7 +225,7 @@ class InboundStreams:
             self.deliver([DeliveryGap(node_id)])
 
     def on_leave(self, member: Member) -> None:
-        """Note that a member has left, and has closed its link to us after its last marks."""
+        """Note that a member has left, and has closed its link to us after its last trailers."""
         sender = self._of(member)
         sender.left_gracefully = sender.run == member.record.started
 

@@ -3,9 +3,9 @@
 A node that has a link to every addressee sends a plain frame: the link identifies the sender.
 Otherwise it adds its id, the time and its signature, and others forward the frame.
 
-A few marks follow the last frame of a stream. A partition that outlasts them makes one side suspect
-the other. So they begin again when a member returns that may have missed them, or when we refute a
-suspicion.
+A few trailers follow the last frame of a stream. A partition that outlasts them makes one side
+suspect the other. So they begin again when a member returns that may have missed them, or when we
+refute a suspicion.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -35,10 +35,10 @@ from gossip.core.wire.encoding import framed, pages
 from gossip.core.wire.fields import MALFORMED, to_json
 from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Post, PostItem
 
-MARKS = 1.0, 4.0, 16.0
-"""Seconds from the last frame to each mark."""
+TRAILERS = 1.0, 4.0, 16.0
+"""Seconds from the last frame to each trailer."""
 _AT_ONCE = 100
-"""Marks in one tick; each may need a signature."""
+"""Trailers in one tick; each may need a signature."""
 
 _LABEL = b"gossipnode post 1"
 _SEEN = 16_384
@@ -46,7 +46,7 @@ _SEEN = 16_384
 _CLOCKS_DIFFER = 2.0
 """Seconds by which the time of most clocks may differ between two nodes."""
 _ADVERTISE_EVERY = 1.0
-"""Seconds between two marks that only advertise the route to us."""
+"""Seconds between two trailers that only advertise the route to us."""
 _NAMES = 2_048
 """Bytes of a frame for two node ids, which escapes may make six times as long."""
 
@@ -59,8 +59,8 @@ class OutboundStream(msgspec.Struct):
     last: int = 0
     """The number of the last frame."""
     sent_at: float = 0.0
-    marks_from: float = 0.0
-    """When the present series of marks began."""
+    trailers_from: float = 0.0
+    """When the present series of trailers began."""
 
 
 class OutboundStreams:
@@ -75,8 +75,8 @@ class OutboundStreams:
         self._forgotten = OutboundStream()
         """A new stream numbers its frames from here, since a receiver may still remember a stream
         that we have dropped."""
-        self._marked: dict[str, int] = {}
-        """The streams whose series of marks is not over, and how many marks each has had."""
+        self._trailing: dict[str, int] = {}
+        """The streams whose series of trailers is not over, and how many trailers each has had."""
         self._silent: dict[str, float] = {}
         """Since when we have listed each member as suspected or lost."""
         self._refutations = 0
@@ -90,26 +90,28 @@ class OutboundStreams:
         now = self._context.now.monotonic
         before = self._streams.pop(to, self._forgotten)
         self._streams[to] = OutboundStream(before.last + 1, now, now)
-        self._marked[to] = 0
+        self._trailing[to] = 0
         if len(self._streams) > self._context.config.limits.members:
             oldest = next(iter(self._streams))
-            self._marked.pop(oldest, None)
+            self._trailing.pop(oldest, None)
             stream = self._streams.pop(oldest)
             self._forgotten = OutboundStream(max(stream.last, self._forgotten.last), stream.sent_at)
         return before
 
     def pop_due(self) -> list[str]:
-        """Return the destinations that get a mark now. Called once a second."""
+        """Return the destinations that get a trailer now. Called once a second."""
         if not self._streams:
             return []
         self._detect_returns()
         now, streams = self._context.now.monotonic, self._streams
-        marked = self._marked.items()
-        due = [to for to, marks in marked if now - streams[to].marks_from >= MARKS[marks]]
+        trailing = self._trailing.items()
+        due = [
+            to for to, trailers in trailing if now - streams[to].trailers_from >= TRAILERS[trailers]
+        ]
         for to in due[:_AT_ONCE]:
-            if (marks := self._marked.pop(to) + 1) < len(MARKS):
-                self._marked[to] = marks
-        # A mark for a silent member would flood the cluster in vain.
+            if (trailers := self._trailing.pop(to) + 1) < len(TRAILERS):
+                self._trailing[to] = trailers
+        # A trailer for a silent member would flood the cluster in vain.
         return [to for to in due[:_AT_ONCE] if to not in self._silent]
 
     def _detect_returns(self) -> None:
@@ -119,7 +121,10 @@ class OutboundStreams:
                 self._silent.setdefault(node_id, self._context.now.monotonic)
             elif (since := self._silent.pop(node_id, None)) is not None:
                 for to in "", node_id:
-                    if to in self._streams and self._streams[to].marks_from > since - MARKS[-1]:
+                    if (
+                        to in self._streams
+                        and self._streams[to].trailers_from > since - TRAILERS[-1]
+                    ):
                         self._mark_again(to)
         self._changed.clear()
         if self._refutations != self._context.stats.refutations:
@@ -128,10 +133,10 @@ class OutboundStreams:
                 self._mark_again(to)
 
     def _mark_again(self, to: str) -> None:
-        # Members that return one after another must not put the first mark off.
-        if self._marked.get(to) != 0:
-            self._streams[to].marks_from = self._context.now.monotonic
-            self._marked[to] = 0
+        # Members that return one after another must not put the first trailer off.
+        if self._trailing.get(to) != 0:
+            self._streams[to].trailers_from = self._context.now.monotonic
+            self._trailing[to] = 0
 
 
 class UserMessages:
@@ -221,7 +226,7 @@ class UserMessages:
         return positions
 
     def _post(self, to: str, stream: OutboundStream, items: Iterable[Raw] = ()) -> Post:
-        """Return the frame that follows the last one of this stream; without items, its mark."""
+        """Return the frame that follows the last one of this stream; without items, its trailer."""
         idle = round((self._context.now.monotonic - stream.sent_at) * 1000) if stream.last else 0
         items = tuple(items)
         return Post(self._context.me.started, stream.last + bool(items), idle, items, to)
@@ -237,10 +242,10 @@ class UserMessages:
         post = replace(post, origin=self._me, at=self._table.clocks.majority_time(), hops=hops)
         self._router.spread(replace(post, signature=self._key.sign(signed_text(post))))
 
-    # Marks
+    # Trailers
 
     def tick(self) -> None:
-        """Report gaps and send marks. Called once a second."""
+        """Report gaps and send trailers. Called once a second."""
         self._inbound.tick()
         self._deadlines.tick()
         self._router.tick()
@@ -248,17 +253,17 @@ class UserMessages:
             if (stream := self._outbound.get(to)) and not self.unreachable(to):
                 self._route(self._post(to, stream))
         for link in self._context.links.best():
-            if not link.marked:
+            if not link.has_trailer:
                 # Frames may have been lost with the previous link.
-                self._mark(link)
+                self._send_trailers(link)
 
     def stop(self) -> None:
-        """Send every peer the last marks."""
+        """Send every peer the last trailers."""
         for link in self._context.links.best():
-            self._mark(link)
+            self._send_trailers(link)
 
-    def _mark(self, link: Link) -> None:
-        link.marked = True
+    def _send_trailers(self, link: Link) -> None:
+        link.has_trailer = True
         for to in "", link.peer or "":
             stream = self._outbound.get(to)
             if stream is not None and link in self._router.links():
@@ -319,7 +324,7 @@ class UserMessages:
             self._advertise_route()
 
     def _advertise_route(self) -> None:
-        """Send a mark to all, so that further frames for us have a route and need no flood."""
+        """Send a trailer to all, so that further frames for us have a route and need no flood."""
         now = self._context.now.monotonic
         if now - self._advertised_at >= _ADVERTISE_EVERY:
             self._advertised_at = now

@@ -123,7 +123,7 @@ class MessageRouter:
     def send(self, links: list[Link], post: Post) -> int:
         """Send a frame on those of these links that have room. Returns their number."""
         frame, ready = framed(post), []
-        # Marks must still pass, since they reveal the frames that did not.
+        # Trailers must still pass, since they reveal the frames that did not.
         room = self._context.config.limits.posts_behind * (1 if post.items else 2) - len(frame)
         for link in links:
             self.note(link, post)

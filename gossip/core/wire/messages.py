@@ -289,12 +289,12 @@ class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 
 
 class Post(Exchange, frozen=True, tag="post"):
-    """Messages of users; without any, a mark (`gossip.core.user_messages`)."""
+    """Messages of users; without any, a trailer (`gossip.core.user_messages`)."""
 
     run: Count
     """`started` in the record of the sender."""
     n: Count
-    """The number of this frame for its destination; in a mark, that of the last one."""
+    """The number of this frame for its destination; in a trailer, that of the last one."""
     idle: Count = 0
     """Milliseconds since the last frame with messages for this destination."""
     items: Annotated[tuple[Raw, ...], Meta(max_length=MOST_POSTED)] = ()

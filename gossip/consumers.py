@@ -11,7 +11,9 @@ from gossip.runtime.ports import Hub, OpenLink
 from gossip.runtime.websocket import truncate_reason
 from gossip.utils.asgi import Receive, Scope, Send
 from gossip.utils.loopback import is_forwarded, is_loopback_address
+from gossip.utils.streams import IN_REQUEST, STREAMS
 
+SERVICE_RESTART: Final = 1012
 TRY_AGAIN_LATER: Final = 1013
 
 _NO_CLOSE_FRAME: Final = (None, 1005, 1006)
@@ -29,6 +31,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
     _link: OpenLink | None = None
     _closed = False
     _sent_code: int | None = None
+    _closing: asyncio.Task[None] | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve the connection until it closes.
@@ -41,9 +44,12 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         if self._link is None:
             return
         code = None
+        IN_REQUEST.set(True)
         try:
-            while (message := await receive())["type"] == "websocket.receive":
-                await self.websocket_receive(message)
+            # gunicorn does not close its WebSockets when it stops, but waits for them.
+            with STREAMS.opened(self._close_soon):
+                while (message := await receive())["type"] == "websocket.receive":
+                    await self.websocket_receive(message)
             code = message.get("code")
         finally:
             # A server that stops cancels this task and sends no `websocket.disconnect`.
@@ -101,6 +107,9 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             if code is None or code >= _PRIVATE_CODES:
                 raise
             await super().close(code + _PRIVATE_CODES)
+
+    def _close_soon(self) -> None:
+        self._closing = asyncio.create_task(self.close(SERVICE_RESTART, "the server stops"))
 
 
 def remote_is_loopback(scope: Scope) -> bool:

@@ -19,6 +19,7 @@ from gossip.utils import sse
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
+from gossip.utils.streams import IN_REQUEST
 
 _NOT_STARTED: Final = (
     "This server does not start the node: use `manage.py rungossip`, the `daphne` command, or a"
@@ -39,6 +40,7 @@ class NodeApplication:
         self._http = http
         self._websocket = websocket_application()
         self._starting: asyncio.Event | None = None
+        self._listener = process.Listener()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one connection, or the lifespan."""
@@ -47,8 +49,11 @@ class NodeApplication:
             await self._starting.wait()
         scope = _with_path(scope)
         if scope["type"] == "lifespan":
-            await _lifespan(receive, send)
-        elif scope["type"] == "websocket":
+            await _lifespan(receive, send, self._listener)
+            return
+        self._listener.note_connection(scope)
+        IN_REQUEST.set(True)
+        if scope["type"] == "websocket":
             await self._websocket(scope, receive, send)
         elif registry.has_own_node() or registry.running() is not None:
             await self._http(scope, receive, _closing(scope, send) if registry.draining() else send)
@@ -83,7 +88,7 @@ def log_warnings() -> None:
         _log.warning("settings", detail=warning)
 
 
-async def _lifespan(receive: Receive, send: Send) -> None:
+async def _lifespan(receive: Receive, send: Send, listener: process.Listener) -> None:
     await receive()
     log_warnings()
     settings.GOSSIP = dataclasses.replace(settings.GOSSIP, binds_itself=False)
@@ -97,12 +102,15 @@ async def _lifespan(receive: Receive, send: Send) -> None:
         await send({"type": "lifespan.startup.failed", "message": _failure(running)})
         return
     await send({"type": "lifespan.startup.complete"})
-    await _stop_before_the_server(runner, running, asyncio.ensure_future(receive()))
+    await _stop_before_the_server(runner, running, asyncio.ensure_future(receive()), listener)
     await send({"type": "lifespan.shutdown.complete"})
 
 
 async def _stop_before_the_server(
-    runner: Runner, running: asyncio.Task[None], shutdown: asyncio.Future[Message]
+    runner: Runner,
+    running: asyncio.Task[None],
+    shutdown: asyncio.Future[Message],
+    listener: process.Listener,
 ) -> None:
     """Stop the node at a signal, and then the server. Return at `lifespan.shutdown`.
 
@@ -113,12 +121,16 @@ async def _stop_before_the_server(
     def stop(number: signal.Signals) -> None:
         nonlocal caught
         caught = number
+        # gunicorn sees the signal too and closes its socket, but the links must carry `leave`.
+        recycling.cancel()
         runner.stop(drain=True)
 
+    recycling = asyncio.create_task(listener.end_streams_once_closed())
     restore = process.on_stop(stop)
     shutdown.add_done_callback(lambda _: runner.recycle())
     await asyncio.wait((running,))
     restore()
+    await cancel(recycling)
     if line := _failure(running):
         unblocked().write(f"{line}\n")
     if not shutdown.done():

@@ -52,12 +52,15 @@ class EmbeddedApplication:
         self._site = site
         self._websocket = websocket_application(site)
         self._starting: asyncio.Event | None = None
+        self._listener = process.Listener()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one connection, or the lifespan."""
         if self._starting is not None:
             # Daphne listens before the node has started.
             await self._starting.wait()
+        if scope["type"] != "lifespan":
+            self._listener.note_connection(scope)
         if scope["type"] == "websocket":
             await self._websocket(scope, receive, send)
         elif scope["type"] == "lifespan" and not is_tested():
@@ -116,17 +119,16 @@ class EmbeddedApplication:
         self._starting = starting = asyncio.Event()
         running = asyncio.create_task(runner.run())
         waits = [asyncio.create_task(each.wait()) for each in (runner.started, ending) if each]
-        detecting = asyncio.create_task(_detect_stop_once_tagged(runner))
+        detecting = [asyncio.create_task(_detect_stop_once_tagged(runner))]
+        if ending is None:
+            # Daphne cancels its requests; others wait for them.
+            detecting.append(asyncio.create_task(_end_streams_at_stop(self._listener)))
         try:
             await asyncio.wait(waits, timeout=START_TIMEOUT, return_when=asyncio.FIRST_COMPLETED)
             self._starting = None
             starting.set()
             if settings.GOSSIP.drain_time:
                 _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
-            elif ending is None:
-                # Daphne cancels its requests; others wait for them. A site that serves no events
-                # keeps its server's signal handlers unchanged.
-                STREAMS.before_first = lambda: process.chain_stop_handler(STREAMS.end)
             yield
         finally:
             # Daphne has one process, which nothing recycles.
@@ -134,11 +136,19 @@ class EmbeddedApplication:
                 runner.recycle()
             else:
                 runner.stop()
-            await cancel(detecting, *waits)
+            await cancel(*detecting, *waits)
             try:
                 await running
             except GossipError as error:
                 _log.error("node_failed", detail=str(error))
+
+
+async def _end_streams_at_stop(listener: process.Listener) -> None:
+    """End streams and the links of peers once the server begins to wait for its connections."""
+    found = await listener.end_streams_once_closed()
+    if not found and not settings.GOSSIP.drain_time:
+        # The signal shows at least a stop, though not recycling. A drain ends the streams itself.
+        process.chain_stop_handler(STREAMS.end)
 
 
 async def _detect_stop_once_tagged(runner: Runner) -> None:

@@ -1,20 +1,24 @@
-"""Process-wide concerns: stop signals, forced exit, garbage collection and file descriptors."""
+"""Process-wide concerns: the server's stop, forced exit, garbage collection, file descriptors."""
 
 import asyncio
 import gc
 import os
 import resource
 import signal
+import socket
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from types import FrameType
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from gossip.core.limits import Limits
+from gossip.rpc.server import SOCKET
 from gossip.runtime.watchers import WATCHERS
+from gossip.utils.asgi import Scope
 from gossip.utils.log import get_logger
+from gossip.utils.streams import STREAMS
 
 EXIT_GRACE: Final = 0.5
 """Seconds that threads have to end by themselves, of the five for a whole stop."""
@@ -25,6 +29,8 @@ BACKLOG: Final = 512
 they must fit into the spare descriptors."""
 OTHERS: Final = Limits().links + WATCHERS + 52
 """Descriptors for links that we dial, for watches between our processes, and for some 30 files."""
+LISTENER_POLL: Final = 0.25
+"""Seconds between two checks whether the server still listens."""
 
 Handler = Callable[[int, FrameType | None], object]
 
@@ -82,6 +88,87 @@ def chain_stop_handler(stop: Callable[[], None]) -> None:
 def forward_signal(number: signal.Signals) -> None:
     """Give a server the stop signal that we held back. It may not know SIGHUP."""
     signal.raise_signal(signal.SIGTERM if number is signal.SIGHUP else number)
+
+
+class Listener:
+    """The socket on which an ASGI server accepts the connections of this process.
+
+    A server closes it before it waits for its open connections, at a stop and when it recycles the
+    process. Recycling has no signal, and `lifespan.shutdown` comes only after that wait.
+    """
+
+    def __init__(self) -> None:
+        self._address: Sequence[Any] | None = None
+        self._connected = asyncio.Event()
+
+    def note_connection(self, scope: Scope) -> None:
+        """Learn the address from a connection. During the lifespan there may be no socket yet."""
+        self._address = scope.get("server")
+        self._connected.set()
+
+    async def end_streams_once_closed(self) -> bool:
+        """End streams and links once the socket is closed. Returns False if we cannot find it.
+
+        Start it before the server takes connections.
+        """
+        # A program may run one server after another, each in its own event loop.
+        self._connected = asyncio.Event()
+        STREAMS.allow()
+        await self._connected.wait()
+        if not self._address or not (found := _listeners(self._address)):
+            return False
+        # One that has closed is enough: under `--fd`, uvicorn closes only its copy.
+        while all(_inode(each) == inode for each, inode in found.items()):  # noqa: ASYNC110  # no event says so
+            await asyncio.sleep(LISTENER_POLL)
+        STREAMS.end()
+        return True
+
+
+def _listeners(address: Sequence[Any]) -> dict[int, int | None]:
+    """Return the descriptors that listen at this `server` of a scope, each with its inode."""
+    try:
+        descriptors = [int(name) for name in os.listdir("/dev/fd")]  # noqa: PTH208
+    except OSError:
+        return {}
+    return {each: _inode(each) for each in descriptors if _is_at(_listens_at(each), address)}
+
+
+def _listens_at(descriptor: int) -> object:
+    """Return the address of a listening socket, or None for any other descriptor."""
+    try:
+        # No event loop has a blocking socket, and the probe could make it non-blocking.
+        if os.get_blocking(descriptor):
+            return None
+        # Not a copy: closing a copy of a database file would release SQLite's locks.
+        probe = socket.socket(fileno=descriptor)
+        try:
+            listens = probe.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
+            return probe.getsockname() if listens else None
+        finally:
+            probe.detach()
+    except OSError:
+        return None
+
+
+def _is_at(name: object, address: Sequence[Any]) -> bool:
+    """Whether a listening socket with this name accepts the connections to this address."""
+    host, port = address
+    if isinstance(name, tuple):
+        # The socket may listen on all addresses.
+        return bool(name[1] == port)
+    if not isinstance(name, str) or name.endswith(f"/{SOCKET}"):
+        return False
+    # gunicorn gives only the first two characters of a path, as host and port. They may fit the
+    # node's own socket too, which closes whenever the node fails.
+    return name == host or tuple(name[:2]) == (host, port)
+
+
+def _inode(descriptor: int) -> int | None:
+    """Identify what a descriptor refers to. The number of a closed one is soon used again."""
+    try:
+        return os.fstat(descriptor).st_ino
+    except OSError:
+        return None
 
 
 def force_exit(code: int) -> NoReturn:

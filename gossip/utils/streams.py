@@ -1,7 +1,7 @@
-"""Tracks the streaming responses of a host site, such as `/gossip/events`, to end them at a stop.
+"""Tracks event streams, blocking queries and the links of peers, to end them when the server stops.
 
 These requests have no end, and a server that stops waits for its requests. A node that outlives
-the last request of its site must therefore end them first.
+the last request of its server must therefore end them first.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from typing import Final
 
 IN_REQUEST: Final = ContextVar("in_request", default=False)
-"""Whether this task serves a request of a host site. The watches of jobs and signals go on."""
+"""Whether this task serves a request or a link. The watches of jobs and signals go on."""
 
 
 class Streams:
@@ -19,8 +19,6 @@ class Streams:
     def __init__(self) -> None:
         self._ends: set[Callable[[], None]] = set()
         self._ended = False
-        self.before_first: Callable[[], None] | None = None
-        """Called once, when the next stream opens."""
 
     @contextmanager
     def opened(self, end: Callable[[], None]) -> Iterator[None]:
@@ -28,9 +26,6 @@ class Streams:
         if not IN_REQUEST.get():
             yield
             return
-        if (first := self.before_first) is not None:
-            self.before_first = None
-            first()
         if self._ended:
             end()
         self._ends.add(end)
@@ -44,6 +39,10 @@ class Streams:
         self._ended = True
         for end in tuple(self._ends):
             end()
+
+    def allow(self) -> None:
+        """Undo `end` for the streams that open from now on."""
+        self._ended = False
 
 
 STREAMS: Final = Streams()

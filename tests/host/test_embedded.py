@@ -103,13 +103,12 @@ def test_a_site_behaves_the_same_with_and_without_a_node(
     eventually(lambda: peer.client.statuses()[server] == "inactive")
 
 
-@pytest.mark.parametrize(
-    ("server", "drain_time"), [("uvicorn", "0"), ("uvicorn", "100"), ("gunicorn", "0")]
-)
+@pytest.mark.parametrize("drain_time", ["0", "100"])
 @pytest.mark.full
-def test_a_stream_of_events_does_not_hold_up_the_stop_of_a_site(
-    server: str, drain_time: str, tmp_path: Path
+def test_a_stream_ends_at_the_stop_signal_if_the_server_names_no_address(
+    drain_time: str, tmp_path: Path
 ) -> None:
+    """tests/integration/test_site_servers.py has the servers whose socket the node finds."""
     port = free_port()
     env = {
         "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
@@ -117,8 +116,8 @@ def test_a_stream_of_events_does_not_hold_up_the_stop_of_a_site(
         "PORT": str(port),
         "GOSSIP_DRAIN_TIME": drain_time,
     }
-    command = [sys.executable, "-m", *SERVERS[server].format(port=port).split()]
-    with running(command, env, tmp_path, warm=True) as process:
+    typed = f"-m uvicorn --port {port} tests.host.site.asgi:without_address"
+    with running([sys.executable, *typed.split()], env, tmp_path, warm=True) as process:
         eventually(lambda: answer(port, "/"), within=60)
         with opened(port, get(b"/cluster/gossip/events", b"Connection: close")) as sock:
             assert sock.recv(12) == b"HTTP/1.1 200"
@@ -127,6 +126,20 @@ def test_a_stream_of_events_does_not_hold_up_the_stop_of_a_site(
             assert b'"reason":"stopping"' in read_to_end(sock)
         process.ended()
     assert "site: pool closed" in process.text
+
+
+@pytest.mark.full
+def test_a_stream_does_not_hold_up_the_recycling_of_a_standalone_node(tmp_path: Path) -> None:
+    port = free_port()
+    env = {"PORT": str(port), "HOST": "127.0.0.1", "GOSSIP_DATA_DIR": str(tmp_path / "node")}
+    typed = f"-m uvicorn --port {port} --limit-max-requests 5 gossipnode.asgi:application"
+    with running([sys.executable, *typed.split()], env) as process:
+        process.wait_for("Uvicorn running")
+        with opened(port, get(b"/gossip/events", b"Connection: close")) as sock:
+            assert sock.recv(12) == b"HTTP/1.1 200"
+            eventually(lambda: answer(port, "/healthz") is None)
+            assert b'"reason":"stopping"' in read_to_end(sock)
+        assert process.ended() == 0
 
 
 # The lifespan of a site

@@ -32,3 +32,8 @@ application = ProtocolTypeRouter(routes | {"lifespan": lifespan})
 mail.send_mail("started", "", None, ["operator@site.example"])
 if os.environ.get("WITH_NODE"):
     application = gossip.embed(application)
+
+
+async def without_address(scope, receive, send):
+    """The site under a server that does not say where it listens, as ASGI allows."""
+    await application({**scope, "server": None}, receive, send)

@@ -1,0 +1,246 @@
+"""Each server of the manual keeps a site answering through recycling, reload, crash and stop.
+
+All the while the site has a peer, and clients hold connections that never end by themselves.
+"""
+
+import json
+import os
+import re
+import signal
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from tests.support import site as example
+from tests.support.client import dialed
+from tests.support.manual import text_of
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.serving import get, opened, read_to_end
+from tests.support.site import Instance, Server
+from tests.support.waiting import eventually
+from tests.support.warm import run
+
+pytestmark = pytest.mark.full
+
+WITHIN = 20.0
+"""Seconds for a stop, and between two responses. A machine that is not busy needs a few."""
+OPTIONS = {
+    # gunicorn must not hide a connection that stays open by giving up on it.
+    "gunicorn": "--max-requests 100 --graceful-timeout 300",
+    "uvicorn": "--limit-max-requests 100 --timeout-worker-healthcheck 60",
+}
+REGISTER = """
+import os, pathlib
+pathlib.Path(__file__).with_name(f"{os.getpid()}.pid").touch()
+"""
+ADDED = {
+    "asgi.py": REGISTER,
+    "wsgi.py": f"""{REGISTER}
+from django.core.wsgi import get_wsgi_application
+application = get_wsgi_application()
+""",
+    "urls.py": """
+from django.http import JsonResponse
+from catalogue import flags
+urlpatterns += [
+    path("on/<name>", lambda request, name: JsonResponse(flags.is_on(name), safe=False)),
+    path("cluster/", include("gossip.consul.urls")),
+]
+""",
+}
+
+
+def typed(server: str) -> str:
+    """Return the manual's command for this server, without its variables."""
+    if server == "wsgi":
+        return "gunicorn -b 127.0.0.1:8001 -w 2 shop.wsgi:application"
+    pattern = rf"^(?:PORT=8001 )?((?:python manage.py )?{server} .*)$"
+    [line] = re.findall(pattern, text_of("docs/django/serve.md"), re.MULTILINE)[:1]
+    return line
+
+
+def is_alive(pid: int) -> bool:
+    with suppress(FileNotFoundError, ProcessLookupError):
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    return False
+
+
+class Program(Instance):
+    """A command of the manual, in a copy of the example project."""
+
+    def __init__(self, line: str, shop: Path, settings: dict[str, str]) -> None:
+        super().__init__(free_port(), shop, Server.DAPHNE, settings)
+        program, *words = line.replace("8001", str(self.port)).split()
+        start = [str(shop / words.pop(0))] if program == "python" else ["-m", program]
+        self._command = [sys.executable, *start, *words, *OPTIONS.get(program, "").split()]
+
+    def command(self) -> list[str]:
+        return self._command
+
+
+class Site:
+    """The example project under a server. Peers and streams reach the program `node`."""
+
+    def __init__(self, server: str, directory: Path) -> None:
+        self._shop = shop = example.copy(directory / "site")
+        self._lock = directory / "node" / "engine.lock"
+        for name, text in ADDED.items():
+            with (shop / "shop" / name).open("a") as file:
+                file.write(text)
+        settings = {"NODE_ID": "site", "GOSSIP_DATA_DIR": str(self._lock.parent)}
+        self.server = self.node = Program(typed(server), shop, settings)
+        self.pages = b"/cluster"
+        if server == "wsgi":
+            self.node, self.pages = Program("python manage.py rungossip", shop, settings), b""
+        self.programs = {self.server, self.node}
+        migrate = [sys.executable, "manage.py", "migrate"]
+        run(migrate, cwd=shop, env=self.node.environment()).check_returncode()
+
+    def start(self) -> None:
+        """Start the programs that do not run, as a supervisor does."""
+        for program in self.programs:
+            if not program.is_running:
+                program.start()
+
+    def workers(self) -> set[int]:
+        """The processes that have loaded the site, and still run."""
+        return {pid for file in self._shop.glob("shop/*.pid") if is_alive(pid := int(file.stem))}
+
+    def engine(self) -> int:
+        """The process that runs the node."""
+        return int(json.loads(self._lock.read_text())["pid"])
+
+    def is_on(self, flag: str) -> bool | None:
+        """What a visitor sees; None if the site does not answer."""
+        with suppress(OSError):
+            answer = self.server.client.get(f"/on/{flag}")
+            assert answer.status == 200, answer
+            return answer.json
+        return None
+
+    def recycle(self) -> None:
+        former = self.workers()
+        eventually(lambda: [self.is_on("x")] and not former & self.workers(), within=90, pause=0.01)
+
+    def reload(self) -> None:
+        former = self.workers()
+        os.kill(self.server.pid, signal.SIGHUP)
+        eventually(lambda: not former & self.workers(), within=60)
+
+    def edit(self) -> None:
+        """Reload `runserver`, which misses an edit until it has first looked at the file."""
+        former, file = self.workers(), self._shop / "shop" / "urls.py"
+        eventually(lambda: file.touch() or not former & self.workers())
+
+    def crash(self) -> None:
+        """Kill the process that runs the node. Only a server with workers replaces it."""
+        supervised = len(self.workers()) > 1 and self.node is self.server
+        os.kill(self.engine(), signal.SIGKILL)
+        if not supervised:
+            self.node.wait_ended()
+            self.start()
+
+    def kill(self) -> None:
+        for program in self.programs:
+            program.kill()
+        for pid in self.workers():
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+
+
+@contextmanager
+def answering(site: Site) -> Iterator[None]:
+    """Visit the site during the block: it shows no error, and is never silent for long."""
+    over = threading.Event()
+
+    def visit() -> None:
+        answered = time.monotonic()
+        while not over.wait(0.25):
+            answer = site.is_on("x")
+            assert time.monotonic() - answered < WITHIN
+            if answer is not None:
+                answered = time.monotonic()
+
+    with ThreadPoolExecutor() as pool:
+        visitor = pool.submit(visit)
+        try:
+            yield
+        finally:
+            over.set()
+        visitor.result()
+
+
+@contextmanager
+def connected(site: Site, *, orderly: bool) -> Iterator[None]:
+    """Hold a blocking query, a stream and a link during the block; `orderly`: see how they end.
+
+    The real peer may have no link that the server has accepted, because the site dials it too.
+    """
+    port, client, close = site.node.port, site.node.client, b"Connection: close"
+    key = site.pages + b"/v1/kv/unset"
+    index = eventually(lambda: client.get(key.decode()).headers.get("X-Consul-Index"))
+    with (
+        opened(port, get(b"%b?wait=5m&index=%b" % (key, index.encode()), close)) as query,
+        opened(port, get(site.pages + b"/gossip/events", close)) as stream,
+        dialed(port, f"guest-{time.monotonic_ns()}") as link,
+    ):
+        assert stream.recv(12) == b"HTTP/1.1 200"
+        link.join()
+        assert link.receive()["type"] == "join"
+        yield
+        if orderly:
+            assert b"event: end" in read_to_end(stream)
+            # 404 if the node's process was the first to go: the key is still not set.
+            assert read_to_end(query)[9:12] in {b"503", b"404"}
+            assert link.close_code() in {1000, 1001, 1012}
+
+
+def replicate(flag: str, peer: NodeProcess, site: Site) -> None:
+    """Wait until a new flag of the peer shows on the site, and the peer lists the site."""
+    peer.client.set(f"flags/{flag}", True)
+    eventually(lambda: site.is_on(flag), within=60)
+    eventually(lambda: peer.client.statuses().get("site") == "active")
+
+
+@pytest.mark.parametrize(
+    ("server", "events"),
+    [
+        ("gunicorn", "recycle reload crash"),
+        ("uvicorn", "recycle reload crash"),
+        ("wsgi", "recycle reload crash"),
+        ("daphne", "crash"),
+        ("runserver", "edit crash"),
+    ],
+)
+def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(
+    server: str, events: str, tmp_path: Path
+) -> None:
+    site = Site(server, tmp_path)
+    dials = {"GOSSIP_BOOTSTRAP_PEERS": site.node.url}
+    try:
+        site.start()
+        site.server.wait_ready()
+        with NodeProcess(free_port(), tmp_path / "peer", settings=dials) as peer:
+            replicate("start", peer, site)
+            with answering(site):
+                for event in events.split():
+                    if server in OPTIONS or server == "wsgi":
+                        eventually(lambda: len(site.workers()) == 2, within=60)
+                    with connected(site, orderly=server in OPTIONS and event != "crash"):
+                        getattr(site, event)()
+                    replicate(event, peer, site)
+            with connected(site, orderly=server not in {"daphne", "runserver"}):
+                for program in site.programs:
+                    program.stop(WITHIN)
+            # `runserver` ends abruptly.
+            left = "suspected" if server == "runserver" else "inactive"
+            eventually(lambda: peer.client.statuses()["site"] == left)
+    finally:
+        site.kill()

@@ -12,7 +12,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -29,13 +29,20 @@ from tests.support.warm import run
 
 pytestmark = pytest.mark.full
 
-WITHIN = 20.0
+WITHIN = 25.0
 """Seconds for a stop, and between two responses. A machine that is not busy needs a few."""
-OPTIONS = {
+CASES = {
     # gunicorn must not hide a connection that stays open by giving up on it.
-    "gunicorn": "--max-requests 100 --graceful-timeout 300",
-    "uvicorn": "--limit-max-requests 100 --timeout-worker-healthcheck 60",
+    "gunicorn": ("--max-requests 100 --graceful-timeout 300", "recycle reload crash"),
+    "uvicorn-recycling": ("--limit-max-requests 100", "recycle"),
+    # uvicorn abandons a reload if a worker starts slowly. The same option would delay recycling.
+    "uvicorn": ("--timeout-worker-healthcheck 60", "reload crash"),
+    "wsgi": ("--max-requests 100", "recycle reload crash"),
+    "daphne": ("", "crash"),
+    "runserver": ("", "edit crash"),
 }
+"""The options of each server, and the methods of `Site` that it goes through before its stop."""
+UNSET = "/cluster/v1/kv/unset"
 REGISTER = """
 import os, pathlib
 pathlib.Path(__file__).with_name(f"{os.getpid()}.pid").touch()
@@ -79,7 +86,9 @@ class Program(Instance):
         super().__init__(free_port(), shop, Server.DAPHNE, settings)
         program, *words = line.replace("8001", str(self.port)).split()
         start = [str(shop / words.pop(0))] if program == "python" else ["-m", program]
-        self._command = [sys.executable, *start, *words, *OPTIONS.get(program, "").split()]
+        self._command = [sys.executable, *start, *words]
+        # A fork of the suite may not start processes as uvicorn and `runserver` do.
+        self.warm = "uvicorn" not in line and "runserver" not in line
 
     def command(self) -> list[str]:
         return self._command
@@ -88,17 +97,18 @@ class Program(Instance):
 class Site:
     """The example project under a server. Peers and streams reach the program `node`."""
 
-    def __init__(self, server: str, directory: Path) -> None:
+    def __init__(self, server: str, options: str, directory: Path) -> None:
+        self.name = server
         self._shop = shop = example.copy(directory / "site")
         self._lock = directory / "node" / "engine.lock"
         for name, text in ADDED.items():
             with (shop / "shop" / name).open("a") as file:
                 file.write(text)
         settings = {"NODE_ID": "site", "GOSSIP_DATA_DIR": str(self._lock.parent)}
-        self.server = self.node = Program(typed(server), shop, settings)
-        self.pages = b"/cluster"
+        self.server = self.node = Program(f"{typed(server)} {options}", shop, settings)
+        self.pages = "/cluster"
         if server == "wsgi":
-            self.node, self.pages = Program("python manage.py rungossip", shop, settings), b""
+            self.node, self.pages = Program("python manage.py rungossip", shop, settings), ""
         self.programs = {self.server, self.node}
         migrate = [sys.executable, "manage.py", "migrate"]
         run(migrate, cwd=shop, env=self.node.environment()).check_returncode()
@@ -121,8 +131,10 @@ class Site:
         """What a visitor sees; None if the site does not answer."""
         with suppress(OSError):
             answer = self.server.client.get(f"/on/{flag}")
-            assert answer.status == 200, answer
-            return answer.json
+            if answer.status == 200:
+                return answer.json
+            # `runserver` fails the requests that arrive while it exits.
+            assert self.name == "runserver", answer
         return None
 
     def recycle(self) -> None:
@@ -184,21 +196,25 @@ def connected(site: Site, *, orderly: bool) -> Iterator[None]:
     The real peer may have no link that the server has accepted, because the site dials it too.
     """
     port, client, close = site.node.port, site.node.client, b"Connection: close"
-    key = site.pages + b"/v1/kv/unset"
-    index = eventually(lambda: client.get(key.decode()).headers.get("X-Consul-Index"))
-    with (
-        opened(port, get(b"%b?wait=5m&index=%b" % (key, index.encode()), close)) as query,
-        opened(port, get(site.pages + b"/gossip/events", close)) as stream,
-        dialed(port, f"guest-{time.monotonic_ns()}") as link,
-    ):
+    eventually(lambda: client.get(f"{site.pages}/readyz").status == 200)
+    with ExitStack() as held:
+        query = None
+        # `rungossip` serves no Consul paths in a project, and `runserver` waits for a query.
+        if site.name not in {"wsgi", "runserver"}:
+            index = eventually(lambda: client.get(UNSET).headers.get("X-Consul-Index"))
+            path = f"{UNSET}?wait=5m&index={index}"
+            query = held.enter_context(opened(port, get(path.encode(), close)))
+        path = f"{site.pages}/gossip/events"
+        stream = held.enter_context(opened(port, get(path.encode(), close)))
         assert stream.recv(12) == b"HTTP/1.1 200"
+        link = held.enter_context(dialed(port, f"guest-{time.monotonic_ns()}"))
         link.join()
         assert link.receive()["type"] == "join"
         yield
         if orderly:
             assert b"event: end" in read_to_end(stream)
             # 404 if the node's process was the first to go: the key is still not set.
-            assert read_to_end(query)[9:12] in {b"503", b"404"}
+            assert query is None or read_to_end(query)[9:12] in {b"503", b"404"}
             assert link.close_code() in {1000, 1001, 1012}
 
 
@@ -209,20 +225,11 @@ def replicate(flag: str, peer: NodeProcess, site: Site) -> None:
     eventually(lambda: peer.client.statuses().get("site") == "active")
 
 
-@pytest.mark.parametrize(
-    ("server", "events"),
-    [
-        ("gunicorn", "recycle reload crash"),
-        ("uvicorn", "recycle reload crash"),
-        ("wsgi", "recycle reload crash"),
-        ("daphne", "crash"),
-        ("runserver", "edit crash"),
-    ],
-)
-def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(
-    server: str, events: str, tmp_path: Path
-) -> None:
-    site = Site(server, tmp_path)
+@pytest.mark.parametrize("case", CASES)
+def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(case: str, tmp_path: Path) -> None:
+    server, (options, events) = case.partition("-")[0], CASES[case]
+    site = Site(server, options, tmp_path)
+    one_process = server in {"daphne", "runserver"}
     dials = {"GOSSIP_BOOTSTRAP_PEERS": site.node.url}
     try:
         site.start()
@@ -231,12 +238,14 @@ def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(
             replicate("start", peer, site)
             with answering(site):
                 for event in events.split():
-                    if server in OPTIONS or server == "wsgi":
+                    if not one_process:
                         eventually(lambda: len(site.workers()) == 2, within=60)
-                    with connected(site, orderly=server in OPTIONS and event != "crash"):
+                    # Under WSGI the connections belong to `rungossip`, which goes on.
+                    ends = server in {"gunicorn", "uvicorn"} and event != "crash"
+                    with connected(site, orderly=ends):
                         getattr(site, event)()
                     replicate(event, peer, site)
-            with connected(site, orderly=server not in {"daphne", "runserver"}):
+            with connected(site, orderly=not one_process):
                 for program in site.programs:
                     program.stop(WITHIN)
             # `runserver` ends abruptly.

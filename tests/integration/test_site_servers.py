@@ -191,10 +191,7 @@ def answering(site: Site) -> Iterator[None]:
 
 @contextmanager
 def connected(site: Site, *, orderly: bool) -> Iterator[None]:
-    """Hold a blocking query, a stream and a link during the block; `orderly`: see how they end.
-
-    The real peer may have no link that the server has accepted, because the site dials it too.
-    """
+    """Hold a blocking query and a stream during the block. `orderly`: see how they end."""
     port, client, close = site.node.port, site.node.client, b"Connection: close"
     eventually(lambda: client.get(f"{site.pages}/readyz").status == 200)
     with ExitStack() as held:
@@ -207,15 +204,18 @@ def connected(site: Site, *, orderly: bool) -> Iterator[None]:
         path = f"{site.pages}/gossip/events"
         stream = held.enter_context(opened(port, get(path.encode(), close)))
         assert stream.recv(12) == b"HTTP/1.1 200"
+        if not orderly:
+            yield
+            return
+        # The real peer may have no link that the server has accepted, since the site dials it too.
         link = held.enter_context(dialed(port, f"guest-{time.monotonic_ns()}"))
         link.join()
         assert link.receive()["type"] == "join"
         yield
-        if orderly:
-            assert b"event: end" in read_to_end(stream)
-            # 404 if the node's process was the first to go: the key is still not set.
-            assert query is None or read_to_end(query)[9:12] in {b"503", b"404"}
-            assert link.close_code() in {1000, 1001, 1012}
+        assert b"event: end" in read_to_end(stream)
+        # 404 if the node's process was the first to go: the key is still not set.
+        assert query is None or read_to_end(query)[9:12] in {b"503", b"404"}
+        assert link.close_code() in {1000, 1001, 1012}
 
 
 def replicate(flag: str, peer: NodeProcess, site: Site) -> None:

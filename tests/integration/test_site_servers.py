@@ -160,9 +160,14 @@ class Site:
             self.start()
 
     def kill(self) -> None:
+        """Kill the programs and their workers, also those that are still starting."""
+        children = self.workers()
         for program in self.programs:
+            if program.is_running:
+                listed = Path(f"/proc/{program.pid}/task/{program.pid}/children").read_text()
+                children.update(map(int, listed.split()))
             program.kill()
-        for pid in self.workers():
+        for pid in children:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
 
@@ -253,3 +258,17 @@ def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(case: str, tmp_pat
             eventually(lambda: peer.client.statuses()["site"] == left)
     finally:
         site.kill()
+
+
+def test_a_node_that_starts_while_its_server_stops_leaves_too(tmp_path: Path) -> None:
+    """So does a worker that takes the node over from one that has stopped a moment earlier."""
+    site = Site("gunicorn", "-w 1", tmp_path)
+    with NodeProcess(free_port(), tmp_path / "peer") as peer:
+        site.server.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
+        try:
+            site.start()
+            eventually(site.workers, pause=0.01)
+            site.server.stop(WITHIN)
+            eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
+        finally:
+            site.kill()

@@ -34,9 +34,10 @@ WITHIN = 25.0
 CASES = {
     # gunicorn must not hide a connection that stays open by giving up on it.
     "gunicorn": ("--max-requests 100 --graceful-timeout 300", "recycle reload crash"),
-    "uvicorn-recycling": ("--limit-max-requests 100", "recycle"),
-    # uvicorn abandons a reload if a worker starts slowly. The same option would delay recycling.
-    "uvicorn": ("--timeout-worker-healthcheck 60", "reload crash"),
+    "uvicorn": ("--limit-max-requests 100", "crash recycle"),
+    # uvicorn abandons a reload if a worker starts slowly. With this option it may take as long to
+    # replace a worker that has ended.
+    "uvicorn-reload": ("--timeout-worker-healthcheck 60", "reload"),
     "wsgi": ("--max-requests 100", "recycle reload crash"),
     "daphne": ("", "crash"),
     "runserver": ("", "edit crash"),

@@ -138,6 +138,8 @@ def test_a_stream_does_not_hold_up_the_recycling_of_a_standalone_node(tmp_path: 
         with opened(port, get(b"/gossip/events", b"Connection: close")) as sock:
             assert sock.recv(12) == b"HTTP/1.1 200"
             eventually(lambda: answer(port, "/healthz") is None)
+            # Less than between two heartbeats, which would keep the read going.
+            sock.settimeout(10)
             assert b'"reason":"stopping"' in read_to_end(sock)
         assert process.ended() == 0
 

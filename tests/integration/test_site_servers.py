@@ -218,6 +218,8 @@ def connected(site: Site, *, orderly: bool) -> Iterator[None]:
         link.join()
         assert link.receive()["type"] == "join"
         yield
+        # Less than between two heartbeats, which would keep the read going.
+        stream.settimeout(10)
         assert b"event: end" in read_to_end(stream)
         # 404 if the node's process was the first to go: the key is still not set.
         assert query is None or read_to_end(query)[9:12] in {b"503", b"404"}

@@ -1,0 +1,277 @@
+"""Each server of the manual keeps a site answering through recycling, reload, crash and stop.
+
+All the while the site has a peer, and clients hold connections that never end by themselves.
+"""
+
+import json
+import os
+import re
+import signal
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from tests.support import site as example
+from tests.support.client import dialed
+from tests.support.manual import text_of
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.serving import get, opened, read_to_end
+from tests.support.site import Instance, Server
+from tests.support.waiting import eventually
+from tests.support.warm import run
+
+pytestmark = pytest.mark.full
+
+WITHIN = 25.0
+"""Seconds for a stop, and between two responses. A machine that is not busy needs a few."""
+CASES = {
+    # gunicorn must not hide a connection that stays open by giving up on it.
+    "gunicorn": ("--max-requests 100 --graceful-timeout 300", "recycle reload crash"),
+    "uvicorn": ("--limit-max-requests 100", "crash recycle"),
+    # uvicorn abandons a reload if a worker starts slowly. With this option it may take as long to
+    # replace a worker that has ended.
+    "uvicorn-reload": ("--timeout-worker-healthcheck 60", "reload"),
+    "wsgi": ("--max-requests 100", "recycle reload crash"),
+    "daphne": ("", "crash"),
+    "runserver": ("", "edit crash"),
+}
+"""The options of each server, and the methods of `Site` that it goes through before its stop."""
+UNSET = "/cluster/v1/kv/unset"
+REGISTER = """
+import os, pathlib
+pathlib.Path(__file__).with_name(f"{os.getpid()}.pid").touch()
+"""
+ADDED = {
+    "asgi.py": REGISTER,
+    "wsgi.py": f"""{REGISTER}
+from django.core.wsgi import get_wsgi_application
+application = get_wsgi_application()
+""",
+    "urls.py": """
+from django.http import JsonResponse
+from catalogue import flags
+urlpatterns += [
+    path("on/<name>", lambda request, name: JsonResponse(flags.is_on(name), safe=False)),
+    path("cluster/", include("gossip.consul.urls")),
+]
+""",
+}
+
+
+def typed(server: str) -> str:
+    """Return the manual's command for this server, without its variables."""
+    if server == "wsgi":
+        return "gunicorn -b 127.0.0.1:8001 -w 2 shop.wsgi:application"
+    pattern = rf"^(?:PORT=8001 )?((?:python manage.py )?{server} .*)$"
+    [line] = re.findall(pattern, text_of("docs/django/serve.md"), re.MULTILINE)[:1]
+    return line
+
+
+def is_alive(pid: int) -> bool:
+    with suppress(FileNotFoundError, ProcessLookupError):
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    return False
+
+
+class Program(Instance):
+    """A command of the manual, in a copy of the example project."""
+
+    def __init__(self, line: str, shop: Path, settings: dict[str, str]) -> None:
+        super().__init__(free_port(), shop, Server.DAPHNE, settings)
+        program, *words = line.replace("8001", str(self.port)).split()
+        start = [str(shop / words.pop(0))] if program == "python" else ["-m", program]
+        self._command = [sys.executable, *start, *words]
+        # A fork of the suite may not start processes as uvicorn and `runserver` do.
+        self.warm = "uvicorn" not in line and "runserver" not in line
+
+    def command(self) -> list[str]:
+        return self._command
+
+
+class Site:
+    """The example project under a server. Peers and streams reach the program `node`."""
+
+    def __init__(self, server: str, options: str, directory: Path) -> None:
+        self.name = server
+        self._shop = shop = example.copy(directory / "site")
+        self._lock = directory / "node" / "engine.lock"
+        for name, text in ADDED.items():
+            with (shop / "shop" / name).open("a") as file:
+                file.write(text)
+        settings = {"NODE_ID": "site", "GOSSIP_DATA_DIR": str(self._lock.parent)}
+        self.server = self.node = Program(f"{typed(server)} {options}", shop, settings)
+        self.pages = "/cluster"
+        if server == "wsgi":
+            self.node, self.pages = Program("python manage.py rungossip", shop, settings), ""
+        self.programs = {self.server, self.node}
+        migrate = [sys.executable, "manage.py", "migrate"]
+        run(migrate, cwd=shop, env=self.node.environment()).check_returncode()
+
+    def start(self) -> None:
+        """Start the programs that do not run, as a supervisor does."""
+        for program in self.programs:
+            if not program.is_running:
+                program.start()
+
+    def workers(self) -> set[int]:
+        """The processes that have loaded the site, and still run."""
+        return {pid for file in self._shop.glob("shop/*.pid") if is_alive(pid := int(file.stem))}
+
+    def engine(self) -> int:
+        """The process that runs the node."""
+        return int(json.loads(self._lock.read_text())["pid"])
+
+    def is_on(self, flag: str) -> bool | None:
+        """What a visitor sees; None if the site does not answer."""
+        with suppress(OSError):
+            answer = self.server.client.get(f"/on/{flag}")
+            if answer.status == 200:
+                return answer.json
+            # `runserver` fails the requests that arrive while it exits.
+            assert self.name == "runserver", answer
+        return None
+
+    def recycle(self) -> None:
+        former = self.workers()
+        eventually(lambda: [self.is_on("x")] and not former & self.workers(), within=90, pause=0.01)
+
+    def reload(self) -> None:
+        former = self.workers()
+        os.kill(self.server.pid, signal.SIGHUP)
+        eventually(lambda: not former & self.workers(), within=60)
+
+    def edit(self) -> None:
+        """Reload `runserver`, which misses an edit until it has first looked at the file."""
+        former, file = self.workers(), self._shop / "shop" / "urls.py"
+        eventually(lambda: file.touch() or not former & self.workers())
+
+    def crash(self) -> None:
+        """Kill the process that runs the node. Only a server with workers replaces it."""
+        supervised = len(self.workers()) > 1 and self.node is self.server
+        os.kill(self.engine(), signal.SIGKILL)
+        if not supervised:
+            self.node.wait_ended()
+            self.start()
+
+    def kill(self) -> None:
+        """Kill the programs and their workers, also those that are still starting."""
+        children = self.workers()
+        for program in self.programs:
+            if program.is_running:
+                listed = Path(f"/proc/{program.pid}/task/{program.pid}/children").read_text()
+                children.update(map(int, listed.split()))
+            program.kill()
+        for pid in children:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+
+
+@contextmanager
+def answering(site: Site) -> Iterator[None]:
+    """Visit the site during the block: it shows no error, and is never silent for long."""
+    over = threading.Event()
+
+    def visit() -> None:
+        answered = time.monotonic()
+        while not over.wait(0.25):
+            answer = site.is_on("x")
+            assert time.monotonic() - answered < WITHIN
+            if answer is not None:
+                answered = time.monotonic()
+
+    with ThreadPoolExecutor() as pool:
+        visitor = pool.submit(visit)
+        try:
+            yield
+        finally:
+            over.set()
+        visitor.result()
+
+
+@contextmanager
+def connected(site: Site, *, orderly: bool) -> Iterator[None]:
+    """Hold a blocking query and a stream during the block. `orderly`: see how they end."""
+    port, client, close = site.node.port, site.node.client, b"Connection: close"
+    eventually(lambda: client.get(f"{site.pages}/readyz").status == 200)
+    with ExitStack() as held:
+        query = None
+        # `rungossip` serves no Consul paths in a project, and `runserver` waits for a query.
+        if site.name not in {"wsgi", "runserver"}:
+            index = eventually(lambda: client.get(UNSET).headers.get("X-Consul-Index"))
+            path = f"{UNSET}?wait=5m&index={index}"
+            query = held.enter_context(opened(port, get(path.encode(), close)))
+        path = f"{site.pages}/gossip/events"
+        stream = held.enter_context(opened(port, get(path.encode(), close)))
+        assert stream.recv(12) == b"HTTP/1.1 200"
+        if not orderly:
+            yield
+            return
+        # The real peer may have no link that the server has accepted, since the site dials it too.
+        link = held.enter_context(dialed(port, f"guest-{time.monotonic_ns()}"))
+        link.join()
+        assert link.receive()["type"] == "join"
+        yield
+        # Less than between two heartbeats, which would keep the read going.
+        stream.settimeout(10)
+        assert b"event: end" in read_to_end(stream)
+        # 404 if the node's process was the first to go: the key is still not set.
+        assert query is None or read_to_end(query)[9:12] in {b"503", b"404"}
+        assert link.close_code() in {1000, 1001, 1012}
+
+
+def replicate(flag: str, peer: NodeProcess, site: Site) -> None:
+    """Wait until a new flag of the peer shows on the site, and the peer lists the site."""
+    peer.client.set(f"flags/{flag}", True)
+    eventually(lambda: site.is_on(flag), within=60)
+    eventually(lambda: peer.client.statuses().get("site") == "active")
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(case: str, tmp_path: Path) -> None:
+    server, (options, events) = case.partition("-")[0], CASES[case]
+    site = Site(server, options, tmp_path)
+    one_process = server in {"daphne", "runserver"}
+    dials = {"GOSSIP_BOOTSTRAP_PEERS": site.node.url}
+    try:
+        site.start()
+        site.server.wait_ready()
+        with NodeProcess(free_port(), tmp_path / "peer", settings=dials) as peer:
+            replicate("start", peer, site)
+            with answering(site):
+                for event in events.split():
+                    if not one_process:
+                        eventually(lambda: len(site.workers()) == 2, within=60)
+                    # Under WSGI the connections belong to `rungossip`, which goes on.
+                    ends = server in {"gunicorn", "uvicorn"} and event != "crash"
+                    with connected(site, orderly=ends):
+                        getattr(site, event)()
+                    replicate(event, peer, site)
+            with connected(site, orderly=not one_process):
+                for program in site.programs:
+                    program.stop(WITHIN)
+            # `runserver` ends abruptly.
+            left = "suspected" if server == "runserver" else "inactive"
+            eventually(lambda: peer.client.statuses()["site"] == left)
+    finally:
+        site.kill()
+
+
+def test_a_node_that_starts_while_its_server_stops_leaves_too(tmp_path: Path) -> None:
+    """So does a worker that takes the node over from one that has stopped a moment earlier."""
+    site = Site("gunicorn", "-w 1", tmp_path)
+    with NodeProcess(free_port(), tmp_path / "peer") as peer:
+        site.server.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
+        try:
+            site.start()
+            eventually(site.workers, pause=0.01)
+            site.server.stop(WITHIN)
+            eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
+        finally:
+            site.kill()

@@ -33,13 +33,14 @@ MAX_ROWS: Final = 1_000
 """Rows that the pages of one list reach. Others need a prefix or a first key, because the database
 reads all rows that an offset skips."""
 JUMPS: Final = 1_000
-"""Queries in which a search looks for case variants. A prefix of n letters has 2^n of them."""
+"""The most queries with which a search looks for the prefix in another case. A prefix of n letters
+has 2^n such variants."""
 FEW: Final = 20_000
 """Most keys whose rows a filter fetches through the index. For more, one pass over the table is
 quicker: the index jumps all over the file."""
 _LAST: Final = "\U0010ffff"
 _CASED: Final = 0x20000
-"""No character from here on has a case."""
+"""The code point from which on no character has an upper and a lower case."""
 _UNINDEXED: Final = Func(F("key"), template="(%(expressions)s || '')", output_field=AnyText())
 _HOUR: Final = 3_600_000
 _SPANS: Final = {
@@ -96,7 +97,7 @@ def _letters(folded: str) -> set[str]:
 
 @cache
 def _by_first_letter() -> dict[str, list[tuple[str, str]]]:
-    """Return each character that folding changes, with the result, by that result's beginning."""
+    """Map a first letter to the characters whose case folding begins with it, and their folds."""
     found = defaultdict(list)
     for character in map(chr, range(_CASED)):
         if (folded := character.casefold()) != character:
@@ -183,7 +184,7 @@ class IndexedChangeList(ChangeList):
         return super().get_ordering_field(field_name)
 
     def behind(self) -> str:
-        """Return the query string of a link to the rows after those that the pages reach.
+        """Return the query string of a link to the rows beyond the last page.
 
         It is empty unless this is the last page of a full list in ascending order.
         """

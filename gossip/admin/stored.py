@@ -65,7 +65,10 @@ class PeerAdmin(_ReadOnly):
     def get_search_results(
         self, _request: HttpRequest, queryset: QuerySet[PeerRow], search_term: str
     ) -> tuple[QuerySet[PeerRow], bool]:
-        """Find peers with all words, in any case: the databases know that of ASCII only."""
+        """Find the peers that match all words, in any case.
+
+        Python compares them, because the databases ignore case only in ASCII.
+        """
         if not search_term.strip():
             return queryset, False
         texts = queryset.values_list(*self.search_fields)

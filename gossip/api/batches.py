@@ -22,7 +22,8 @@ class BatchBody(msgspec.Struct, forbid_unknown_fields=True):
     entries: list[msgspec.Raw] | None = None
     """Lines of an export."""
     check: list[str] | None = None
-    """Keys that the client would write. No flag of a write, which an older node might ignore."""
+    """Keys that the client would write. This is a list of its own, because an older node might
+    ignore a flag on a write, and make the write."""
     copies: parsers.CopiesField = msgspec.UNSET
 
 

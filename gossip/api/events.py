@@ -29,8 +29,8 @@ KEPT: Final = 2 * 1_048_576
 BACKLOG: Final = 524_288
 """Bytes of waiting changes that interrupt a listing: an eighth of what may wait."""
 RENEW_AFTER: Final = 10.0
-"""Seconds after which a listing is read anew. A web process has it from a connection to the worker,
-which misses its pings while the client reads nothing."""
+"""Seconds after which a listing is continued by a new read. In a web process it comes over a
+connection to the worker, which would miss its pings while the client reads nothing."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
 """Values of `Gossip-Stale` under which a listing must not replace what a client has."""
 

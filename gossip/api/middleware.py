@@ -27,7 +27,7 @@ _match_host = re.compile(r"([A-Za-z0-9._-]+|\[[A-Fa-f0-9:.]+\])(?::[0-9]*)?", re
 PROBES = frozenset({"/health", "/healthz", "/readyz", "/ws"})
 """Paths for peers and orchestrators, who come from anywhere, by names that we cannot know."""
 HEALTH = "/gossip/health"
-"""It accepts any `Host` too, but only for reads."""
+"""The path that accepts any `Host` like the probes, but only for reads."""
 NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOSSIP_HTTP_ACCESS"
 
 CORS_HEADERS = {

@@ -51,8 +51,8 @@ load, events included: scripts cannot set a header on an `EventSource`. A cookie
 page, and browsers would send it with requests from other sites."""
 
 ISOLATION: Final = {"Cross-Origin-Resource-Policy": "same-origin", "X-Frame-Options": "DENY"}
-"""The first covers scripts, styles and images, the second frames and objects. Neither applies to a
-link or to a request with CORS."""
+"""Headers that keep other pages from loading a response. The first covers scripts, styles and
+images, the second frames and objects. Neither applies to a link or to a request with CORS."""
 
 REVOKED: Final = "the token was removed, or its rights have changed"
 
@@ -255,7 +255,10 @@ def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
 
 
 def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    """A password is not enough here: browsers send it by themselves, for pages of any site."""
+    """Return the rights of a writer's bearer token.
+
+    A password is not enough here: browsers send it by themselves, for pages of any site.
+    """
     origin = request.headers.get("Origin")
     if origin is not None and not _is_allowed_origin(origin, request, node):
         raise PermissionDenied(f"Pages of {origin} may not write: see GOSSIP_CORS_ORIGINS")
@@ -317,7 +320,10 @@ def _is_link(request: HttpRequest) -> bool:
 
 
 def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
-    """A read has an `Origin` only with CORS. In a host project, its middleware decides on that."""
+    """Whether this is a read with CORS that we leave to the rules of CORS.
+
+    Only such a read has an `Origin`. In a host project, the project's middleware decides.
+    """
     origin = request.headers.get("Origin")
     return origin is not None and (node.embedded or _is_allowed_origin(origin, request, node))
 

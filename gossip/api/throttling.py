@@ -19,9 +19,10 @@ _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
 
 
 async def throttle(size: int, refusal: type[SendRefused | WriteRefused]) -> None:
-    """Wait until the caller may work on a body of this size, up to its next `await`.
+    """Wait until the caller may work on a body of this size. Raises `refusal`.
 
-    The next caller waits as long again as that work took. Raises `refusal`.
+    The caller's turn lasts until its next `await`. The next caller then waits as long as that work
+    took, so that large bodies get at most half of the event loop.
     """
     if size <= SMALL:
         return

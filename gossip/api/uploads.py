@@ -14,8 +14,8 @@ from gossip.api.responses import failure
 from gossip.utils.asgi import Message, Receive, Scope, Send
 
 SMALL: Final = 16_384
-"""Bytes of a body that never count towards the sum, so that large uploads which stall keep no
-ordinary write out. The number of sockets bounds these."""
+"""A body of up to this many bytes does not count towards the budget, so that stalled large uploads
+keep no ordinary write out. The number of sockets bounds these bodies."""
 LINGER: Final = 2.0
 """Seconds for which the rest of a refused body is read and dropped. A socket that closes with
 unread data resets the connection, and a client that is still sending never sees the refusal."""
@@ -98,7 +98,10 @@ class Upload:
         return sending
 
     def _on_message(self, message: Message, *, keep: bool) -> HttpResponse | None:
-        """Take one chunk. Inlined, the loops would hold the last one of a client that stalls."""
+        """Take one chunk of the body.
+
+        It is a method of its own, so that no local variable keeps a chunk while a client stalls.
+        """
         self._unread = message.get("more_body", False)
         if message["type"] == "http.disconnect":
             self.aborted = True

@@ -9,7 +9,8 @@ from gossip.core.errors import WriteUnconfirmed
 from gossip.core.replica.canonical_json import Reason, losses
 
 MAX_WARNINGS: Final = 100
-"""Warnings that a response lists. One more for each reason, without a key, counts the rest."""
+"""The most warnings that a response lists. For each reason, one further warning without a key
+counts the rest."""
 
 
 class Unconfirmed(WriteUnconfirmed):

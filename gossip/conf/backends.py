@@ -15,7 +15,8 @@ NODE_CACHE: Final = "node"
 SERVER_TIMEOUT: Final = 1.0
 """Seconds to open a connection to Redis, and for the response to one command."""
 SENTINEL_TIMEOUT: Final = 0.4
-"""Seconds to connect to a Sentinel, and again for its response: there is time to try three."""
+"""Seconds to connect to a Sentinel, and again for its response. It is short enough to try three of
+them within one call."""
 
 _IN_MEMORY: Final = "django.core.cache.backends.locmem.LocMemCache"
 

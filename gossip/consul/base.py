@@ -24,7 +24,8 @@ _IGNORED_OPTIONS: Final = frozenset(
     {"cached", "consistent", "leader", "max_stale", "stale"}
     | {"merge-central-config", "near", "pretty"}
 )
-"""They choose the server that reads, the defaults of a mesh, the order or the indentation."""
+"""Options that cannot change which data is right. They choose the server that reads, the defaults
+of a mesh, the order or the indentation."""
 _IGNORED_IF_EMPTY: Final = frozenset({"filter", "ns", "partition", "peer", "token"})
 _REGISTRATION: Final = re.compile(r"/v1/(agent/(service|check)|catalog)/(de)?register")
 _SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
@@ -32,7 +33,7 @@ _SPAN: Final = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,18}})?)({'|'.join(_SECONDS)})"
 
 
 class UnsupportedFeature(APIException):
-    """Not 404, which clients take for an absent key or session."""
+    """A 501. A 404 would not do: clients take it for an absent key or session."""
 
     status_code = 501
 

@@ -42,7 +42,8 @@ OVERHEAD: Final = 32_768
 SMALL: Final = 16_384
 """Bytes of a body that is never refused, so that stalled readers keep no ordinary query out."""
 HASHES: Final = 2**32
-"""One change in so many leaves the hash as it is, and is seen only with the next one."""
+"""The number of different hashes. One change in so many leaves the hash as it is, and a client then
+sees it only with the next change."""
 COUNTS: Final = 2**21 - 1
 """After so many changes the count starts again: JavaScript and Lua are exact only below 2^53."""
 
@@ -115,8 +116,8 @@ _reads: Final = WeakValueDictionary[Hashable, _SharedRead]()
 class BlockingQuery:
     """Reads a body. Queries with an equal `identity` must have equal bodies.
 
-    `concerns` is called after each `body`, and says which changes may outdate it. So is `version`,
-    which only a query for one key has.
+    After each `body` we call `concerns`, which says which changes may outdate it. A query for one
+    key also has `version`, which we call then too.
     """
 
     def __init__(

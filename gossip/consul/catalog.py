@@ -27,7 +27,8 @@ _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DE
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}
 _SILENT: Final = ("suspected", "lost")
 _SAME_FAILURE_WINDOW: Final = 60_000
-"""Milliseconds within which members fall silent for one cause. Earlier ones had failed before."""
+"""Members that fell silent within this many milliseconds of the last one count as cut off together.
+Earlier ones had failed for another cause."""
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
 
@@ -213,7 +214,7 @@ class SelfView(ThisNodeView):
 
 
 class LeaderView(ThisNodeView):
-    """There is none. Tools wait until one is named, so a node that can serve names itself."""
+    """A cluster has no leader. Tools wait for one, so a node that can serve names itself."""
 
     def render(self) -> object:
         return urlsplit(self.me.record.api_endpoint or "").netloc or self.me.record.called

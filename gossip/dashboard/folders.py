@@ -51,7 +51,7 @@ class _Scan:
             pass
 
     async def _read_to_a_large_folder(self) -> bool:
-        """Read until a step ends in a listed folder. Return whether to go on behind that."""
+        """Read until a step ends inside a listed folder. Returns whether to skip to its end."""
         # The page says so if keys may be missing.
         wanted = Listing(self.prefix, self.after, tombstones=True, partial=True)
         async for step in aslices_of(wanted):

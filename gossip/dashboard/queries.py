@@ -16,15 +16,17 @@ ROWS: Final = 25
 TEXT: Final = 512
 """Characters of a filter that are used: no key and no id is longer."""
 PREFIX: Final = 6 * TEXT
-"""Characters of a prefix that are used: it may be a key of nothing but escapes."""
+"""The most characters of a prefix that are used. It allows for a key in which every character is
+escaped."""
 VIEWS: Final = ("overview", "members", "services", "keys", "history", "counters")
-"""A parameter selects the view: a path might belong to the site that includes the page."""
+"""The views of the page. A parameter selects one, because a path might belong to the site that
+includes the page."""
 _IMPLIED: Final = {
     "prefix": "keys", "after": "keys",
     "member": "members", "status": "members", "sort": "members", "page": "members",
     "tag": "services", "before": "history",
 }  # fmt: skip
-"""The view that a parameter opens if the query names none, as those of version 0.2 do not."""
+"""The view that a parameter implies if the query names none. Links of version 0.2 name none."""
 STATUSES: Final = ("all", "active", "suspected", "lost", "inactive")
 WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "active": 3}
 _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {

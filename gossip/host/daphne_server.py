@@ -26,7 +26,8 @@ READ_SIZE: Final = 4_096
 """Bytes read from one socket before others get a turn. While eight links flood the node, a request
 waits a fifth as long as with the 64 KiB of Twisted."""
 UNREAD_WRITES: Final = 1_000
-"""Writes to a socket whose buffer is full. The application waits then, so these are pongs."""
+"""How many writes a socket with a full buffer may get. The application waits while it is full, so
+these can only be pongs."""
 RECHECK: Final = 0.02
 """Seconds between two checks whether the consumer has caught up with a paused link."""
 CLOSE_TIMEOUT: Final = 2
@@ -69,7 +70,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
 
 def _with_backlog(endpoint: str) -> str:
-    """With the 50 of Twisted, a burst of connections waits for seconds."""
+    """Raise the backlog of a socket. With Twisted's 50, a burst of connections waits long."""
     unset = endpoint.startswith("tcp:port=") and "backlog=" not in endpoint
     return f"{endpoint}:backlog={BACKLOG}" if unset else endpoint
 
@@ -145,7 +146,7 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
         return interface(self.transport, None) if interface is ISSLTransport else None
 
     def registerProducer(self, producer: object, streaming: bool) -> None:  # noqa: N802
-        """Keep our producer. Twisted's own reads on without a bound while a response waits."""
+        """Keep our own producer. Twisted's would go on reading while a response waits."""
 
     def loseConnection(self) -> None:  # noqa: N802
         # A transport does not close while it has a producer.

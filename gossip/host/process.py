@@ -21,7 +21,7 @@ from gossip.utils.log import get_logger
 from gossip.utils.streams import STREAMS
 
 EXIT_GRACE: Final = 0.5
-"""Seconds that threads have to end by themselves, of the five for a whole stop."""
+"""Seconds that threads have to end by themselves. A whole stop may take five."""
 SOCKETS: Final = 3_000
 """Accepted sockets, HTTP and WebSocket: a third each for links, watchers and other clients."""
 BACKLOG: Final = 512

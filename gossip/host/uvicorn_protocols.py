@@ -27,14 +27,15 @@ from gossip.transport.tls import FollowedTls
 from gossip.utils.log import ThrottledWarnings
 
 LINKS: Final = 0.4
-"""The fraction of the sockets that may be WebSockets. Clients keep the rest, whatever peers do.
-Of 3,000 that is more than `Limits.links`, so the node itself decides which link to close."""
+"""The fraction of the sockets that may be WebSockets, so that clients keep the rest whatever peers
+do. At the default of 3,000 sockets it allows more than `Limits.links`, so the node itself decides
+which link to close."""
 IDLE_ENOUGH: Final = 30.0
 """Seconds without a request after which a full server closes a socket to accept another."""
 READS: Final = 8 * 1_048_576
 """Bytes that all sockets may read in one event loop iteration, before any request sees them."""
 LONGEST_READ: Final = 262_144
-"""As in asyncio."""
+"""The most bytes of one read, as in asyncio."""
 MAX_BLOCKED: Final = 128
 """Responses that may wait for their clients to read. Each holds a value or two."""
 REQUEST_TIMEOUT: Final = 30.0
@@ -256,7 +257,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         while self.in_body or not self._responding:
             size = self._body_left if self.in_body else self._plain_head(data, unread.tell())
             piece = unread.read(size) if size > 0 else unread.readline()
-            if not self.in_body and self._is_too_large(piece):
+            if not self.in_body and self._refuse_if_too_large(piece):
                 return
             if not piece or not (self.in_body or piece.endswith(b"\n")):
                 self._unread = piece
@@ -292,7 +293,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
                     remedy="speak HTTP/1.1 to this port; for TLS, see GOSSIP_TLS_CERT_FILE",
                 )
 
-    def _is_too_large(self, line: bytes) -> bool:
+    def _refuse_if_too_large(self, line: bytes) -> bool:
         """Refuse the request if its head is over a limit with this line."""
         if self._head_size + len(line) <= HEAD_LIMIT and self._head_lines <= 1 + HEADERS_LIMIT:
             return False

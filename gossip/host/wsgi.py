@@ -68,9 +68,10 @@ class _Sender:
 
     def __init__(self) -> None:
         self._used_before = registry.was_used()
-        """As at an import under `--preload`, perhaps days before this process was forked."""
+        """Whether the process used the node before its signals began, as at an import under
+        `--preload`. That may have been days before this process was forked."""
         self._admitted = Event()
-        """Set once requests are served, which may keep what they read."""
+        """Set once requests are admitted. From then on the site may cache what it reads."""
         self._beginning = {"changes", "messages"}
         self._starter = get_native_id()
 

@@ -44,9 +44,9 @@ TAGS: Final = "/tags"
 """See `gossip.rpc.tag_follower`."""
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
-"""For a peer that runs on the same machine as the process that forwards it."""
+"""The path for a peer that runs on the same machine as the process that forwards it."""
 BY_TLS: Final = "/tls"
-"""Follows the path for a peer that came by TLS."""
+"""Appended to the path if the peer came by TLS."""
 WORKER: Final = "worker"
 """The value of `NodePort.stale` in a process that responds without the one that runs the node."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
@@ -63,7 +63,7 @@ class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
     """Changes for a watcher. The first batch has none: it says that the watch has begun."""
 
     start: str
-    """See `Watch`, as for `resumed`."""
+    """This and `resumed` have the meaning that they have in `Watch`."""
     resumed: bool
     changes: list[Change]
 
@@ -111,7 +111,7 @@ class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
     result: msgspec.Raw
     fault: RpcFault | None = None
     stale: str | None = None
-    """`NodePort.stale` at the time of this response, so that nobody needs a call for it."""
+    """`NodePort.stale` at the time of this response, which saves the caller another call."""
     partial: bool = False
     """`NodePort.partial`, in the responses of a listing."""
 

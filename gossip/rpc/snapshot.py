@@ -26,8 +26,9 @@ MAX_TIME: Final = 2**47
 """Milliseconds: the year 6429. Python's dates end with 9999."""
 
 KEPT_PER_MEMBER: Final = 0.1
-"""Seconds for which each member extends the life of a list in which no status or tag has changed.
-Only its counters and links age meanwhile, and a second costs the same in a cluster of any size."""
+"""If no status or tag has changed, a list of members is reused for this many seconds per member.
+Only its counters and links age meanwhile, and an idle second then costs the same in a cluster of
+any size."""
 
 _LIMITS: Final = Limits()
 _STATUSES: Final = frozenset(map(str, Status))
@@ -45,7 +46,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def members_outdated(then: Overview, now: Overview, age: float) -> bool:
-    """Whether to read the members again, which were read `age` seconds ago, just after `then`."""
+    """Whether a list of members is outdated that was read `age` seconds ago, after `then`."""
     changed = (then.members_root, then.by_status) != (now.members_root, now.by_status)
     return changed or age >= KEPT_PER_MEMBER * (now.listed + now.lost)
 
@@ -129,7 +130,7 @@ def _has_valid_times(snapshot: ClusterSnapshot) -> bool:
 
 
 def _has_valid_urls(record: PeerRecord) -> bool:
-    """Pages link to them."""
+    """Whether the URLs of a record are safe for pages to link to."""
     gossip, api = record.gossip_endpoint, record.api_endpoint
     return (not gossip or gossip_url(gossip, _LIMITS) is not None) and (
         not api or api_url(api, _LIMITS) is not None

@@ -26,7 +26,7 @@ from gossip.runtime.tasks import cancel
 from gossip.utils.log import get_logger
 
 CONFIRM_WITHIN: Final = 5.0
-"""Seconds that a change waits for a frozen process: half of what its caller waits."""
+"""Seconds that a change of a tag waits for a frozen process. Its caller waits twice as long."""
 STALL: Final = 4.0
 """Seconds without an iteration of its event loop after which a follower drops its table."""
 _TICK: Final = 1.0
@@ -41,7 +41,7 @@ class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
 
     table: TagTable
     standby: bool
-    """Whether its process is connected for this alone, and serves nobody."""
+    """Whether its process is connected only to follow the tags, and serves no clients."""
 
 
 class Upstream(Protocol):

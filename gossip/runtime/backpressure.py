@@ -33,25 +33,28 @@ from gossip.core.replica.entries import Entry
 from gossip.core.user_messages import Outgoing
 
 SMALL_KEYS: Final = 50
-"""Keys of a batch that skips the lock, unless it is larger than a single value may be."""
+"""A batch of up to this many keys need not wait for the lock of large batches, unless it has more
+bytes than a single value may have."""
 LARGE_WAITING: Final = 100
 """Full batches that may be pending; the next is refused as `overloaded`."""
 SUBMITTED: Final = 128 * 1_048_576
-"""Bytes of all pending writes: room for small ones beside the large."""
+"""Bytes of all pending writes. It leaves room for small writes while large batches wait."""
 PAUSE: Final = 0.5
 """Seconds that a full batch waits for congested links: a frozen peer must not stop an import."""
 _POLL: Final = 0.005
 _LIMITS: Final = Limits()
 
 BATCH_BYTES: Final = 65_536
-"""Bytes after which the node first has to take the accepted messages: milliseconds of work."""
+"""Bytes of accepted messages after which senders wait until the node has taken them. That is some
+milliseconds of work."""
 SEND_TIMEOUT: Final = 3.0
 """Seconds that a sender waits. A guess: longer than a busy peer lags, and well below the time-outs
 of clients."""
 WAITING: Final = 16 * 1_048_576
 """Bytes of the senders that wait for the same destinations; the next is refused at once."""
 ALL_WAITING: Final = 2 * WAITING
-"""Likewise for all senders: those that wait for one slow member leave room for the others."""
+"""Bytes of all waiting senders. It exceeds `WAITING`, so that those who wait for one slow member
+leave room for the others."""
 RECORD: Final = 200
 """Bytes that a message takes beside its topic and value, roughly."""
 CALL: Final = 1_000
@@ -231,7 +234,7 @@ class Writers:
 
 
 def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
-    """Return the bytes of a batch, or more if it is nearer to the key limit than the byte limit."""
+    """Return the bytes that a batch counts for. One with many small keys counts for more."""
     return max(batch_size(writes), len(writes) * _LIMITS.batch_bytes // _LIMITS.batch_keys)
 
 

@@ -31,10 +31,12 @@ SLOTS: Final = 8_192
 _ALL: Final = SLOTS
 """The index of a counter that counts for every key."""
 _UNTIL: Final = SLOTS + 1
-"""The index of the monotonic nanoseconds until which no other engine can begin."""
+"""The index of the field that says until when no other engine can begin, in monotonic
+nanoseconds."""
 _BYTES: Final = 8 * (SLOTS + 2)
 _MAX_LEASE: Final = 3_600.0
-"""Seconds that stand for a lease without an end. Every call of a reader renews them."""
+"""The longest lease that we write, in seconds, even if the real one has no end. Every call of a
+reader renews it."""
 _MFD_CLOEXEC: Final = 1
 _WRITE_LOCK: Final = struct.pack("h", fcntl.F_WRLCK)
 _WHOLE_FILE: Final = _WRITE_LOCK.ljust(64, b"\0")

@@ -33,8 +33,8 @@ from gossip.runtime.watchers import (
 RING: Final = 2 * 1_048_576
 """Bytes of changes kept for watchers that reconnect: more than the largest batch of writes."""
 LINGER: Final = 60.0
-"""Seconds that changes are recorded after the last watcher left: a guess, longer than browsers take
-to reconnect."""
+"""Seconds for which changes are still recorded after the last watcher has left, so that it can
+resume. A guess: browsers reconnect sooner."""
 
 _MEMBER_KINDS = frozenset(kind.value for kind in ChangeKind if kind.value.startswith("peer_"))
 

@@ -27,9 +27,11 @@ POLL_INTERVAL: Final = 5.0
 SAMPLE_EVERY: Final = 60.0
 """Seconds that a sample sums up."""
 PAUSED: Final = 5.0
-"""Seconds by which a poll is late if the process was paused; no load delays it so much."""
+"""A poll that is this many seconds late shows that the process was paused. No load delays it so
+much."""
 JOIN_WINDOW: Final = 10.0
-"""Seconds after a start in which members that join are only counted: a thousand are one record."""
+"""Seconds after a start in which members that join get no record of their own. One record counts
+them all."""
 NOTICES_PER_HOUR: Final = 500
 """Notices of one kind that are recorded in an hour, so that a flood of strangers does not push out
 what else happened. The log has all.

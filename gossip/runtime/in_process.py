@@ -103,7 +103,7 @@ class InProcessPort:
         raise Incomplete("behind", why)
 
     def _is_sure(self, key: str) -> bool:
-        """Whether this key is absent in the cluster if it is absent here."""
+        """Whether a key that is absent here can be reported as absent in the cluster."""
         return self._node.caught_up and not self._node.unsure(key)
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:

@@ -26,7 +26,8 @@ RECORD: Final = 300
 REPLIES: Final = "_reply/"
 """The prefix of the topics of replies, which only the asker gets."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
-"""If file descriptors are scarce, allow half as many as watchers: that leaves a quarter free."""
+"""A listener counts as twice the file descriptors of a watcher. If they are scarce, a quarter of
+them then stays free."""
 LOG_EVERY: Final = 10.0
 """Seconds between two lines about expired queries."""
 
@@ -107,7 +108,7 @@ class _ExpiredQueries:
         self._logged_at = -inf
         self._total = 0
 
-    def skips(self, item: Message | Gap) -> bool:
+    def skip_expired(self, item: Message | Gap) -> bool:
         """Return whether to skip this item as expired. Call it just before handling the item."""
         if isinstance(item, Gap) or not item.expired:
             return False
@@ -118,7 +119,7 @@ class _ExpiredQueries:
         return True
 
 
-skips: Final = _ExpiredQueries().skips
+skip_expired: Final = _ExpiredQueries().skip_expired
 
 
 Listener: TypeAlias = Subscription[Message | Gap]
@@ -130,14 +131,14 @@ class MessageSubscription(Listener):
     async def batch(self, deadline: float | None = None) -> list[Message | Gap]:
         """See `Subscription.batch`. A query may expire while the reader works on earlier ones."""
         while taken := await super().batch(deadline):
-            if items := [item for item in taken if not skips(item)]:
+            if items := [item for item in taken if not skip_expired(item)]:
                 return items
             # If a batch never has to wait, no other task would run.
             await asyncio.sleep(0)
         return []
 
     async def __anext__(self) -> Message | Gap:
-        while skips(item := await super().__anext__()):
+        while skip_expired(item := await super().__anext__()):
             pass
         return item
 

@@ -24,11 +24,13 @@ import msgspec
 from gossip.core.events import TagRequested
 
 OFFERS_WITHIN: Final = 30.0
-"""Seconds after its start in which an engine takes offers. Processes find it within three."""
+"""Seconds after its start in which an engine accepts the tags of an earlier one from other
+processes. They find it within three seconds."""
 REPLACED_WITHIN: Final = 15.0
 """Seconds in which a server replaces a process. gunicorn kills one that takes 30 to stop."""
 _MAX_CHANGED: Final = 1_000
-"""Names that an engine remembers as changed. After more, it takes no offer."""
+"""How many names of changed tags an engine remembers. After more changes it cannot merge an older
+table, and accepts none."""
 
 
 class TagTable(msgspec.Struct, frozen=True, array_like=True):
@@ -135,7 +137,7 @@ class SharedTags:
         self._progress.set()
 
     def release(self) -> bool:
-        """Return whether this process may stop: another has the tags, or none is on its way."""
+        """Return whether this process may stop: another one has the tags, or none will come."""
         if not self.table.lasting().tags:
             return True
         if not self.table.orphaned:

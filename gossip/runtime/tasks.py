@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from gossip.utils.log import get_logger
 
 END_WITHIN = 0.3
-"""Seconds for cancelled tasks to end, of the five for a whole stop."""
+"""Seconds that cancelled tasks have to end. A whole stop may take five."""
 
 CANCEL_EVERY = 0.05
 """Seconds until a task that still runs is cancelled again."""

@@ -19,8 +19,8 @@ from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 
 QUEUED: Final = 4 * 1_048_576
-"""Bytes that may wait for one reader: the largest batches of writes come at once, two or three.
-`gossip.runtime.watchers` bounds the sum."""
+"""Bytes that may wait for one reader: room for two or three of the largest batches of writes, each
+of which arrives at once. `gossip.runtime.watchers` bounds the sum."""
 BATCH: Final = 65_536
 """Bytes after which a reader gets its batch, so that no step takes long."""
 FEW: Final = 8
@@ -187,7 +187,10 @@ class Subscription(Generic[T]):
         return self._bytes_put - self._bytes_taken
 
     def sweep(self, *, strict: bool) -> bool:
-        """If `strict` and a change has waited since the last call, end the watch; return False."""
+        """Find a reader that has stalled, and return False if its watch was ended for that.
+
+        With `strict`, a watch ends if one of its changes has waited since the last call.
+        """
         if strict and self._bytes_taken < self._put_at_sweep:
             return self._drop_as_slow()
         self._put_at_sweep = self._bytes_put

@@ -87,7 +87,7 @@ class Watchers(Generic[T]):
         return WatchCounts(len(self._all) - self._internal, self._refused, self._dropped)
 
     def admit(self, interest: Filter, beginning: int = 0) -> None:
-        """Raise `WatchRefused` if there is no room, beside `beginning` watches not yet added."""
+        """Raise `WatchRefused` if there is no room. `beginning` counts watches not yet added."""
         limit = INTERNAL if interest.internal else _max_watchers(self._kind.descriptors)
         if (self._internal if interest.internal else self.counts.watching + beginning) < limit:
             return
@@ -113,7 +113,7 @@ class Watchers(Generic[T]):
         self._internal += interest.internal
 
     def remove(self, watch: Subscription[T]) -> bool:
-        """Return whether the watch was there."""
+        """Remove a watch, and return whether it was there."""
         if watch not in self._all:
             return False
         interest, prefix = watch.interest, _prefix_of(watch.interest)

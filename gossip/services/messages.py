@@ -150,7 +150,7 @@ def is_reply(message: Outgoing) -> bool:
 
 def skip_expired(item: Message | Gap) -> bool:
     """Whether this is an expired query, which is logged. For readers that take whole batches."""
-    return listeners.skips(item)
+    return listeners.skip_expired(item)
 
 
 def listener_counts() -> WatchCounts:
@@ -189,7 +189,8 @@ class Blocking(Generic[T]):
         self._timer = None if wait is None else self._loop.call_later(wait, _finish, subscription)
         self._batch: deque[T] = deque()
         self._next: futures.Future[list[T]] | None = None
-        """Kept if the thread is interrupted, so that its messages are not lost."""
+        """The read that is under way. It outlives an interrupt of the thread, so that its messages
+        are not lost."""
         self._closed = False
 
     def close(self) -> None:

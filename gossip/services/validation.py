@@ -20,7 +20,8 @@ LIMITS = Limits()
 LONGEST_TTL = 3_155_760_000
 """Seconds: a hundred years. A key that stays longer needs no ttl."""
 _COLLECTIONS = (AbstractSet, list, tuple)
-"""Not `str`, in which `in` would find a part of a tag; nor an iterator, which is read once."""
+"""The types that may hold several tags. In a `str`, `in` would find a part of a tag, and an
+iterator can be read only once."""
 
 
 def checked_key(key: str) -> str:

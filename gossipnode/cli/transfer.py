@@ -47,7 +47,8 @@ from gossipnode.client.batches import Checked, check
 from gossipnode.client.endpoints import json_text
 
 FEW: Final = 100
-"""Up to so many keys are read one by one: a listing may have a million others between them."""
+"""Up to this many keys are read one by one. A listing of their range could have a million other
+keys between them."""
 _LONGEST_TTL: Final = 3_155_760_000
 """Seconds that a node takes at most."""
 _FORMER_TEXTS: Final = {
@@ -214,17 +215,17 @@ def _compare_values(client: Client, plan: ImportPlan) -> None:
     listed = (entry.key for entry in client.entries(_common_prefix(first, last)))
     for key in Progress("compared").through(takewhile(lambda key: key <= last, listed)):
         if plan.spool.get(key) is not None:
-            plan.has_value(key)
+            plan.note_value(key)
 
 
 def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:
     try:
         if client.get(key) is not None:
-            plan.has_value(key)
+            plan.note_value(key)
     except Unavailable as error:
         if not _has_reason(error, "damaged"):
             raise
-        plan.is_damaged(key)
+        plan.note_damaged(key)
 
 
 def _common_prefix(first: str, last: str) -> str:
@@ -312,7 +313,7 @@ class _Sender:
                     self._plan.keep(cast("str", error.key))
                 elif _has_reason(error, "damaged"):
                     # A listing omits a damaged key, so the comparison may have missed it.
-                    self._plan.is_damaged(cast("str", error.key))
+                    self._plan.note_damaged(cast("str", error.key))
                 else:
                     raise
                 batch, self._in_flight = rest, 0

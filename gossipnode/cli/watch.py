@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 LONGEST_QUIET: Final = 3_600.0
 """Seconds of the longest `--debounce`: a greater number was probably meant as milliseconds."""
 LONGEST_BURST: Final = 10
-"""A burst ends after so many times the quiet time, so that steady changes are reported too."""
+"""A burst ends at the latest after this many times the quiet time, so that a steady stream of
+changes is reported too."""
 MAX_BURST_ITEMS: Final = 100_000
 """Items of a burst. Beyond it the watch pauses, and later reads what it has missed."""
 FIRST_DELAY: Final = 1.0

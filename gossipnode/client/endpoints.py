@@ -86,10 +86,11 @@ class Call(Generic[T]):
         return result
 
     def needs_readiness(self, response: httpx.Response, result: T) -> bool:
-        """Whether the result counts only if `/readyz` shows that the node has caught up.
+        """Whether we must ask `/readyz` before we trust this result. Raises `Unavailable`.
 
-        A node is `behind` if its first fetch has stalled, but also if it has caught up and its
-        quota refuses more. That one must list, or nobody could delete there. Raises `Unavailable`.
+        The mark `behind` has two causes. A node whose first fetch has stalled lacks the state. But
+        a node that has caught up, and whose quota refuses more, must still list its keys, or nobody
+        could delete there. Only `/readyz` tells them apart.
         """
         mark = response.headers.get(STALE) if self.shows_absence(result) else None
         if mark == "provisional":

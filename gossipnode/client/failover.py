@@ -24,13 +24,15 @@ PROBE_INTERVAL: Final = 2.0
 PROBE_TIMEOUT: Final = 1.0
 """Seconds. A probe delays the caller, so this is short."""
 SILENT_INTERVAL: Final = 10.0
-"""Seconds between the probes of a node that lets them time out: a tenth of the caller's time."""
+"""Seconds between the probes of a node that lets them time out. They then take a tenth of the
+caller's time."""
 PROBES: Final = 3
 """Probes in a row, so that a long list of silent nodes does not stall the caller."""
 HOLD_DOWN: Final = 5.0
 """Seconds for which the first node must be healthy before failback; each relapse doubles them."""
 LONGEST_HOLD_DOWN: Final = 60.0
-"""Seconds. A failure after twice as long without one is no relapse."""
+"""The longest hold-down, in seconds. A node that stays healthy for twice as long starts again with
+the shortest."""
 REPLICATION: Final = 1.0
 """Seconds after a write in which there is no failback: the first node may still lack it."""
 

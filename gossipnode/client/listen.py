@@ -36,7 +36,8 @@ SHORT_IDLE_TIMEOUT: Final = 3.0 * HEARTBEAT
 """Seconds without a byte after which a listener of several nodes leaves one. It is longer than that
 of a watch, because a needless change loses messages."""
 MAX_RUNS: Final = 20_000
-"""Sender runs (one for each start) whose last position is kept: a node's limit of members."""
+"""The most senders whose last position we keep: a node's limit of members. A sender that restarts
+counts anew."""
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -109,7 +110,8 @@ class Subscriber(MessageReader[Message | Gap]):
         self._held: list[Message | Gap | None] = []
         """The last items of the connection before a move."""
         self._offsets: tuple[float, float] | None = None
-        """Our wall and monotonic clocks at the `hello` event, each less the node's clock."""
+        """The offsets of our wall clock and of our monotonic clock to the node's clock, as of the
+        `hello` event."""
         self._last: dict[tuple[str, int], list[int]] = {}
         """By sender and run: the position of the last message."""
 
@@ -163,7 +165,7 @@ class Subscriber(MessageReader[Message | Gap]):
                 raise UnexpectedAnswer(f"{self._urls[self._node]} sends events without a greeting")
             elif event.kind == "message":
                 message = _message(event, self._urls[self._node], self._offset())
-                if self._is_new(message.sender, event.data.get("position")):
+                if self._advance(message.sender, event.data.get("position")):
                     yield message
             elif event.kind == "gap":
                 yield Gap(event.data.get("from") or "")
@@ -188,8 +190,8 @@ class Subscriber(MessageReader[Message | Gap]):
         wall, monotonic = self._offsets
         return max(wall, monotonic + self._wall_clock() - self.nodes.clock())
 
-    def _is_new(self, sender: str, position: list[int] | None) -> bool:
-        """Whether a message comes after those already received: the next node may lag."""
+    def _advance(self, sender: str, position: list[int] | None) -> bool:
+        """Note the position of a message. Returns False for a repeat: the next node may lag."""
         if not position:
             return True
         run = sender, position[0]

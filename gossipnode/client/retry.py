@@ -183,7 +183,10 @@ class Attempts:
         return self._next is not None
 
     def _back_off(self, refusal: Congested) -> float:
-        """Wait for the same node: another would spread the flood, and mix the order of messages."""
+        """Wait, and try the same node again.
+
+        Another node would spread the flood, and could deliver messages out of order.
+        """
         if self._rounds == self._retries:
             raise refusal
         self._rounds += 1

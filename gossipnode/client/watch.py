@@ -45,10 +45,11 @@ HEARTBEAT: Final = 2
 SHORT_IDLE_TIMEOUT: Final = HEARTBEAT + 1.0
 """`IDLE_TIMEOUT` for a watch of several nodes."""
 POLL_INTERVAL: Final = 15.0
-"""Seconds between two readings in silence, however frequent the heartbeats are. Twice as many
-for a state of several pages."""
+"""Seconds of silence after which the watch reads the state again, however frequent the heartbeats
+are. It waits twice as long if the state has several pages."""
 DISPUTED_POLL_INTERVAL: Final = 5.0
-"""The same for one page while the node shows an older state than was reported."""
+"""Seconds between two such readings while the node shows an older state than we have reported, if
+the state is one page."""
 DRAINED_AFTER: Final = 0.25
 """Seconds of waiting for a stream that show that no backlog is left."""
 DEADLINE_SLACK: Final = 0.5
@@ -120,7 +121,8 @@ class Watcher(Generic[T]):
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
         self._has_started = self._has_hello = self._complete = False
         self._wants_heartbeats = self._has_heartbeats = self._has_others
-        """Frequent heartbeats: a watch of one node needs them only to time a dispute."""
+        """Whether to ask for frequent heartbeats. A watch of a single node needs them only to time
+        a dispute."""
         self._next_reading = self._next_witnesses = -math.inf
         self._reading_node = self.node
         self._witnesses: list[int] = []

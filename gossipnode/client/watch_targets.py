@@ -40,7 +40,8 @@ from gossipnode.client.sse import ServerSentEvent
 MAX_DELETES: Final = 100_000
 """Deletes that a watch remembers: as many as the old ones that a node keeps."""
 SETTLE: Final = 30.0
-"""Seconds after which an older state is no lag: a node without a mark catches up much sooner."""
+"""Seconds after which we take a node's older state for the truth, not for lag. A node without a
+mark catches up much sooner."""
 
 T = TypeVar("T")
 
@@ -50,9 +51,9 @@ _log = logging.getLogger("gossipnode.client")
 class _Seen(NamedTuple):
     version: int
     digest: int | None
-    """Of the value; None for a delete."""
+    """The digest of the value; None for a delete."""
     witnesses: int
-    """One bit for each URL."""
+    """The nodes that have shown this version, as one bit for each URL."""
 
 
 class SeenVersions:
@@ -63,13 +64,13 @@ class SeenVersions:
         self._values: dict[str, _Seen] = {}
         self._deletes: OrderedDict[str, _Seen] = OrderedDict()
         self._unreported: dict[str, Hashable] = {}
-        """Keys that were read but not reported, with the source: an event is reported even if it
-        says the same."""
+        """Keys that we read without reporting them, each with its source. An event for such a key
+        is reported even if it brings nothing new."""
         self._node = 0
         """The node of the stream."""
         self._source: Hashable = None
         self._disputes: dict[int, dict[str, float]] = {}
-        """By node and key: since when."""
+        """By node and key: since when that node has shown an older state than we have reported."""
         self._unmarked_since: dict[int, float] = {}
         self._reading_node, self._reading_began = 0, 0.0
         self._unseen: set[str] = set()
@@ -81,7 +82,7 @@ class SeenVersions:
         return bool(self._disputes.get(self._node))
 
     def witnesses(self) -> list[int]:
-        """Return the other nodes that must settle disputes, because this one is no witness."""
+        """Return the other nodes that have shown the disputed versions, if this one has not."""
         bits = 0
         for key in self._disputes.get(self._node, ()):
             if (seen := self._seen(key)) and not seen.witnesses >> self._node & 1:

@@ -69,7 +69,7 @@ async def by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]
 class _LockElection:
     last_epoch = 0
     has_successor = False
-    """The lock does not show who waits, and mostly the whole server stops."""
+    """Always false: the lock does not show who waits, and mostly the whole server stops."""
 
     def __init__(self, settings: NodeSettings, role: Role, lock: EngineLock) -> None:
         self._settings = settings
@@ -95,7 +95,7 @@ class _LockElection:
         return None
 
     def _is_ours(self, holder: LockHolder) -> bool:
-        """Whether the winner is a process of our node, and we are no accidental second node."""
+        """Whether the winner is a process of our own node, not of a second one in its directory."""
         if holder.shared:
             # The node has workers with Redis, and `GOSSIP_REDIS_URL` is missing here.
             return False

@@ -23,12 +23,15 @@ from gossip.host.workers.redis_client import RedisUnavailable, Script, redis_tim
 GRACE: Final = 2
 """Terms that the active worker has to take back a lease that Redis lost."""
 LEFT: Final = 1 / 3
-"""A fraction of a term: a lease that vanishes with more time left than this was lost, not expired.
+"""A lease that vanishes with more than this fraction of its term left was lost by Redis, and did
+not expire.
+
 A healthy active worker renews its lease before so little is left. Until then a standby is cautious:
 a request that waited in a hanging Redis must not get a lease that expired meanwhile.
 """
 RENEWED: Final = 1 / 12
-"""A fraction of a term: a lease that ends so much later was renewed, which happens every sixth."""
+"""If the end of a lease has moved by this fraction of a term, its holder has renewed it. It does so
+six times a term."""
 
 # The keys are the lease, which is empty after its release; the greatest epoch that wrote here; and
 # one that exists while a standby polls. The renewal also has the active worker's address. A
@@ -120,8 +123,8 @@ class Lease:
         self.has_standby = False
         """Whether a standby was there at the last renewal."""
         self.last_epoch = 0
-        """The greatest epoch that Redis knew when the lease was taken. It is ahead of a database
-        that was restored from a backup."""
+        """The greatest epoch that Redis knew when the lease was taken. It may be greater than that
+        of the database, if that was restored from a backup."""
 
     @property
     def age(self) -> float:

@@ -23,7 +23,8 @@ from gossip.runtime.tasks import cancel, in_thread, report_failure
 from gossip.utils.log import Outage
 
 KEY: Final = "view"
-"""One key, so that a reader never gets the parts of two snapshots."""
+"""The cache key of the snapshot. It is a single one, so that a reader never gets parts of two
+snapshots."""
 LIFETIME: Final = 86_400
 """Seconds after which the snapshot of a node that is gone leaves the cache."""
 POLL_INTERVAL: Final = 1.0

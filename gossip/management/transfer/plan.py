@@ -79,16 +79,16 @@ class ImportPlan:
         if self.merges and not entry.supersedes(held):
             self.keep(entry.key)
         elif not self.merges and held.lasts(self._began):
-            self.has_value(entry.key)
+            self.note_value(entry.key)
 
-    def has_value(self, key: str) -> None:
+    def note_value(self, key: str) -> None:
         """Note that the node has a value for a key that is to be written anew."""
         if self.options.overwrite:
             self._replaced += 1
         else:
             self.keep(key)
 
-    def is_damaged(self, key: str) -> None:
+    def note_damaged(self, key: str) -> None:
         """Note that the node's row of a key is damaged: a peer may still have a value."""
         if not self.options.overwrite:
             self.spool.drop(key)

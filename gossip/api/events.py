@@ -17,6 +17,7 @@ from gossip import services
 from gossip.api import permissions
 from gossip.api.responses import PIECE, iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
+from gossip.core.health import Mark
 from gossip.services import Change, ChangeKind, Entry, Watch
 from gossip.services.cluster import mark
 from gossip.utils.sse import end, event
@@ -31,7 +32,7 @@ BACKLOG: Final = 524_288
 RENEW_AFTER: Final = 10.0
 """Seconds after which a listing is continued by a new read. In a web process it comes over a
 connection to the worker, which would miss its pings while the client reads nothing."""
-INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
+INCOMPLETE: Final = frozenset({Mark.PROVISIONAL, Mark.BEHIND, Mark.WORKER})
 """Values of `Gossip-Stale` under which a listing must not replace what a client has."""
 
 _DATA_KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})

@@ -146,7 +146,7 @@ def _node_metrics(
     reasons = GaugeMetricFamily(
         "gossip_health_reason", "1 for each kind of trouble that health names.", labels=["kind"]
     )
-    for kind in sorted({reason.partition(":")[0] for reason in overview.reasons}):
+    for kind in sorted(overview.problems):
         reasons.add_metric([kind], 1)
     yield reasons
     linked = GaugeMetricFamily(

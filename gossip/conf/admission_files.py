@@ -21,6 +21,7 @@ from gossip.conf import NodeSettings
 from gossip.conf.cluster_key import PREFIX, read_key
 from gossip.conf.followed_files import UnusableFile, WatchedFile
 from gossip.core.errors import ConfigurationError
+from gossip.core.health import Problem
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.stores.identity import Identity
@@ -68,7 +69,7 @@ class AdmissionFiles:
         """Why a changed file or a line of a file is not used, one line each, for health."""
         files = {"GOSSIP_CLUSTER_KEYS_FILE": self._keys, "GOSSIP_MEMBERS_FILE": self._members}
         return tuple(
-            f"admission-files: {file.problem or f'{name}: {file.content.warning}'}"
+            Problem.ADMISSION_FILES.reason(file.problem or f"{name}: {file.content.warning}")
             for name, file in files.items()
             if file and (file.problem or file.content.warning)
         )

@@ -21,6 +21,7 @@ from typing import Final, Literal, TypeAlias, get_args
 from gossip.conf.followed_files import POLL_INTERVAL, UnusableFile, WatchedFile
 from gossip.conf.settings import NodeSettings
 from gossip.core.errors import EntryFault
+from gossip.core.health import Problem
 from gossip.core.members.tags import checked_name
 from gossip.utils.log import get_logger
 
@@ -109,7 +110,7 @@ class TokensFile:
     def problems(self) -> tuple[str, ...]:
         """Return why a changed file is not used, for health."""
         problem = self._file.problem
-        return (f"tokens-file: {problem}",) if problem else ()
+        return (Problem.TOKENS_FILE.reason(problem),) if problem else ()
 
     def find(self, token: bytes) -> Rights | None:
         """Return the rights of this token. Timing can leak only a part of its hash."""

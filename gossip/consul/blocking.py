@@ -29,6 +29,7 @@ from django.http import HttpRequest
 from gossip.api import permissions
 from gossip.api.handler import RECEIVE
 from gossip.api.permissions import rights_of
+from gossip.core.health import Mark
 from gossip.services import Change, Unavailable, Watch, WatchEnded
 from gossip.services.cluster import mark
 
@@ -209,5 +210,5 @@ def require_complete() -> None:
     Consul's clients do not know `Gossip-Stale`, and a proxy would drop its routes. A node in the
     minority goes on: it has the state, and its catalog keeps the services of the silent members.
     """
-    if (stale := mark()) not in {None, "minority"}:
+    if (stale := mark()) not in {None, Mark.MINORITY}:
         raise Unavailable(f"this node may lack keys or members ({stale}): ask another one")

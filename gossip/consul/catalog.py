@@ -20,6 +20,7 @@ from rest_framework.exceptions import ParseError
 from gossip import services
 from gossip.consul.base import DATACENTER, QueryView, UnsupportedFeature
 from gossip.consul.blocking import Concerns
+from gossip.core.health import Mark
 from gossip.services import Change, ChangeKind, MemberView
 from gossip.services.cluster import MemberFilter, find_members, mark
 
@@ -92,7 +93,7 @@ class CatalogView(QueryView):
         return await services.amembers("all")
 
     async def body(self) -> AsyncIterator[bytes]:
-        self.others, self.in_minority = await self.read_others(), mark() == "minority"
+        self.others, self.in_minority = await self.read_others(), mark() == Mark.MINORITY
         self.silent = await find_members(MemberFilter(statuses=_SILENT)) if self.in_minority else []
         record = (await services.aoverview()).me
         self.me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)

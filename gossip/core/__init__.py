@@ -12,6 +12,7 @@ the same seed gives the same trace.
     context                  what the components share: time, timers, the effect queue
     links, link_timing       the open connections, and their latency and throughput
     config, limits           settings and resource limits
+    health                   the kinds of health reasons, and the marks of doubtful answers
     errors, stats            exceptions; counters and status snapshots
     abbreviation, bounded, due_queue, spelling      small helpers
 

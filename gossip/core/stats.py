@@ -5,6 +5,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from gossip.core.health import by_kind
 from gossip.core.links import Encryption
 from gossip.core.members.record import PeerRecord
 
@@ -169,7 +170,12 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     stale: str | None = None
     """Why this node's view may be partial: see `Node.stale`."""
     reasons: tuple[str, ...]
-    """Problems of this node as short stable phrases; empty without any."""
+    """Problems of this node as texts, each beginning with its kind; empty without any."""
+
+    @property
+    def problems(self) -> dict[str, str]:
+        """A reason of each kind, by its `gossip.core.health.Problem`."""
+        return by_kind(self.reasons)
 
     @property
     def by_status(self) -> dict[str, int]:

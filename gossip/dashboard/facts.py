@@ -4,6 +4,7 @@ from typing import Any, NamedTuple
 
 from django.conf import settings
 
+from gossip.core.health import Problem
 from gossip.core.stats import MemberView, Overview
 from gossip.dashboard import texts
 from gossip.dashboard.rows import duration, size
@@ -35,10 +36,9 @@ def encryption(members: list[MemberView]) -> dict[str, int]:
 
 def completeness(now: Overview) -> str:
     """Say whether this node has the data of its cluster."""
-    reasons = {reason.partition(":")[0] for reason in now.reasons}
-    for name in ("refused", "provisional", "catching-up", "behind"):
-        if name in reasons:
-            return name.replace("-", " ")
+    for problem in (Problem.REFUSED, Problem.PROVISIONAL, Problem.CATCHING_UP, Problem.BEHIND):
+        if problem in now.problems:
+            return problem.replace("-", " ")
     if now.damaged:
         return f"{now.damaged:,} damaged"
     return "caught up" if now.complete else "incomplete"

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from django.template.defaultfilters import pluralize
 
+from gossip.core.health import Problem
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import STATUS_TEXTS, display_name, duration, iso, moment, short_id
 from gossip.dashboard.texts import LOST, SUSPECTED, Explanation, explain_reason, explain_status
@@ -13,14 +14,14 @@ from gossip.services import Health, Record
 from gossip.utils.escaping import in_line
 
 PRIORITY_REASONS = (
-    "offline",
-    "worker",
-    "journal",
-    "refused",
-    "provisional",
-    "catching-up",
-    "behind",
-    "damaged",
+    Problem.OFFLINE,
+    Problem.WORKER,
+    Problem.JOURNAL,
+    Problem.REFUSED,
+    Problem.PROVISIONAL,
+    Problem.CATCHING_UP,
+    Problem.BEHIND,
+    Problem.DAMAGED,
 )
 """Reasons that matter more than a silent member: something is wrong with the node itself."""
 MAX_NAMED = 2
@@ -79,14 +80,14 @@ def headline(health: Health, members: list[MemberView], began: Mapping[str, int]
 
     `began`: when each kind of problem last began, in milliseconds.
     """
-    reasons = {reason.partition(":")[0] for reason in health.overview.reasons}
+    reasons = health.overview.problems.keys()
     for word in PRIORITY_REASONS:
         if word in reasons:
             return _reason_headline(word, began)
     silent = [view for view in members if view.silent_since is not None]
     if silent:
         return _silence_headline(silent)
-    if others := sorted(reasons - {"lost"}):
+    if others := sorted(reasons - {Problem.LOST}):
         return _reason_headline(others[0], began)
     status = explain_status(health.status)
     if health.status == "isolated":

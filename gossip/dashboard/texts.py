@@ -6,6 +6,8 @@ from typing import NamedTuple
 from django.utils.html import escape
 from django.utils.safestring import SafeString
 
+from gossip.core.health import kind_of
+
 
 def with_code(text: str) -> SafeString:
     """Return the text as HTML, in which whatever stood between backticks is code."""
@@ -395,5 +397,4 @@ def explain_status(name: str) -> Explanation:
 
 def explain_reason(reason: str) -> Explanation:
     """Return the explanation of a reason, which begins with the name of its kind."""
-    name = reason.partition(":")[0]
-    return next((word for word in REASONS if word.name == name), OTHER)
+    return next((word for word in REASONS if word.name == kind_of(reason)), OTHER)

@@ -15,6 +15,7 @@ from django.templatetags.static import static
 import gossip
 from gossip import services
 from gossip.api.responses import own_sources
+from gossip.core.health import Mark, Problem
 from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.dashboard import charts, facts, folders, queries, rows, summaries, tags, texts
@@ -48,8 +49,22 @@ PIPS: Final = 120
 RECENT: Final = 5
 """Events in the overview."""
 REASONS_IN_VIEW: Final = {
-    "members": {"admission", "differs", "legacy-state", "slow", "unencrypted", "unreachable"},
-    "keys": {"behind", "damaged", "future", "journal", "provisional", "quota"},
+    "members": {
+        Problem.ADMISSION,
+        Problem.DIFFERS,
+        Problem.LEGACY_STATE,
+        Problem.SLOW,
+        Problem.UNENCRYPTED,
+        Problem.UNREACHABLE,
+    },
+    "keys": {
+        Problem.BEHIND,
+        Problem.DAMAGED,
+        Problem.FUTURE,
+        Problem.JOURNAL,
+        Problem.PROVISIONAL,
+        Problem.QUOTA,
+    },
 }
 """The health reasons that a view repeats. The overview has all."""
 AT_ONCE: Final = 8
@@ -185,7 +200,7 @@ async def _read_history(query: PageParams) -> HistoryPage | None:
 async def _read_keys(query: PageParams, now: Overview) -> folders.KeysPage:
     """Return one page of keys, or why there is none: the rest of the page matters more."""
     # The listing would wait for seconds before it says the same.
-    if any(reason.startswith(("catching-up", "refused")) for reason in now.reasons):
+    if now.problems.keys() & {Problem.CATCHING_UP, Problem.REFUSED}:
         return folders.KeysPage(refusal="this node is catching up")
     try:
         return await folders.page(query, now.me.last_seen)
@@ -255,7 +270,7 @@ def _services(seen: Snapshot) -> dict[str, Any]:
 
 def _keys(seen: Snapshot) -> dict[str, Any]:
     query, node = seen.query, seen.node
-    provisional = seen.stale == "provisional"
+    provisional = seen.stale == Mark.PROVISIONAL
     return {
         "page": seen.keys,
         "breadcrumbs": folders.breadcrumbs(query),

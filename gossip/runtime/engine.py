@@ -17,6 +17,7 @@ from typing import Any, Protocol
 
 from gossip.core.config import Config
 from gossip.core.events import Copies, Restored, Started
+from gossip.core.health import Problem
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
@@ -148,15 +149,17 @@ class Engine:
         reasons = [*self._added_reasons, *self._extra_reasons(), *process_problems()]
         if unready := self._components.node.unready:
             # Without details: no other thread may ask the core for its progress.
-            reasons.append(unready)
+            reasons.append(unready.reason())
         if self._components.offline_dir:
-            reasons.append(f"offline: this is what {self._components.offline_dir} holds")
+            reasons.append(
+                Problem.OFFLINE.reason(f"this is what {self._components.offline_dir} holds")
+            )
         if self._components.rules is not None:
             reasons += self._components.rules.problems
         if self._driver is not None and self._driver.journal.error is not None:
-            reasons.append(f"journal: {self._driver.journal.error}")
+            reasons.append(Problem.JOURNAL.reason(self._driver.journal.error))
         if self._shutdown_task is not None:
-            reasons.append("stopping")
+            reasons.append(Problem.STOPPING.reason())
         return tuple(reasons)
 
     def add_reason(self, reason: str) -> None:
@@ -181,7 +184,9 @@ class Engine:
             await in_thread(stored_state.damaged),
         )
         if self._components.offline_dir and (sync_status.shortfall or not sync_status.complete):
-            self.add_reason("behind: the node had not caught up when this copy was made")
+            self.add_reason(
+                Problem.BEHIND.reason("the node had not caught up when this copy was made")
+            )
         self._started = Started(incarnation, peers, sync_status, damaged)
         self._driver = Driver(
             node,

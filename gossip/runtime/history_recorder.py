@@ -15,6 +15,7 @@ import msgspec
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.events import Instant
+from gossip.core.health import Problem, by_kind
 from gossip.core.stats import Overview
 from gossip.runtime.history import SAMPLE, History, Sample
 from gossip.runtime.instruments import Distribution, Vitals
@@ -121,10 +122,10 @@ class Recorder:
         if self._early_joins and not self._in_join_window(now.monotonic):
             self.history.add(now.wall, "met", detail=str(self._early_joins))
             self._early_joins = 0
-        named = {reason.partition(":")[0]: reason for reason in reasons}
-        problems = named.keys() - {"offline", "stopping"}
+        named = by_kind(reasons)
+        problems = named.keys() - {Problem.OFFLINE, Problem.STOPPING}
         # The history names each lost member as it is lost.
-        for word in sorted(problems - self._problems - {"lost"}):
+        for word in sorted(problems - self._problems - {Problem.LOST}):
             self.history.add(now.wall, "trouble", word, detail=named[word])
         for word in sorted(self._problems - problems):
             self.history.add(now.wall, "trouble_over", word)

@@ -188,8 +188,7 @@ class InProcessPort:
     async def overview(self) -> Overview:
         overview = self._node.overview(instant())
         # If both report a reason, the core's text has more detail.
-        words = {reason.partition(":")[0] for reason in overview.reasons}
-        others = (reason for reason in self._owner.reasons if reason not in words)
+        others = (reason for reason in self._owner.reasons if reason not in overview.problems)
         reasons = dict.fromkeys((*overview.reasons, *others))
         return msgspec.structs.replace(overview, reasons=tuple(reasons))
 

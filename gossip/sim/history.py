@@ -12,6 +12,7 @@ import msgspec
 
 from gossip.core.effects import NoticeKind
 from gossip.core.events import Copies
+from gossip.core.health import kind_of
 
 
 class Observation(msgspec.Struct, eq=False, repr_omit_defaults=True):
@@ -198,7 +199,7 @@ def _describe(record: Observation, key: str) -> str:  # noqa: PLR0911  # one for
         case WatchNotified() if record.key == key:
             return f"tells its watcher {record.value!r:.30}"
         case HealthChecked():
-            reasons = [reason.partition(":")[0] for reason in record.reasons]
+            reasons = list(map(kind_of, record.reasons))
             ready = "ready" if record.ready else "not ready"
             return f"is {ready}, mark {record.stale}, reasons {reasons}"
         case Logged():

@@ -10,6 +10,7 @@ import msgspec
 from gossip.core.config import Config
 from gossip.core.effects import Effect
 from gossip.core.events import Event, Instant, Restored, Started, TagRequested
+from gossip.core.health import Problem
 from gossip.core.members.member import Status
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
@@ -131,7 +132,7 @@ class ResettableNode:
         return self._core.starting
 
     @property
-    def unready(self) -> str | None:
+    def unready(self) -> Problem | None:
         return self._core.unready
 
 

@@ -15,6 +15,7 @@ from cryptography import x509
 
 from gossip.conf.followed_files import POLL_INTERVAL, WatchedFiles
 from gossip.core.errors import ConfigurationError
+from gossip.core.health import Problem
 from gossip.runtime.config_reload import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger
@@ -60,7 +61,7 @@ class FollowedTls:
     def problems(self) -> tuple[str, ...]:
         """Return why changed files are not used, and whether the certificate expires soon."""
         found = self._files.problem, self._expiry_warning()
-        return tuple(f"certificate: {problem}" for problem in found if problem)
+        return tuple(Problem.CERTIFICATE.reason(problem) for problem in found if problem)
 
     async def follow(self) -> None:
         """Poll the files, and report problems to health and the log, until cancelled."""

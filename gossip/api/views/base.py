@@ -93,7 +93,8 @@ class NodeView(APIView):
         if self.sends_stale:
             listing = self.lists_keys and request.method in {"GET", "HEAD"}
             if stale := mark(listing=listing):
-                response.headers[STALE] = stale
+                # WSGI takes no subclass of `str`.
+                response.headers[STALE] = str(stale)
         # Otherwise caches may keep any response for as long as they like, even a 404.
         response.headers.setdefault("Cache-Control", "no-cache")
         if request.method == "HEAD":

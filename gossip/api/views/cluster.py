@@ -21,6 +21,7 @@ from gossip.api import parsers, serializers
 from gossip.api.permissions import AccessLevel, require_right, rights_of
 from gossip.api.responses import success
 from gossip.api.views.base import NodeView
+from gossip.core.health import Problem, kind_of
 from gossip.core.members.record import NATIVE
 from gossip.core.stats import MemberView
 
@@ -203,9 +204,9 @@ def _deprecated(successor: str) -> dict[str, str]:
 
 
 def _without_keys(reason: str) -> str:
-    word = reason.partition(":")[0]
+    kind = kind_of(reason)
     # A worker of version 0.3 may still report withheld keys.
-    return word if word in {"damaged", "future", "withheld"} else reason
+    return kind if kind in {Problem.DAMAGED, Problem.FUTURE, "withheld"} else reason
 
 
 def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:

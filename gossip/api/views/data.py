@@ -32,6 +32,7 @@ from gossip.api.responses import (
 )
 from gossip.api.serializers import ExportQuerySerializer, PageQuerySerializer
 from gossip.api.views.base import NodeView
+from gossip.core.health import Problem
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
 from gossip.core.replica.conditions import Condition
@@ -262,7 +263,7 @@ def _require_all_keys(node: Overview) -> None:
     if node.damaged:
         raise services.Unavailable(f"the export would lack keys that are damaged: {node.damaged}")
     # A node that shows a backup with `--offline` has only the reason.
-    if not node.complete or any(reason.startswith("behind") for reason in node.reasons):
+    if not node.complete or Problem.BEHIND in node.problems:
         raise services.Unavailable("the export would lack keys: this node is behind its cluster")
 
 

@@ -13,6 +13,7 @@ from gossip.api.exceptions import RETRY_AFTER
 from gossip.api.permissions import AccessLevel
 from gossip.api.responses import failure
 from gossip.api.views.base import NodeView
+from gossip.core.health import kind_of
 
 
 class AliveView(NodeView):
@@ -44,7 +45,7 @@ class ReadyView(NodeView):
         reasons = state.reasons
         if settings.GOSSIP.local_http or settings.GOSSIP.reads_need_token:
             # This path needs no token, and the details name keys, files and peers.
-            reasons = tuple(reason.partition(":")[0] for reason in reasons)
+            reasons = tuple(map(kind_of, reasons))
         message = f"Not ready: {'; '.join(reasons)}"
         return failure(503, message, headers=RETRY_AFTER, reasons=reasons)
 

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
+from gossip.core.health import Problem
 from gossip.core.replica.state import StateMap
 
 _CLEARED = 10_000
@@ -95,8 +96,8 @@ class Holdings:
         """The health reason about legacy peers that get no new keys."""
         peers = [link.peer for link in self._context.links.legacy()]
         if peers and self._too_large:
-            yield (
-                f"legacy-state: {abbreviate(peers)}: no new keys go there, since the state takes"
+            yield Problem.LEGACY_STATE.reason(
+                f"{abbreviate(peers)}: no new keys go there, since the state takes"
                 " more than GOSSIP_LEGACY_MAX_STATE_BYTES"
                 f" ({self._context.config.legacy_state_bytes})"
             )

@@ -23,6 +23,7 @@ from gossip.core.context import Context
 from gossip.core.effects import Fetch, NoticeKind
 from gossip.core.errors import FrameFault
 from gossip.core.events import Fetched, LinkId
+from gossip.core.health import Problem
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.holdings import Holdings
 from gossip.core.legacy.names import UNNAMED, is_unnamed
@@ -399,7 +400,7 @@ class LegacyStates:
         yield from self.holdings.reasons()
         failed = ((node_id, peer.failure) for node_id, peer in self._peers.items() if peer.failure)
         for node_id, why in islice(failed, 3):
-            yield f"fetch: {node_id}: {why}"
+            yield Problem.FETCH.reason(f"{node_id}: {why}")
 
     # Closed links
 

@@ -38,6 +38,7 @@ from gossip.core.context import CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
+from gossip.core.health import Problem
 from gossip.core.links import Link, PeerCredentials
 from gossip.core.members.admission_rules import (
     ACCEPTOR,
@@ -434,10 +435,14 @@ class AdmissionControl:
         if self._rules.mode is Admission.ACCEPT:
             names = sorted(link.peer or "" for link in links if link.proven is None)
             if names:
-                yield f"admission: {len(names)} peers proved nothing: {', '.join(names[:3])}"
+                yield Problem.ADMISSION.reason(
+                    f"{len(names)} peers proved nothing: {', '.join(names[:3])}"
+                )
         clear = sorted(link.peer or "" for link in links if link.encryption == "none")
         if 0 < len(clear) < len(links):
-            yield f"unencrypted: the links to {len(clear)} peers: {', '.join(clear[:3])}"
+            yield Problem.UNENCRYPTED.reason(
+                f"the links to {len(clear)} peers: {', '.join(clear[:3])}"
+            )
 
 
 def _may_challenge_again(link: Link, handshake: Handshake, challenge: messages.Challenge) -> bool:

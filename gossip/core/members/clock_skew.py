@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from math import inf
 
 from gossip.core.context import Context
+from gossip.core.health import Problem
 from gossip.core.link_timing import ClockReading, LinkTiming
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
@@ -93,9 +94,13 @@ class Clocks:
         """The health reason about our clock, if any."""
         skew = self.peer_median() - self._context.now.wall
         if self.is_skewed():
-            return [f"clock: {-skew / 1000:+.1f} s off from most peers, local writes are refused"]
+            return [
+                Problem.CLOCK.reason(
+                    f"{-skew / 1000:+.1f} s off from most peers, local writes are refused"
+                )
+            ]
         if abs(skew) >= _TOLERANCE:
-            return [f"clock: peers are {skew / 1000:+.1f} s from ours in the median"]
+            return [Problem.CLOCK.reason(f"peers are {skew / 1000:+.1f} s from ours in the median")]
         return []
 
 

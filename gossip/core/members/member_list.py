@@ -12,6 +12,7 @@ from sortedcontainers import SortedList
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
+from gossip.core.health import Problem
 from gossip.core.members.member import Member, Status, Verdict, verdict_of
 from gossip.core.members.record import MESH, PeerRecord
 from gossip.core.members.tags import notify_change
@@ -151,7 +152,9 @@ class MemberList:
     def reasons(self) -> Iterator[str]:
         """One reason while members are lost. It names the latest first."""
         if lost := self._lost_order:
-            yield f"lost: {abbreviate(lost, lambda it: _describe_lost(self._members[it[1]]))}"
+            yield Problem.LOST.reason(
+                abbreviate(lost, lambda it: _describe_lost(self._members[it[1]]))
+            )
 
     def follow(self) -> dict[str, None]:
         """Return a set that gets the id of each member that changes or goes. Empty it as you go."""

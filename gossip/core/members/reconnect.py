@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from gossip.core.context import CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
+from gossip.core.health import Problem
 from gossip.core.links import SETTLED, Link
 from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler, backoff
 from gossip.core.members.member import Member, Status
@@ -242,8 +243,8 @@ class Reconnector:
         urls = sorted({each.url for each in self._table.unreachable() if each.url})
         if silent and not self._links.best():
             named = ", ".join(f"{url} ({cause})" for url, cause in silent[:3])
-            yield f"bootstrap: nobody to join at {named}"
+            yield Problem.BOOTSTRAP.reason(f"nobody to join at {named}")
         elif urls:
-            yield f"unreachable: {', '.join(urls[:3])}: members that others see"
+            yield Problem.UNREACHABLE.reason(f"{', '.join(urls[:3])}: members that others see")
         if (address := self._table.own.conflicting_address) is not None:
-            yield f"identity: another node uses this node's id, at {address}"
+            yield Problem.IDENTITY.reason(f"another node uses this node's id, at {address}")

@@ -17,6 +17,7 @@ from collections.abc import Iterator
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
+from gossip.core.health import Problem
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.reconnect import Reconnector
@@ -82,16 +83,22 @@ class Bootstrap:
         if self._context.phase is Phase.REFUSED:
             refusals = [f"{url} ({cause})" for url, cause in self._dials.refusals()]
             where = abbreviate(refusals, str) or "a peer's bootstrap peer"
-            yield f"refused: a cluster is there, but this node cannot join it: {where}"
+            yield Problem.REFUSED.reason(
+                f"a cluster is there, but this node cannot join it: {where}"
+            )
         elif self._context.phase is Phase.PROVISIONAL:
             silent = (
                 abbreviate(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
             )
-            yield f"provisional: {silent} may have the state; {self._next_step_text()}"
+            yield Problem.PROVISIONAL.reason(
+                f"{silent} may have the state; {self._next_step_text()}"
+            )
         elif self._met_cluster:
-            yield f"catching-up: no peer has the rest of the state; {self._next_step_text()}"
+            yield Problem.CATCHING_UP.reason(
+                f"no peer has the rest of the state; {self._next_step_text()}"
+            )
         else:
-            yield "catching-up: this node looks for a peer that has the state"
+            yield Problem.CATCHING_UP.reason("this node looks for a peer that has the state")
 
     def _next_step_text(self) -> str:
         after = self._context.config.found_after

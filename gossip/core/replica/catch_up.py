@@ -19,6 +19,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.events import LinkId
+from gossip.core.health import Mark, Problem
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member_list import MemberList
@@ -109,11 +110,11 @@ class CatchUp:
         context.remember(together=self._together, contact=contact)
 
     @property
-    def stale(self) -> str | None:
+    def stale(self) -> Mark | None:
         """`provisional` or `behind`, unless this node has the state."""
         if self._context.phase.complete:
             return None
-        return "provisional" if self._context.sync_status.contact is None else "behind"
+        return Mark.PROVISIONAL if self._context.sync_status.contact is None else Mark.BEHIND
 
     # The phase
 
@@ -311,9 +312,11 @@ class CatchUp:
         held = len(self._state)
         has = f"{held} of {max(most, held)} entries" if most else f"{held} entries"
         if self._context.phase is Phase.STALLED:
-            yield f"behind: this node cannot finish catching up, and serves the {has} that it has"
+            yield Problem.BEHIND.reason(
+                f"this node cannot finish catching up, and serves the {has} that it has"
+            )
         else:
-            yield f"catching-up: this node has {has}"
+            yield Problem.CATCHING_UP.reason(f"this node has {has}")
 
 
 def _is_complete(link: Link) -> bool:

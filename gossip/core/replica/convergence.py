@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
+from gossip.core.health import Problem
 from gossip.core.links import SyncState
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
@@ -37,7 +38,9 @@ def reasons(context: Context, table: MemberList) -> Iterator[str]:
         if (sync := _sync(context, member)) is not None and _stuck_for(sync) >= LONG
     ]
     if differing:
-        yield f"differs: {abbreviate(differing, str)}: other data than here for over {LONG:.0f} s"
+        yield Problem.DIFFERS.reason(
+            f"{abbreviate(differing, str)}: other data than here for over {LONG:.0f} s"
+        )
 
 
 def _sync(context: Context, member: Member) -> SyncState | None:

@@ -7,6 +7,7 @@ probes and peers are told follows from the phase. docs/internals/state.md explai
 from enum import Enum, auto
 from typing import Final
 
+from gossip.core.health import Problem
 from gossip.core.replica.digests import Stage
 
 
@@ -106,11 +107,11 @@ TRANSITIONS: Final[dict[Phase, dict[Trigger, Phase]]] = {
 """A trigger that a phase does not list changes nothing."""
 
 UNREADY: Final = {
-    Phase.SEARCHING: "catching-up",
-    Phase.REFUSED: "refused",
-    Phase.PROVISIONAL: "provisional",
-    Phase.FETCHING: "catching-up",
-    Phase.STALLED: "behind",
-    Phase.COMPARING: "starting",
+    Phase.SEARCHING: Problem.CATCHING_UP,
+    Phase.REFUSED: Problem.REFUSED,
+    Phase.PROVISIONAL: Problem.PROVISIONAL,
+    Phase.FETCHING: Problem.CATCHING_UP,
+    Phase.STALLED: Problem.BEHIND,
+    Phase.COMPARING: Problem.STARTING,
 }
-"""The phases in which `/readyz` fails, each with the first word of its reason."""
+"""The phases in which `/readyz` fails, each with the kind of its reason."""

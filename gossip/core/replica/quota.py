@@ -12,6 +12,7 @@ from math import inf
 
 from gossip.core.context import Context
 from gossip.core.errors import WriteRefused
+from gossip.core.health import Problem
 from gossip.core.replica.state import StateMap
 
 _WITH_TOMBSTONES = 1.5
@@ -119,6 +120,8 @@ class Quota:
         """The health reason about a state that is nearly too large, or too large."""
         used = f"the state takes {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
         if self.has_shortfall:
-            yield f"quota: {used}; this node lacks entries of peers that did not fit"
+            yield Problem.QUOTA.reason(f"{used}; this node lacks entries of peers that did not fit")
         elif self.used >= _WARNING:
-            yield f"quota: {used}: {self._usage_text()}; at 100% writes that grow it are refused"
+            yield Problem.QUOTA.reason(
+                f"{used}: {self._usage_text()}; at 100% writes that grow it are refused"
+            )

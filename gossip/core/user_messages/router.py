@@ -22,6 +22,7 @@ from gossip.core.abbreviation import abbreviate
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 from gossip.core.events import LinkId
+from gossip.core.health import Problem
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow_links import send_announced
@@ -174,4 +175,4 @@ class MessageRouter:
         """The health reason that names the peers of slow links, if any."""
         links = filter(self._is_slow, self._context.links.best())
         if peers := sorted(link.peer or "" for link in links):
-            yield f"slow: messages pile up for {abbreviate(peers)}"
+            yield Problem.SLOW.reason(f"messages pile up for {abbreviate(peers)}")

@@ -20,6 +20,7 @@ from django.db import connections
 from redis.asyncio import Redis
 
 from gossip.conf import NodeSettings
+from gossip.core.health import Problem
 from gossip.host.workers import announcements, snapshot_cache
 from gossip.host.workers.addresses import worker_hosts
 from gossip.host.workers.election import POLL_INTERVAL, Election
@@ -231,7 +232,11 @@ class StandbyMonitor:
         if self.since is not None or self._seen is None:
             return ()
         lost = datetime.fromtimestamp(self._seen / 1000, UTC)
-        return (f"standby: none since {lost:%Y-%m-%dT%H:%M:%SZ}, so nobody would take over",)
+        return (
+            Problem.STANDBY.reason(
+                f"none since {lost:%Y-%m-%dT%H:%M:%SZ}, so nobody would take over"
+            ),
+        )
 
 
 async def _epoch_holds(epoch: int, alias: str) -> bool:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from django.core.cache import BaseCache
 
 from gossip.conf import NodeSettings
+from gossip.core.health import Problem
 from gossip.core.stats import Overview
 from gossip.host.workers.redis_backends import node_cache
 from gossip.rpc import snapshot
@@ -74,7 +75,7 @@ async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]
         await asyncio.sleep(pause)
         pause = POLL_INTERVAL
         # The last snapshot shows the node as it ran, not as it closed its links.
-        if registry.running() is not engine or "stopping" in engine.reasons or in_doubt():
+        if registry.running() is not engine or Problem.STOPPING in engine.reasons or in_doubt():
             continue
         began, used = monotonic(), thread_time()
         fingerprint = _fingerprint(now := await engine.port.overview())

@@ -7,6 +7,7 @@ unready    a node is not ready at the end, or newcomers make the only complete o
 hasty      a node is ready before it has caught up
 """
 
+from gossip.core.health import Problem
 from gossip.sim.history import FaultKind, HealthChecked, Observation, ProcessStarted
 from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
 
@@ -55,7 +56,9 @@ class AgreementChecker:
         for node in state.running:
             # A node calls itself behind for two minutes after its quota has refused an entry.
             health = state.health.get(node)
-            if health and not (health.ready if state.says(node, "quota") else is_complete(health)):
+            if health and not (
+                health.ready if state.says(node, Problem.QUOTA) else is_complete(health)
+            ):
                 state.find("unready", node, "", f"its health says {health.reasons}")
         for key in state.writes:
             # A damaged row answers 503 for good if no other node has the key.
@@ -74,7 +77,7 @@ class AgreementChecker:
             self._complete.remove(node)
             peers = [state.health.get(peer) for peer in state.running if peer != node]
             only = peers and all(each and each.stale in INCOMPLETE for each in peers)
-            if only and not state.says(node, "quota"):
+            if only and not state.says(node, Problem.QUOTA):
                 state.find("unready", node, "", f"no peer has the state: {health.reasons}")
 
     def _check(self, health: HealthChecked) -> None:

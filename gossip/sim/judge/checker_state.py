@@ -5,6 +5,7 @@ from functools import reduce
 from math import inf
 from typing import NamedTuple
 
+from gossip.core.health import Mark, Problem, by_kind
 from gossip.sim.history import (
     ClientHistory,
     Dropped,
@@ -22,7 +23,7 @@ from gossip.sim.judge.faults import STOPS_WITHIN, Faults
 from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import KeyWrites, Knowledge, TrackedWrite
 
-INCOMPLETE = ("provisional", "behind")
+INCOMPLETE = (Mark.PROVISIONAL, Mark.BEHIND)
 """The marks of a node that lacks the state."""
 _HELD_UP = (FaultKind.DISK, FaultKind.STALLED)
 
@@ -71,10 +72,10 @@ class CheckerState:
         """Record a broken promise."""
         self.findings.setdefault((kind, key), Finding(kind, self.now, node, key, text))
 
-    def says(self, node: str, beginning: str) -> bool:
-        """Return whether the node's health gives a reason that begins like this."""
+    def says(self, node: str, problem: Problem) -> bool:
+        """Return whether the node's health names this problem."""
         health = self.health.get(node)
-        return health is not None and any(each.startswith(beginning) for each in health.reasons)
+        return health is not None and problem in by_kind(health.reasons)
 
     def may_have_lost(self, node: str, key: str, since: float) -> bool:
         """Return whether the node has lost its row of this key, or its hash, since this time."""

@@ -18,6 +18,7 @@ from collections import defaultdict
 from functools import reduce
 from math import inf
 
+from gossip.core.health import Problem
 from gossip.core.replica.catch_up import COMPARE_TIMEOUT
 from gossip.sim.history import (
     FaultKind,
@@ -311,7 +312,7 @@ class ReadChecker:
                 for fault in self._faults.during(peer, began, state.now, *DOWN)
             )
         ] or peers
-        if any(state.says(peer, "quota") for peer in (*sources, node)):
+        if any(state.says(peer, Problem.QUOTA) for peer in (*sources, node)):
             return Knowledge()
         offered = reduce(Knowledge.shared, (state.offers(peer, key, began) for peer in sources))
         evicted = state.memories[node][key].evicted_at >= began

@@ -13,6 +13,7 @@ from pytest_django import DjangoDbBlocker
 from redis.asyncio import Redis
 
 from gossip.host.workers.redis_client import open_redis
+from gossip.runtime import registry
 from tests.support import system
 from tests.support.postgres import Postgres, postgres
 from tests.support.process import NodeProcess
@@ -62,6 +63,15 @@ def pytest_collection_finish() -> None:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Only a test with the mark `full` may need more than Python."""
     system.allowed = item.get_closest_marker("full") is not None
+
+
+@pytest.fixture(autouse=True)
+def _no_empty_state() -> None:
+    """The tests of a site read an empty state without a node. Ours want to see that it is missing.
+
+    tests/testing/test_empty.py runs those of a site.
+    """
+    registry.set_offline_reader(lambda: None)
 
 
 @pytest.fixture(scope="session")

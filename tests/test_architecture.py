@@ -32,6 +32,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "rpc": {"conf", "consumers", "core", "runtime", "stores", "transport", "utils"},
     "services": {"core", "deprecated", "runtime", "utils"},
     "cache": {"core", "services"},
+    "constance": {"cache", "services", "utils"},
     "layer": {"core", "rpc", "services", "utils"},
     "background": {"core", "runtime", "utils"},
     "signals": {"background", "core", "services"},
@@ -48,7 +49,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("layer", "signals", "transport", "utils"),
     },
     "checks": {"cache", "conf", "host"},
-    "apps": {"checks", "host", "runtime", "utils"},
+    "apps": {"checks", "host", "runtime", "testing", "utils"},
     "management": {
         *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
         "utils",

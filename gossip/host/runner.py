@@ -257,9 +257,6 @@ class Runner:
             if remote is not None:
                 registry.unregister(remote)
             await engine.begin()
-            held.push_async_callback(
-                cancel, asyncio.create_task(connect.keep_lock_fresh(self._settings))
-            )
             if any(self._published):
                 publishing = Tasks()
                 held.push_async_callback(publishing.stop)

@@ -50,13 +50,15 @@ class RpcClient:
     """Calls the node in whichever process runs it. Use it in one event loop.
 
     `find` returns where that process listens, or None. It may raise `Unavailable`. `on_silence` is
-    called when that process does not respond, although its connections are open.
+    called when that process does not respond, although its connections are open. The log calls
+    that process `name`.
     """
 
     def __init__(
         self,
         find: Callable[[], Awaitable[Address | None]],
         on_silence: Callable[[], None] = lambda: None,
+        name: str = "worker",
     ) -> None:
         self._find = find
         self._on_silence = on_silence
@@ -71,7 +73,7 @@ class RpcClient:
         self._open: WeakSet[ClientConnection] = WeakSet()
         self._tasks = Tasks()
         self._monitor_task: asyncio.Task[None] | None = None
-        self._outage = Outage("worker")
+        self._outage = Outage(name)
         self.last_error = NO_WORKER
         """Why the node does not respond, for users."""
         self.stale: str | None = None
@@ -266,7 +268,7 @@ class RpcClient:
             self._responsive.clear()
             self._last_response_at = monotonic()
             self.last_error = NO_WORKER
-            self._outage.begin(self.last_error)
+            self._outage.begin("the process that runs the node does not answer")
 
     def _abort_all(self) -> None:
         for connection in tuple(self._open):

@@ -1,20 +1,24 @@
-"""Reads entries directly from the node's database: the fallback while no worker responds."""
+"""Reads entries directly from the node's database: while no worker responds, and under gevent."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
+from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
 
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import STEP_BYTES
-from gossip.runtime.ports import STEP, Unavailable
+from gossip.rpc.protocol import WORKER
+from gossip.runtime.ports import NO_LOOP, STEP, Unavailable
+from gossip.runtime.timers import instant
 from gossip.stores.damage import gap
 from gossip.stores.loading import load_entries, load_entry
+from gossip.utils.green import NEEDS_THREADS
 
 T = TypeVar("T")
 
@@ -51,34 +55,13 @@ class StoredEntries:
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """See `NodePort.get_many`."""
-        return await self._run(lambda: [self._get(key) for key in keys[:KEYS]])
+        return await self._run(lambda: [_get(self._alias, key) for key in keys[:KEYS]])
 
     async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`."""
-        steps = load_entries(STEP, size=STEP_BYTES, prefix=prefix, after=after, alias=self._alias)
-        while (step := await self._run(partial(self._step, steps, prefix, after))) is not None:
-            yield list(step)
+        while step := await self._run(partial(_step, self._alias, prefix, after)):
+            yield step
             after = step[-1].key
-
-    def _get(self, key: str) -> Entry | None:
-        if (entry := load_entry(key, alias=self._alias)) is not None:
-            return entry
-        self._refuse_gap(key=key)
-        # A worker may have closed the gap, with this very key, since the first read.
-        return load_entry(key, alias=self._alias)
-
-    def _step(
-        self, steps: Iterator[tuple[Entry, ...]], prefix: str, after: str
-    ) -> tuple[Entry, ...] | None:
-        # Before and after, because a worker may close a gap meanwhile, or move a row aside.
-        self._refuse_gap(prefix, after)
-        step = next(steps, None)
-        self._refuse_gap(prefix, after)
-        return step
-
-    def _refuse_gap(self, prefix: str = "", after: str = "", key: str | None = None) -> None:
-        if why := gap(prefix, after, key=key, alias=self._alias):
-            raise Unavailable(why)
 
     async def _run(self, read: Callable[[], T]) -> T:
         self._check_open()
@@ -110,3 +93,63 @@ class StoredEntries:
     def _disconnect(self) -> None:
         """Call it in the thread: each thread has a connection of its own."""
         connections[self._alias].close()
+
+
+class DirectReads:
+    """The part of `NodePort` that reads entries, for green threads: each caller runs its queries.
+
+    It raises `Unavailable` where `StoredEntries` does.
+    """
+
+    loop: Final = NO_LOOP
+    stale: Final = WORKER
+    partial: Final = False
+
+    def __init__(self, alias: str) -> None:
+        self._alias = alias
+
+    def peek(self, key: str) -> tuple[bool, Entry | None]:
+        return True, self.peek_many([key]).get(key)
+
+    def peek_many(self, keys: list[str]) -> dict[str, Entry]:
+        found = self._read(lambda: [_get(self._alias, key) for key in keys])
+        now = instant().wall
+        return {entry.key: entry for entry in found if entry is not None and entry.lasts(now)}
+
+    async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
+        while step := self._read(partial(_step, self._alias, prefix, after)):
+            yield step
+            after = step[-1].key
+
+    def _read(self, read: Callable[[], T]) -> T:
+        try:
+            return read()
+        except ConfigurationError as error:
+            raise Unavailable(str(error)) from error
+        except SynchronousOnlyOperation:
+            raise Unavailable(NEEDS_THREADS) from None
+        finally:
+            # Each of a thousand green threads would keep a connection of its own.
+            with suppress(SynchronousOnlyOperation):
+                connections[self._alias].close()
+
+
+def _get(alias: str, key: str) -> Entry | None:
+    if (entry := load_entry(key, alias=alias)) is not None:
+        return entry
+    _refuse_gap(alias, key=key)
+    # A worker may have closed the gap, with this very key, since the first read.
+    return load_entry(key, alias=alias)
+
+
+def _step(alias: str, prefix: str, after: str) -> list[Entry]:
+    # Before and after, because a worker may close a gap meanwhile, or move a row aside.
+    _refuse_gap(alias, prefix, after)
+    step = next(load_entries(STEP, size=STEP_BYTES, prefix=prefix, after=after, alias=alias), ())
+    _refuse_gap(alias, prefix, after)
+    return list(step)
+
+
+def _refuse_gap(alias: str, prefix: str = "", after: str = "", key: str | None = None) -> None:
+    if why := gap(prefix, after, key=key, alias=alias):
+        raise Unavailable(why)

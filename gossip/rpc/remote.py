@@ -36,16 +36,18 @@ from gossip.runtime.watchers import WatchCounts
 class RemoteNode:
     """Implements `gossip.runtime.registry.NodeHandle` and `gossip.runtime.ports.NodePort`.
 
-    Create it in the event loop that uses it. `find` is that of `RpcClient`; `alias` names the
-    node's database, which has every acknowledged write. While the node does not respond, entries
-    come from there. Other reads return this process's last response or the worker's snapshot from
-    the cache, whichever is newer.
+    Create it in the event loop that uses it. `find` and `name` are those of `RpcClient`; `alias`
+    names the node's database, which has every acknowledged write. While the node does not respond,
+    entries come from there. Other reads return this process's last response or the worker's
+    snapshot from the cache, whichever is newer.
     """
 
-    def __init__(self, find: Callable[[], Awaitable[Address | None]], alias: str | None) -> None:
+    def __init__(
+        self, find: Callable[[], Awaitable[Address | None]], alias: str | None, name: str = "worker"
+    ) -> None:
         self.held = AsyncExitStack()
         """What `close` releases at the end."""
-        self.client = RpcClient(find, self._end_streams)
+        self.client = RpcClient(find, self._end_streams, name)
         self._stored = StoredEntries(alias)
         self._hub = ForwardingHub(self.client)
         self._loop = asyncio.get_running_loop()
@@ -65,11 +67,6 @@ class RemoteNode:
             snapshot,
             now.monotonic - max(0, now.wall - snapshot.at) / 1000,
         )
-
-    @property
-    def away_for(self) -> float:
-        """Seconds since the node responded or left a snapshot; infinity if it has done neither."""
-        return monotonic() - max(self._snapshot_at, self.client.kept_at(RemotePort.vitals))
 
     async def close(self) -> None:
         """Close all connections."""

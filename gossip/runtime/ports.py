@@ -143,6 +143,10 @@ class OwnershipGuard(Protocol):
 Committed = Callable[[tuple[RequestId, ...]], None]
 Failed = Callable[[tuple[RequestId, ...], str], None]
 
+NO_LOOP: Final = object()
+"""The `loop` of a port that only reads entries, in the caller's thread. Its `peek` is always
+certain, and its `entries` never suspends."""
+
 
 class Unavailable(GossipError):
     """The node cannot be reached now. Nothing was changed; a later try may succeed."""

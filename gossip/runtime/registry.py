@@ -65,7 +65,7 @@ def set_offline_reader(find: Callable[[], NodePort | None]) -> None:
 
 
 def offline_port() -> NodePort | None:
-    """Return a port for reads while no node runs; None if the project's node has not run lately."""
+    """Return a port for reads while `running` finds no node; None if nothing can be read."""
     return _lookup.offline_reader()
 
 

@@ -15,7 +15,16 @@ from gossip.runtime.config_reload import process_problems
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.ports import NodePort
-from gossip.services.dispatch import ForgetRefused, UnknownMember, read, serving_port, wait, write
+from gossip.services.dispatch import (
+    ForgetRefused,
+    NoEngine,
+    UnknownMember,
+    read,
+    reading_port,
+    serving_port,
+    wait,
+    write,
+)
 from gossip.services.validation import lifetime
 
 _STATUSES: Final = (*Status, "all", "absent")
@@ -248,9 +257,11 @@ def mark(*, listing: bool = False) -> str | None:
 
     `listing`: whether that result lists keys. Does not ask the node, and never raises.
     """
-    if (found := registry.running()) is None:
+    try:
+        port = reading_port()
+    except NoEngine:
         return None
-    return found.port.stale or ("partial" if listing and found.port.partial else None)
+    return port.stale or ("partial" if listing and port.partial else None)
 
 
 async def _members(

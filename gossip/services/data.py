@@ -48,7 +48,7 @@ async def aget(key: str) -> Entry | None:
     """Return the entry of this key, or None if it has no value.
 
     Raises `Unavailable` rather than return None until the node has caught up, or if the stored row
-    of the key is damaged. While the node of another process restarts, its database responds.
+    of the key is damaged. While the node of another process is down, its database responds.
     """
     port = reading_port()
     # This saves a round trip to the node's loop, which takes many times as long.

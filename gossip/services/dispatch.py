@@ -3,15 +3,20 @@
 in the node's loop       the caller awaits the coroutine itself, without a task or a future
 in another event loop    the coroutine runs in the node's loop, and the caller awaits the result
 in a thread              the coroutine runs in the node's loop, and the thread blocks meanwhile
+with `NO_LOOP`           the caller runs the coroutine itself
 """
 
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
+from django.conf import settings
+
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.runtime import registry
-from gossip.runtime.ports import NodePort, Unavailable
+from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
+from gossip.utils.green import NEEDS_THREADS, is_green
+from gossip.utils.under_test import is_tested
 
 TIMEOUT = 10.0
 """Seconds. A commit takes milliseconds, and a write waits at most five seconds for its copies."""
@@ -19,10 +24,8 @@ TIMEOUT = 10.0
 T = TypeVar("T")
 
 _OWN_NODE_DOWN: Final = "the node of this process is starting or stopping, or has failed"
-_NO_NODE: Final = (
-    "no node runs in this process, and none responds in another with its GOSSIP_DATA_DIR (or PORT)"
-    " or its GOSSIP_REDIS_URL: start one, use the HTTP API of one by its URL, or embed one by"
-    " `gossip.embed`"
+_IN_A_TEST: Final = (
+    "this test has no node: give it one in memory with `gossip.testing.override_entries({})`"
 )
 
 
@@ -31,7 +34,23 @@ class NoEngine(GossipError):
 
     def __init__(self, *, ours: bool = False) -> None:
         """`ours`: whether the process should have a node of its own."""
-        super().__init__(_OWN_NODE_DOWN if ours else _NO_NODE)
+        super().__init__(_OWN_NODE_DOWN if ours else _why_no_node())
+
+
+def _why_no_node() -> str:
+    # The node in memory needs no Django project.
+    if not (settings.configured and hasattr(getattr(settings, "GOSSIP", None), "data_dir")):
+        return 'no node runs in this process, and Django has not loaded the app "gossip"'
+    if is_tested():
+        return _IN_A_TEST
+    directory = f"GOSSIP_DATA_DIR={settings.GOSSIP.data_dir}"
+    if is_green():
+        return f"{NEEDS_THREADS}; the reads need `manage.py rungossip` with {directory}"
+    redis = " or by GOSSIP_REDIS_URL" if settings.GOSSIP.redis_url else ""
+    return (
+        f"no node responds in {directory}{redis}: run `manage.py rungossip` as this user, or set"
+        " GOSSIP_DATA_DIR (or PORT) as the running node has it"
+    )
 
 
 class UnknownKey(GossipError, KeyError):
@@ -65,7 +84,7 @@ def serving_port() -> NodePort:
 
 
 def reading_port() -> NodePort:
-    """Like `serving_port`, but while the node's process is down, the port reads its database."""
+    """Like `serving_port`, but without a node the port reads its database; in a test, nothing."""
     if (found := registry.running()) is not None:
         return found.port
     if registry.has_own_node() or (port := registry.offline_port()) is None:
@@ -78,7 +97,7 @@ def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]
 
     It raises what the coroutine raises, and `Unavailable` if the node's loop takes too long.
     """
-    if asyncio.get_running_loop() is port.loop:
+    if asyncio.get_running_loop() is port.loop or port.loop is NO_LOOP:
         return work
     return _with_timeout(port, work, Unavailable)
 
@@ -101,6 +120,8 @@ def wait(
     coroutine function to await there.
     """
     port = port or serving_port()
+    if port.loop is NO_LOOP:
+        return _run_without_loop(work())
     refuse_own_loop(port, instead)
     future = asyncio.run_coroutine_threadsafe(work(), port.loop)
     try:
@@ -114,6 +135,15 @@ def refuse_own_loop(port: NodePort, instead: str) -> None:
     """Raise `RuntimeError` in the node's event loop, naming the coroutine function to await."""
     if _running_loop() is port.loop:
         raise RuntimeError(f"in the node's event loop, await {instead}() instead")
+
+
+def _run_without_loop(work: Coroutine[Any, Any, T]) -> T:
+    try:
+        work.send(None)
+    except StopIteration as done:
+        result: T = done.value
+        return result
+    raise RuntimeError("a port without an event loop must not suspend")
 
 
 async def _with_timeout(

@@ -1,11 +1,15 @@
 """Detects whether a test runner runs this Django project, which then has no real node."""
 
-from typing import Any
+import os
+import sys
+from typing import Any, Final
 
 from django.conf import settings
 from django.core import mail
 from django.core.signals import setting_changed
 from django.dispatch import receiver
+
+_DJANGO_PROGRAMS: Final = ("manage.py", "django-admin", "django/__main__.py")
 
 _overridden: set[str] = set()
 """The settings that a test has overridden."""
@@ -18,7 +22,15 @@ def is_tested() -> bool:
     itself. A test may override the hosts.
     """
     allowed = "testserver" in settings.ALLOWED_HOSTS or "ALLOWED_HOSTS" in _overridden
-    return allowed and hasattr(mail, "outbox")
+    return (allowed and hasattr(mail, "outbox")) or _runner_has_started()
+
+
+def _runner_has_started() -> bool:
+    """Whether this process is a test runner. Both import the project before they set it up."""
+    if "pytest_django" in sys.modules:
+        # pytest sets the variable while it runs. Child processes inherit it, but not the plugin.
+        return "PYTEST_VERSION" in os.environ
+    return sys.argv[1:2] == ["test"] and sys.argv[0].endswith(_DJANGO_PROGRAMS)
 
 
 @receiver(setting_changed)

@@ -153,9 +153,9 @@ async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(port: Fake
     assert await port.get("k") == Entry("k", 1, b"1")
 
 
-def test_without_a_node_the_error_names_the_ways_to_reach_one() -> None:
+def test_without_a_node_the_error_tells_a_test_how_to_get_one() -> None:
     for call in (services.overview, services.members, services.slices, services.health):
-        with pytest.raises(NoEngine, match=r"GOSSIP_REDIS_URL.*HTTP API.*embed"):
+        with pytest.raises(NoEngine, match="override_entries"):
             call()
     with pytest.raises(NoEngine):
         services.set("k", 1)

@@ -2,7 +2,6 @@
 
 import os
 import signal
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -10,12 +9,12 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from gossip.host.workers.connect import RESTART_WITHIN
 from gossip.rpc.read_cache import MAX_BYTES
 from tests.integration.conftest import SETTINGS
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 from tests.support.scaled import ScaledNode
+from tests.support.serving import listens
 from tests.support.shell import Shell, shell
 from tests.support.waiting import eventually
 
@@ -233,38 +232,54 @@ def test_the_database_responds_while_the_node_is_away(
         assert recycled(reads) == [2, None, ["k"], ["k"]]
 
 
-def test_the_database_of_a_node_that_is_long_gone_is_not_read(
-    node: NodeProcess, reader: Shell
+READS = "value('k'), list(services.get_many(['k', 'absent'])), len(list(services.entries()))"
+
+
+@pytest.mark.parametrize("green", [False, True], ids=["threads", "gevent"])
+def test_the_database_of_a_node_that_is_long_gone_is_read_with_a_warning_each_minute(
+    node: NodeProcess, green: bool
 ) -> None:
-    node.stop()
-    os.utime(node.data_dir / "engine.lock", (time.time() - RESTART_WITHIN - 1,) * 2)
-    reads = "value('k')", "services.get_many(['k'])", "list(services.entries())"
-    with shell(node) as late:
-        assert all(late(read).startswith("NoEngine") for read in reads)
-    # This one has heard the node itself.
-    assert reader("value('k')") == 1
-    reader("from gossip.host.workers import connect\nconnect.RESTART_WITHIN = 0\nNone")
-    eventually(lambda: all(str(reader(read)).startswith("NoEngine") for read in reads))
-
-
-@pytest.mark.full
-def test_a_running_node_renews_its_sign_of_life(node: NodeProcess) -> None:
     node.bring_up()
-    lock = node.data_dir / "engine.lock"
-    os.utime(lock, (0, 0))
-    eventually(lambda: lock.stat().st_mtime > 0, within=60)
+    node.client.set("k", 1)
+    node.kill()
+    for file in node.data_dir.iterdir():
+        os.utime(file, (0, 0))
+    with shell(node, green=green) as reader:
+        assert reader(READS) == reader(READS) == [1, ["k"], 1]
+        (warning,) = reader("logged")
+        assert "node_missing" in warning
+        assert str(node.data_dir) in warning
+        # What an HTTP response of this process would have in `Gossip-Stale`.
+        assert reader("services.cluster.mark()") == "worker"
+        reader("time.monotonic = lambda real=time.monotonic: real() + 60\nNone")
+        assert reader("value('k'), value('k'), len(logged)") == [1, 1, 2]
+
+
+@pytest.mark.parametrize("green", [False, True], ids=["threads", "gevent"])
+def test_the_database_of_a_provisional_node_reports_no_miss(node: NodeProcess, green: bool) -> None:
+    silent = f"ws://127.0.0.1:{free_port()}/ws"
+    node.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
+    node.start()
+    eventually(lambda: listens(node.port) and node.client.post("k", 1).status == 201, within=60)
+    node.stop()
+    with shell(node, green=green) as reader:
+        assert reader("value('k')") == 1
+        for read in (
+            "value('absent')",
+            "services.get_many(['k', 'absent'])",
+            "list(services.entries())",
+        ):
+            assert reader(read).startswith("Unavailable: the node has not caught up")
 
 
 @pytest.mark.full
-def test_a_new_process_far_from_the_worker_takes_its_view_for_a_sign_of_life() -> None:
+def test_a_new_process_far_from_the_worker_reads_the_database_without_a_lock() -> None:
     with (
         TemporaryDirectory() as directory,
         ScaledNode(Path(directory, "node"), web=1, workers=1, settings=SETTINGS) as scaled,
         shell(scaled.web[0]) as reader,
     ):
         scaled.clients[0].set("k", 1)
-        reader("from django.core.cache import caches\nNone")
-        eventually(lambda: reader("caches['node'].get('view') is not None") is True)
         scaled.active.kill()
         (scaled.data_dir / "engine.lock").unlink()
         # Only the database of a server can be on another machine.
@@ -280,7 +295,10 @@ def test_a_value_is_not_shared_between_reads(node: NodeProcess, reader: Shell) -
 
 def test_nothing_is_read_or_created_where_no_node_has_run(node: NodeProcess) -> None:
     with shell(node) as reader:
-        assert reader("value('k')").startswith("NoEngine")
+        error = reader("value('k')")
+    assert error.startswith("NoEngine")
+    assert f"GOSSIP_DATA_DIR={node.data_dir}:" in error
+    assert "rungossip" in error
     assert not list(node.data_dir.glob("*.sqlite3"))
 
 

@@ -10,12 +10,15 @@ from typing import Any
 from tests.support.process import ROOT, NodeProcess
 
 _PROGRAM = """
-import json, os, sys, threading, time
+import json, logging, os, sys, threading, time
 import django
 django.setup()
 from django.conf import settings
 from gossip import services
 from gossip.runtime import registry
+
+logged = []
+logging.getLogger("gossip").addFilter(lambda record: logged.append(record.getMessage()) or True)
 
 def value(key):
     entry = services.get(key)
@@ -65,10 +68,13 @@ class Shell:
 
 
 @contextmanager
-def shell(node: NodeProcess, settings: str = "gossipnode.settings") -> Iterator[Shell]:
-    """Run a program with the settings of this node during the block."""
+def shell(
+    node: NodeProcess, settings: str = "gossipnode.settings", *, green: bool = False
+) -> Iterator[Shell]:
+    """Run a program with the settings of this node during the block; if `green`, under gevent."""
+    patch = "import gevent.monkey; gevent.monkey.patch_all()" if green else ""
     with subprocess.Popen(
-        [sys.executable, "-c", _PROGRAM],
+        [sys.executable, "-c", patch + _PROGRAM],
         cwd=ROOT,
         env=node.environment() | {"DJANGO_SETTINGS_MODULE": settings},
         stdin=subprocess.PIPE,

@@ -1,17 +1,18 @@
 """Connects a process to the node that another one runs.
 
 A web process connects in its event loop. A program that serves nothing, such as a shell, a command
-or a WSGI process, connects in a thread when it first uses `gossip.services`.
+or a WSGI process, connects in a thread when it first uses `gossip.services`. While no node
+runs, it reads the node's database. Under gevent it never connects, and always reads the database.
 """
 
 import asyncio
 import os
+import socket
 import threading
 import time
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager, suppress
-from math import inf
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 from django.conf import settings as django_settings
@@ -20,24 +21,27 @@ from django.db import connections
 from gossip.conf import NodeSettings
 from gossip.host.workers import snapshot_cache
 from gossip.host.workers.redis_backends import open_layer
+from gossip.rpc.database_reads import DirectReads
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, local_address
 from gossip.runtime import registry
 from gossip.runtime.ports import NodePort, Unavailable
-from gossip.runtime.tasks import cancel, in_thread
+from gossip.runtime.tasks import cancel
 from gossip.stores.lock import EngineLock
+from gossip.utils.green import NEEDS_THREADS, is_green
+from gossip.utils.log import WARN_EVERY, get_logger
 from gossip.utils.under_test import is_tested
 
 T = TypeVar("T")
 
 FIND_WITHIN: Final = 5.0
 """Seconds to find the node, which another process may be taking over."""
-RESTART_WITHIN: Final = 300.0
-"""Seconds without a sign of life after which a node counts as gone, and its database as old."""
-_TOUCH_INTERVAL: Final = 20.0
-_SNAPSHOT_TIMEOUT: Final = 0.5
-"""Seconds that a new connection waits for the snapshot in Redis, lacking other signs of life."""
+_PROBE_TIMEOUT: Final = 0.5
+"""Seconds that one read a minute waits for a frozen node under gevent."""
 
+_log = get_logger()
+_quiet_until = 0.0
+"""Monotonic time before which the log says no more that the node is missing."""
 _connection: "_Connection | None" = None
 _connection_lock = threading.Lock()
 
@@ -57,14 +61,16 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
     not the project's node, so the project's database has other data.
     """
     alias = None if foreign else settings.database_alias
+    # In the log of a site, a worker is a process of its own server or task queue.
+    name = "node_connection" if settings.embedded else "worker"
 
     async def find() -> Address | None:
         return local_address(settings.data_dir)
 
     if settings.redis_url is None:
-        node = RemoteNode(find, alias)
+        node = RemoteNode(find, alias, name)
     else:
-        node = await _by_redis(settings, settings.redis_url, alias)
+        node = await _by_redis(settings, settings.redis_url, alias, name)
     try:
         await node.client.begin()
     except asyncio.CancelledError:
@@ -73,7 +79,7 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
     return node
 
 
-async def _by_redis(settings: NodeSettings, url: str, alias: str | None) -> RemoteNode:
+async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: str) -> RemoteNode:
     # Imported here, because other nodes need no client of Redis.
     from gossip.host.workers import announcements
     from gossip.host.workers.lease import worker_address
@@ -96,7 +102,7 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None) -> Remo
             raise Unavailable("the worker of this node runs another version") from error
         return last
 
-    node = RemoteNode(find, alias)
+    node = RemoteNode(find, alias, name)
     redis = await node.held.enter_async_context(open_redis(url))
     layer = await node.held.enter_async_context(open_layer(settings))
     for work in (
@@ -150,11 +156,12 @@ class _Connection:
     """A thread that is connected to the node, even to one that starts later."""
 
     def __init__(self, settings: NodeSettings, *, foreign: bool = False) -> None:
+        if is_green():
+            raise Unavailable(NEEDS_THREADS)
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._run_loop, name="gossip", daemon=True)
         self._thread.start()
         self.node = self.run(connect(settings, foreign=foreign))
-        self.snapshot_deadline = time.monotonic() + _SNAPSHOT_TIMEOUT
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run this coroutine in the thread, and wait for its result."""
@@ -177,38 +184,51 @@ def connect_to_running() -> registry.NodeHandle | None:
     if (found := _connection) is None:
         settings = django_settings.GOSSIP
         # Without a socket or Redis there is none, and we need no thread.
-        if not (settings.redis_url or local_address(settings.data_dir)):
+        if is_green() or not (settings.redis_url or local_address(settings.data_dir)):
             return None
         found = _shared_connection()
     return found.node if found.node.client.connected else None
 
 
-def _absent_node() -> NodePort | None:
-    """Return the project's node, which does not respond now, if it may be restarting."""
+def database_port() -> NodePort | None:
+    """Return a port that reads the database of the project's node; None if there can be none."""
     settings = django_settings.GOSSIP
-    if is_tested():
-        return None
-    away_for = inf
-    with suppress(OSError):
-        away_for = time.time() - EngineLock(settings.data_dir).path.stat().st_mtime
-    if away_for < RESTART_WITHIN:
-        return _shared_connection().node
-    # Workers on other machines leave no lock here, but a snapshot in Redis.
+    # Workers on other machines leave no lock here.
     elsewhere = settings.redis_url and connections[settings.database_alias].vendor != "sqlite"
-    if (found := _connection) is None or (away_for == inf and not elsewhere):
+    if not (elsewhere or EngineLock(settings.data_dir).path.exists()):
         return None
-    while elsewhere and found.node.away_for == inf and time.monotonic() < found.snapshot_deadline:
-        time.sleep(0.01)
-    return found.node if found.node.away_for < RESTART_WITHIN else None
+    if not is_green():
+        if _warning_is_due():
+            _warn_of_missing_node(settings)
+        return _shared_connection().node
+    if _warning_is_due() and not (elsewhere or _responds(settings)):
+        _warn_of_missing_node(settings)
+    return cast("NodePort", DirectReads(settings.database_alias))
 
 
-async def keep_lock_fresh(settings: NodeSettings) -> None:
-    """Touch the lock file until cancelled: it shows a new process when the node last ran."""
-    path = EngineLock(settings.data_dir).path
-    while True:
-        with suppress(OSError):
-            await in_thread(lambda: os.utime(path))
-        await asyncio.sleep(_TOUCH_INTERVAL)
+def _warning_is_due() -> bool:
+    global _quiet_until  # noqa: PLW0603
+    if (now := time.monotonic()) < _quiet_until:
+        return False
+    _quiet_until = now + WARN_EVERY
+    return True
+
+
+def _warn_of_missing_node(settings: NodeSettings) -> None:
+    detail = "reads use its database, and miss changes of peers; check `manage.py rungossip`"
+    _log.warning("node_missing", data_dir=str(settings.data_dir), detail=detail)
+
+
+def _responds(settings: NodeSettings) -> bool:
+    """Ask the node without an event loop. Its socket proves nothing: a killed node leaves it."""
+    if address := local_address(settings.data_dir):
+        with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
+            probe.settimeout(_PROBE_TIMEOUT)
+            probe.connect(address.path)
+            # A whole request, which the node refuses quietly. It would log a silent connection.
+            probe.sendall(b"GET / HTTP/1.1\r\n\r\n")
+            return bool(probe.recv(1_024))
+    return False
 
 
 def _shared_connection() -> _Connection:
@@ -228,5 +248,4 @@ def _reset_after_fork() -> None:
     _connection, _connection_lock = None, threading.Lock()
 
 
-registry.set_offline_reader(_absent_node)
 os.register_at_fork(after_in_child=_reset_after_fork)

@@ -1,0 +1,69 @@
+"""A process under gevent reads the database of its node, and keeps its own ORM."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.support.process import NodeProcess
+from tests.support.shell import Shell, shell
+
+BESIDE_THE_ORM = """
+import gevent
+from gossip.models import EntryRow
+def view():
+    before = value("k")
+    gevent.sleep(0)
+    return before, EntryRow.objects.filter(key="k").count(), value("k")
+views = gevent.joinall([gevent.spawn(view) for _ in range(20)], raise_error=True)
+list({each.value for each in views})
+"""
+MANY = """
+from gossipnode.client import Client, Write
+with Client("http://127.0.0.1:{}") as client:
+    for start in 0, 300:
+        client.batch([Write(f"many/{{number:04}}", number) for number in range(start, start + 300)])
+None
+"""
+"""More keys than one step of a listing has, written as the error advises."""
+
+
+@pytest.fixture
+def reader(node: NodeProcess) -> Iterator[Shell]:
+    node.bring_up()
+    node.client.set("k", 1)
+    with shell(node, green=True) as made:
+        yield made
+
+
+def test_reads_show_each_acknowledged_write_and_leave_the_orm_alone(
+    node: NodeProcess, reader: Shell
+) -> None:
+    assert reader(BESIDE_THE_ORM) == [[1, 1, 1]]
+    for number in range(20):
+        node.client.set("k", number)
+        assert reader("value('k')") == number
+    assert reader(MANY.format(node.port)) is None
+    assert reader("[each.data for each in services.entries(prefix='many/')]") == list(range(600))
+    assert reader("len(list(services.entries(after='many/0100', limit=3)))") == 3
+    node.client.delete("k")
+    assert reader("value('k'), list(services.get_many(['k', 'many/0001']))") == [
+        None,
+        ["many/0001"],
+    ]
+    # The node runs, and has not minded being asked whether it does.
+    assert reader("logged") == []
+    assert "handshake" not in node.tail()
+
+
+def test_all_else_names_gevent_and_the_client(reader: Shell) -> None:
+    reader("import asyncio\nfrom gossip.scaled import attached\nNone")
+    for call, kind in {
+        "services.set('k', 2)": "NoEngine",
+        "services.members()": "NoEngine",
+        "attached(settings.GOSSIP).__enter__()": "Unavailable",
+        "asyncio.run(services.aget('k'))": "Unavailable",
+    }.items():
+        error = reader(call)
+        assert error.startswith(f"{kind}: under gevent")
+        assert "gossipnode.client" in error
+    assert reader(BESIDE_THE_ORM) == [[1, 1, 1]]

@@ -1,25 +1,16 @@
-"""django-constance, django-waffle and `RedisChannelLayer` beside a node: manual and checks."""
+"""django-constance, django-waffle and `RedisChannelLayer` beside a node: the checks."""
 
 import asyncio
 import sys
-from collections.abc import Iterator
-from datetime import UTC, date, datetime, time, timedelta
-from decimal import Decimal
 from pathlib import Path
-from types import ModuleType
 from typing import Any
 
 import pytest
 import redis
 from channels_redis.core import RedisChannelLayer
-from constance import settings as constance_settings
-from constance import signals, utils
-from constance.base import Config
 from django.core.checks import run_checks
 from pytest_django import Settings
 
-from gossip import services
-from gossip.testing import memory_node
 from tests.support.guide import python_files
 from tests.support.process import ROOT, clean_environment
 from tests.support.valkey import valkey
@@ -27,69 +18,10 @@ from tests.support.warm import run
 
 OURS = {"BACKEND": "gossip.cache.GossipCache"}
 LOCAL = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}
-VALUES = {
-    "PRICE": (Decimal("1.00"), Decimal("19.990")),
-    "DAY": (date(2020, 1, 1), date(2024, 2, 29)),
-    "START": (datetime(2020, 1, 1, tzinfo=UTC), datetime(2024, 2, 29, 1, 2, 3, 4, UTC)),
-    "OPENS": (time(9), time(10, 30)),
-    "DELAY": (timedelta(1), timedelta(hours=1.5)),
-    "OPEN": (True, False),
-    "LARGE": (1, 2**70),
-    "WHOLE": (0.5, 2.0),
-    "STEPS": ([], [Decimal("0.1"), {"until": date(2025, 1, 1)}]),
-    "NOTE": (None, "Grüße"),
-}
-"""A default and another value for each key."""
 
 
 def warnings(check: str) -> list[str]:
     return [f"{it.msg} {it.hint}" for it in run_checks(tags=["gossip"]) if it.id == check]
-
-
-@pytest.fixture
-def config(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
-    """The values of constance, with the backend of the manual."""
-    module = ModuleType("config")
-    exec(*python_files("docs/django/constance.md", "config.py"), vars(module))
-    monkeypatch.setitem(sys.modules, "config", module)
-    settings.CACHES = {"default": LOCAL, "gossip": OURS}
-    settings.CONSTANCE_CONFIG = {key: (default, "") for key, (default, _) in VALUES.items()}
-    # constance has read the settings at its import.
-    monkeypatch.setattr(constance_settings, "CONFIG", settings.CONSTANCE_CONFIG)
-    monkeypatch.setattr(constance_settings, "BACKEND", "config.GossipBackend")
-    monkeypatch.setattr(utils, "config", Config())
-    with memory_node():
-        yield utils.config
-
-
-def test_constance_gets_its_values_back_with_their_types(config: Any) -> None:
-    for key, (_, value) in VALUES.items():
-        setattr(config, key, value)
-        assert repr(getattr(Config(), key)) == repr(value)
-    # What its admin shows.
-    assert utils.get_values() == {key: value for key, (_, value) in VALUES.items()}
-    assert {it.key for it in services.entries()} == {f"constance/{key}" for key in VALUES}
-    config.NOTE = None
-    assert config.NOTE is None
-
-
-def test_constance_writes_no_default_that_could_replace_the_value_of_a_peer(config: Any) -> None:
-    for key, (default, _) in VALUES.items():
-        assert getattr(config, key) == default
-    assert list(services.entries()) == []
-
-
-async def test_constance_works_in_coroutines_and_sends_its_signal(config: Any) -> None:
-    updates = []
-
-    def note(key: str, old_value: object, new_value: object, **_: object) -> None:
-        updates.append((key, old_value, new_value))
-
-    signals.config_updated.connect(note)
-    await config.aset("PRICE", Decimal("2.50"))
-    assert await config.PRICE == Decimal("2.50")
-    assert await config.amget(["PRICE", "OPEN"]) == {"PRICE": Decimal("2.50"), "OPEN": True}
-    assert updates == [("PRICE", Decimal("1.00"), Decimal("2.50"))]
 
 
 DATABASE = {"CONSTANCE_BACKEND": "constance.backends.database.DatabaseBackend"}

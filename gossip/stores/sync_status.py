@@ -13,11 +13,10 @@ from zlib import crc32
 import msgspec
 from django.db import connections
 from django.db.models import BinaryField
-from django.db.models.functions import Cast
 from msgspec.structs import replace
 
 from gossip.core.replica.sync_status import NEW, SyncStatus
-from gossip.models import NodeRow, StandingRow
+from gossip.models import NodeRow
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -93,9 +92,13 @@ def _load(alias: str, before: NodeRow) -> SyncStatus:
 
 def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
     """Return the content of those parts that exist; None for one that fails its checksum."""
-    rows = StandingRow.objects.using(alias).filter(part__in=names)
-    # SQLite stores any type in any column.
-    columns = rows.values_list("part", Cast("content", BinaryField()), "checksum")
+    connection = connections[alias]
+    # SQLite stores any type in any column. The ORM cannot cast while models load, which may read.
+    cast = f"CAST(content AS {BinaryField().db_type(connection)})"
+    wanted = f"part IN ({', '.join(['%s'] * len(names))})"
+    with connection.cursor() as cursor:
+        cursor.execute(f"SELECT part, {cast}, checksum FROM gossip_standing WHERE {wanted}", names)  # noqa: S608
+        columns = cursor.fetchall()
     return {
         part: bytes(content) if content and crc32(content) == checksum else None
         for part, content, checksum in columns

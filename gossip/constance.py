@@ -1,0 +1,128 @@
+"""A backend for django-constance: `CONSTANCE_BACKEND = "gossip.constance.GossipBackend"`.
+
+Only constance imports this module. A value has the key `constance/<NAME>`. The backend writes a
+text in constance's own encoding, which keeps types such as `Decimal`, and reads plain JSON too.
+"""
+
+import inspect
+import sys
+from collections.abc import Iterable
+from typing import Any, Final
+
+from asgiref.sync import sync_to_async
+from constance import codecs, config, signals
+from constance.backends import Backend
+from django.conf import settings
+from django.core.cache import BaseCache, caches
+from django.core.management import BaseCommand, ManagementUtility
+from django.utils.functional import Promise
+
+from gossip import services
+from gossip.cache import GossipCache
+from gossip.utils.log import get_logger
+
+PREFIX: Final = "constance/"
+_ALIAS: Final = "gossip"
+_ENCODED: Final = '{"__type__"'
+"""How each text of `codecs.dumps` begins."""
+_LOADING: Final = frozenset(
+    step.__code__
+    for step in (ManagementUtility.execute, BaseCommand.create_parser, BaseCommand.check)
+)
+"""What loads a command: Django's setup, the command's module and options, and the system checks,
+which import the URLs."""
+_MIGRATORS: Final = {
+    "migrate": "django.core.management.commands.migrate",
+    "rungossip": "gossip.stores.migrating",
+}
+"""These commands import the migrations of all apps only once they run, through these modules."""
+
+_log = get_logger()
+
+
+class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
+    """Keeps the values of constance in the replicated state. Raises the errors of the services."""
+
+    def __init__(self) -> None:
+        self._logged: dict[str, object] = {}
+        """The last undecodable value of each setting, which each request would log again."""
+
+    def mget(self, keys: Iterable[str]) -> dict[str, Any]:
+        """Return the values of those settings that have one."""
+        names = {PREFIX + key: key for key in keys}
+        try:
+            found = _cache().get_many(names)
+        except (services.NoEngine, services.Unavailable) as error:
+            # Otherwise a read at import would stop the very commands that bring the node up.
+            if not _command_is_loading():
+                raise
+            _log.warning("constance_default", keys=",".join(names.values()), detail=str(error))
+            return {}
+        values = {names[name]: self._decoded(names[name], data) for name, data in found.items()}
+        return {key: value for key, value in values.items() if value is not None}
+
+    def get(self, key: str) -> Any:
+        """Return the value of a setting, or its default."""
+        # After a miss constance would write the default, over a value that is on its way here.
+        return self.mget([key]).get(key, _default(key))
+
+    def set(self, key: str, value: Any) -> None:
+        """Write the value of a setting, and send `config_updated` in this process."""
+        old = self.get(key)
+        # constance writes a default of None at every read.
+        if old is None and value is None:
+            return
+        # A tuple comes back as a list either way, but only a list gets the mark `_ENCODED`.
+        text = codecs.dumps(list(value) if isinstance(value, tuple) else value)
+        _cache().set(PREFIX + key, text, None)
+        signals.config_updated.send(config, key=key, old_value=old, new_value=value)
+
+    async def amget(self, keys: Iterable[str]) -> dict[str, Any]:
+        return await sync_to_async(self.mget)(keys)
+
+    async def aget(self, key: str) -> Any:
+        return await sync_to_async(self.get)(key)
+
+    async def aset(self, key: str, value: Any) -> None:
+        await sync_to_async(self.set)(key, value)
+
+    def _decoded(self, key: str, data: Any) -> Any:
+        """Return the value that this JSON stands for; None if it cannot be decoded."""
+        if not isinstance(data, str):
+            return data
+        # Any other setting takes a text for JSON: as a text, "false" would switch a flag on.
+        if isinstance(_default(key), str | Promise | None) and not data.startswith(_ENCODED):
+            return data
+        try:
+            return codecs.loads(data)
+        except Exception as error:  # noqa: BLE001  # the site's own decoders may raise anything
+            if self._logged.get(key) != data:
+                self._logged[key] = data
+                detail = f"the setting has its default: {error!r:.200}"
+                _log.error("constance_undecodable", key=PREFIX + key, detail=detail)
+            return None
+
+
+def _default(key: str) -> Any:
+    return settings.CONSTANCE_CONFIG[key][0]
+
+
+def _cache() -> BaseCache:
+    """Return the site's cache of the state if it has one: its options decide on keys and copies."""
+    return caches[_ALIAS] if _ALIAS in settings.CACHES else GossipCache("", {})
+
+
+def _command_is_loading() -> bool:
+    """Whether the caller is a management command that has not begun its work.
+
+    Django has no signal for that beginning, so the innermost step on the stack decides. A request
+    or a task has no such step, or runs within the work of a command.
+    """
+    importing, migrator = False, _MIGRATORS.get("".join(sys.argv[1:2]), "")
+    frame = inspect.currentframe()
+    while frame is not None and frame.f_code.co_name != "run_from_argv":
+        importing = importing or frame.f_code.co_name == "<module>"
+        if frame.f_code in _LOADING or (importing and frame.f_globals.get("__name__") == migrator):
+            return True
+        frame = frame.f_back
+    return False

@@ -1,0 +1,246 @@
+"""The backend for django-constance, as the manual configures it."""
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import pytest
+from constance import codecs, signals, utils
+from constance import settings as constance_settings
+from constance.base import Config
+from django.core.cache import caches
+from pytest_django import Settings
+from structlog.testing import capture_logs
+
+from gossip import services
+from gossip.testing import memory_node
+from tests.support.guide import python_files
+from tests.support.ports import free_port
+from tests.support.process import ROOT, NodeProcess
+from tests.support.serving import listens
+from tests.support.waiting import eventually
+
+(MANUAL,) = python_files("docs/django/constance.md", "settings.py")
+LOCAL = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}
+VALUES = {
+    "PRICE": (Decimal("1.00"), Decimal("19.990")),
+    "DAY": (date(2020, 1, 1), date(2024, 2, 29)),
+    "START": (datetime(2020, 1, 1, tzinfo=UTC), datetime(2024, 2, 29, 1, 2, 3, 4, UTC)),
+    "OPENS": (time(9), time(10, 30)),
+    "DELAY": (timedelta(1), timedelta(hours=1.5)),
+    "OPEN": (True, False),
+    "LARGE": (1, 2**70),
+    "WHOLE": (0.5, 2.0),
+    "STEPS": ([], [Decimal("0.1"), {"until": date(2025, 1, 1)}]),
+    "NOTE": (None, "Grüße"),
+    "TITLE": ("Shop", '{"__type__": "looks encoded"}'),
+}
+"""A default and another value for each key."""
+
+
+@pytest.fixture
+def config(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
+    """The values of constance, in a site without a cache of the state."""
+    manual: dict[str, Any] = {}
+    exec(MANUAL, manual)
+    settings.CACHES = {"default": LOCAL}
+    settings.CONSTANCE_CONFIG = {key: (default, "") for key, (default, _) in VALUES.items()}
+    # constance has read the settings at its import.
+    monkeypatch.setattr(constance_settings, "CONFIG", settings.CONSTANCE_CONFIG)
+    monkeypatch.setattr(constance_settings, "BACKEND", manual["CONSTANCE_BACKEND"])
+    monkeypatch.setattr(utils, "config", Config())
+    with memory_node():
+        yield utils.config
+
+
+def test_constance_gets_its_values_back_with_their_types(config: Any) -> None:
+    for key, (_, value) in VALUES.items():
+        setattr(config, key, value)
+        assert repr(getattr(Config(), key)) == repr(value)
+    # What its admin shows.
+    assert utils.get_values() == {key: value for key, (_, value) in VALUES.items()}
+    assert {it.key for it in services.entries()} == {f"constance/{key}" for key in VALUES}
+    config.NOTE = 1, 2
+    assert config.NOTE == [1, 2]
+    config.NOTE = None
+    assert config.NOTE is None
+
+
+def test_constance_writes_no_default_that_could_replace_the_value_of_a_peer(config: Any) -> None:
+    for key, (default, _) in VALUES.items():
+        assert getattr(config, key) == default
+    assert list(services.entries()) == []
+
+
+async def test_constance_works_in_coroutines_and_sends_its_signal(config: Any) -> None:
+    updates = []
+
+    def note(key: str, old_value: object, new_value: object, **_: object) -> None:
+        updates.append((key, old_value, new_value))
+
+    signals.config_updated.connect(note)
+    await config.aset("PRICE", Decimal("2.50"))
+    assert await config.PRICE == Decimal("2.50")
+    assert await config.amget(["PRICE", "OPEN"]) == {"PRICE": Decimal("2.50"), "OPEN": True}
+    assert updates == [("PRICE", Decimal("1.00"), Decimal("2.50"))]
+
+
+def test_a_site_with_a_backend_of_its_own_shares_keys_and_encoding(
+    config: Any, settings: Settings
+) -> None:
+    ours = {"BACKEND": "gossip.cache.GossipCache", "KEY_PREFIX": "shop", "TIMEOUT": 1}
+    settings.CACHES = {"default": LOCAL, "gossip": ours}
+    caches["gossip"].set("constance/PRICE", codecs.dumps(Decimal(2)), None)
+    assert Decimal(2) == config.PRICE
+    config.OPEN = False
+    entry = services.get("shop/constance/OPEN")
+    assert entry is not None
+    assert (entry.data, entry.expires_at) == (codecs.dumps(False), None)
+
+
+@pytest.mark.parametrize(
+    ("key", "stored", "read"),
+    [
+        ("OPEN", False, False),
+        ("OPEN", "false", False),
+        ("OPEN", None, True),
+        ("LARGE", 0, 0),
+        ("STEPS", [1, {"__type__": 2}], [1, {"__type__": 2}]),
+        ("TITLE", "", ""),
+        ("TITLE", "12", "12"),
+        ("NOTE", "Closed today", "Closed today"),
+    ],
+)
+def test_plain_json_is_read_and_left_alone(
+    config: Any, key: str, stored: object, read: object
+) -> None:
+    entry = services.set(f"constance/{key}", stored)
+    assert repr(getattr(config, key)) == repr(utils.get_values()[key]) == repr(read)
+    assert services.get(entry.key) == entry
+
+
+@pytest.mark.parametrize(
+    ("key", "stored"),
+    [
+        ("OPEN", "off"),
+        ("PRICE", '{"__type__": "decimal", "__value__": "much"}'),
+        ("DAY", '{"__type__": "date", "__value__": 7}'),
+        ("TITLE", '{"__type__": "unknown", "__value__": 1}'),
+        ("NOTE", '{"__type__": "default", "__val'),
+        pytest.param("STEPS", "[" * 50_000, id="deep"),
+    ],
+)
+def test_an_undecodable_value_gives_the_default_and_one_error(
+    config: Any, key: str, stored: str
+) -> None:
+    entry = services.set(f"constance/{key}", stored)
+    default, other = VALUES[key]
+    with capture_logs() as logs:
+        assert getattr(config, key) == utils.get_values()[key] == default
+    assert [(it["event"], it["log_level"], it["key"]) for it in logs] == [
+        ("constance_undecodable", "error", entry.key)
+    ]
+    assert services.get(entry.key) == entry
+    setattr(config, key, other)
+    assert getattr(config, key) == other
+
+
+AT_IMPORT = "from constance import config\nprint(__name__, 'has', config.ROWS, flush=True)\n"
+COMMAND = """
+from django.core.management import BaseCommand
+class Command(BaseCommand):
+    def add_arguments(self, parser):
+        parser.add_argument("--rows", default=config.ROWS)
+    def handle(self, **options):
+        import shop.task
+"""
+MIGRATION = "from django.db import migrations\nclass Migration(migrations.Migration): ...\n"
+FILES = {
+    "__init__.py": "",
+    "settings.py": MANUAL
+    + """
+SECRET_KEY, ALLOWED_HOSTS, STATIC_URL, ROOT_URLCONF = "of a test", ["*"], "/static/", "shop.urls"
+INSTALLED_APPS = ["shop", "gossip"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
+CONSTANCE_CONFIG = {"ROWS": (20, "on a page")}
+""",
+    "models.py": AT_IMPORT,
+    "urls.py": AT_IMPORT + "urlpatterns = []\n",
+    "task.py": AT_IMPORT,
+    "management/commands/work.py": AT_IMPORT + COMMAND,
+    "migrations/__init__.py": "",
+    "migrations/0001_initial.py": AT_IMPORT + MIGRATION,
+}
+"""A site whose modules read a value at import."""
+
+
+class Machine(NodeProcess):
+    """That site on a new machine, with its `rungossip`."""
+
+    migrates = True
+    warm = False
+
+    def command(self) -> list[str]:
+        return [sys.executable, "-m", "django", "rungossip"]
+
+    def python(self, *words: str) -> tuple[int, str]:
+        """Run Python with the site's settings; return the exit code and all output."""
+        ended = subprocess.run(
+            [sys.executable, *words], env=self.environment(), capture_output=True, check=False
+        )
+        return ended.returncode, (ended.stdout + ended.stderr).decode()
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Iterator[Machine]:
+    for name, text in FILES.items():
+        (file := tmp_path / "shop" / name).parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+    settings = {"PYTHONPATH": f"{ROOT}:{tmp_path}", "DJANGO_SETTINGS_MODULE": "shop.settings"}
+    yield (machine := Machine(free_port(), tmp_path / "node", settings=settings))
+    machine.kill()
+
+
+def assert_only_loading_commands_get_the_default(machine: Machine, error: str) -> None:
+    code, output = machine.python("-m", "django", "migrate")
+    assert code == 0, output
+    assert output.count("has 20") == output.count("constance_default") == 3
+    code, output = machine.python("-m", "django", "work")
+    assert "commands.work has 20" in output
+    assert "shop.task has" not in output
+    assert error in output.splitlines()[-1]
+    # As a WSGI server or a task queue loads the site.
+    code, output = machine.python("-c", "import django; django.setup()")
+    assert error in output.splitlines()[-1]
+
+
+def test_a_read_at_import_stops_no_command_on_a_new_machine(machine: Machine) -> None:
+    assert_only_loading_commands_get_the_default(machine, "NoEngine")
+    machine.bring_up()
+    assert machine.stop() == 0
+    # The database now vouches for the default, even while the models load.
+    code, output = machine.python("-c", "import django; django.setup()")
+    assert (code, output.count("has 20"), output.count("constance_default")) == (0, 1, 0), output
+    machine.bring_up()
+    machine.client.set("constance/ROWS", 50)
+    assert machine.python("-m", "django", "work")[1].count("has 50") == 4
+    assert machine.stop() == 0
+
+
+@pytest.mark.full
+def test_a_read_at_import_stops_no_command_beside_a_provisional_node(machine: Machine) -> None:
+    silent = f"ws://127.0.0.1:{free_port()}/ws"
+    machine.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
+    machine.start()
+    eventually(
+        lambda: listens(machine.port) and "provisional" in str(machine.client.health()), within=60
+    )
+    assert_only_loading_commands_get_the_default(machine, "Incomplete")
+    machine.stop()
+    assert_only_loading_commands_get_the_default(machine, "Unavailable")
+    machine.start()
+    eventually(lambda: listens(machine.port), within=60)

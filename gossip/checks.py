@@ -123,9 +123,12 @@ def admission(**_: Any) -> list[CheckMessage]:
 
 
 def runserver(*, arguments: Sequence[str] = sys.argv, **_: Any) -> list[CheckMessage]:
-    """Return W005 if this is the `runserver` of a host project, without Daphne."""
-    served = apps.is_installed("daphne") or not settings.GOSSIP.embedded
-    if served or not runserver_command.is_running(arguments):
+    """Return W005 if this is the `runserver` of an ASGI project, without Daphne.
+
+    A WSGI project expects no node from its server: it runs `rungossip`.
+    """
+    is_asgi = settings.GOSSIP.embedded and getattr(settings, "ASGI_APPLICATION", None)
+    if not is_asgi or apps.is_installed("daphne") or not runserver_command.is_running(arguments):
         return []
     hint = 'Put "daphne" into INSTALLED_APPS, before "django.contrib.staticfiles".'
     return [CheckWarning("`runserver` starts no node.", hint=hint, id="gossip.W005")]
@@ -179,8 +182,8 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
         and _extends(getattr(settings, "CONSTANCE_BACKEND", ""), [_CONSTANCE_DATABASE])
     ):
         hints["django-constance"] = (
-            "Set CONSTANCE_DATABASE_CACHE_BACKEND to a cache with another backend, or use the"
-            " CONSTANCE_BACKEND of docs/django/constance.md."
+            "Set CONSTANCE_DATABASE_CACHE_BACKEND to a cache with another backend, or set"
+            ' CONSTANCE_BACKEND to "gossip.constance.GossipBackend".'
         )
     text = "{} caches Python objects, and GossipCache stores only JSON."
     return [

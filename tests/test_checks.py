@@ -72,6 +72,8 @@ def test_a_runserver_without_daphne_gives_a_warning(settings: Settings) -> None:
     settings.GOSSIP = replace(settings.GOSSIP, embedded=True)
     assert ids(checks.runserver(arguments=command)) == ["gossip.W005"]
     assert checks.runserver(arguments=["manage.py", "migrate"]) == []
+    del settings.ASGI_APPLICATION
+    assert checks.runserver(arguments=command) == [], "a WSGI site needs no Daphne"
 
 
 def test_a_project_that_does_not_check_the_host_header_gives_an_error(settings: Settings) -> None:

@@ -1,0 +1,134 @@
+"""Follows docs/django/gunicorn.md on two machines, which are directories and ports here."""
+
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.support.client import Client
+from tests.support.guide import python_files
+from tests.support.manual import Command, commands, text_of
+from tests.support.ports import free_ports
+from tests.support.process import ROOT, clean_environment
+from tests.support.serving import Process, listens, running
+from tests.support.waiting import eventually
+
+PAGE = "docs/django/gunicorn.md"
+(UNIT,) = re.findall(r"^```ini\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
+SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
+URLS = "from django.urls import path\nfrom . import views\nurlpatterns = [path('', views.index)]"
+GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import main; main()"])
+
+
+class Machine:
+    """A new project of Django with the files of the page."""
+
+    node: Process
+    gunicorn: Process
+
+    def __init__(self, root: Path, address: str, ports: dict[str, int], stack: ExitStack) -> None:
+        self._root, self._address, self._ports, self._stack = root, address, ports, stack
+        self.directory = Path(self.local(SERVICE["WorkingDirectory"]))
+        self.state = Path(self.local(f"/var/lib/{SERVICE['StateDirectory']}"))
+        self.api = Client(ports[address])
+        self.directory.mkdir(parents=True)
+        self.run(Command(".venv/bin/python -m django startproject shop .", ""))
+        shop = self.directory / "shop"
+        with (shop / "settings.py").open("a") as settings:
+            settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
+            settings.write(self.local(*python_files(PAGE, "settings.py")))
+        (shop / "views.py").write_text(*python_files(PAGE, "views.py"))
+        (shop / "urls.py").write_text(URLS)
+
+    def local(self, text: str) -> str:
+        for address, port in self._ports.items():
+            text = text.replace(f"{address}:3001", f"127.0.0.1:{port}")
+        text = text.replace("PORT=3001", f"PORT={self._ports[self._address]}")
+        text = text.replace("0.0.0.0", "127.0.0.1").replace(".venv/bin/gossipnode", GOSSIPNODE)
+        text = re.sub(r"\S*\.venv/bin/python", lambda _: shlex.quote(sys.executable), text)
+        return re.sub(r"/srv/|/var/lib/", lambda found: f"{self._root}{found[0]}", text)
+
+    def run(self, command: Command) -> bool:
+        """Run a command; return whether it succeeds with the output that the page shows."""
+        url = f"http://127.0.0.1:{self._ports[self._address]}"
+        ended = subprocess.run(
+            ["sh", "-c", self.local(command.text)],
+            cwd=self.directory,
+            env=clean_environment() | {"PYTHONPATH": str(ROOT), "GOSSIP_URL": url},
+            stdout=subprocess.PIPE,
+            text=True,
+            check=False,
+        )
+        return ended.returncode == 0 and (not command.shown or command.shows(ended.stdout))
+
+    def start_node(self) -> None:
+        """Do what systemd does with the unit."""
+        self.state.mkdir(int(SERVICE["StateDirectoryMode"], 8), parents=True, exist_ok=True)
+        variables = self.local(SERVICE["Environment"].replace("10.0.0.1", self._address))
+        self.node = self._start(f"{variables} {self.local(SERVICE['ExecStart'])}")
+        eventually(lambda: listens(self._ports[self._address]), within=60)
+
+    def start_gunicorn(self, port: int) -> None:
+        self.gunicorn = self._start(
+            self.local(f".venv/bin/python -m gunicorn -b 127.0.0.1:{port} shop.wsgi")
+        )
+        # A master that is killed leaves its workers behind.
+        self._stack.callback(self.gunicorn.stop)
+        self.gunicorn.wait_for("Booting worker")
+        self._site = Client(port)
+
+    def page(self) -> str | int:
+        answer = self._site.get("/")
+        return answer.body.decode() if answer.status == 200 else answer.status
+
+    def _start(self, typed: str) -> Process:
+        command = ["env", "-u", "DJANGO_SETTINGS_MODULE", *shlex.split(typed)]
+        return self._stack.enter_context(running(command, cwd=self.directory))
+
+
+@pytest.fixture
+def machines(tmp_path: Path) -> Iterator[list[Machine]]:
+    ports = dict(zip(("10.0.0.1", "10.0.0.2"), free_ports(2), strict=True))
+    with ExitStack() as stack:
+        yield [Machine(tmp_path / address, address, ports, stack) for address in ports]
+
+
+@pytest.mark.full
+def test_the_page_leads_to_a_flag_that_outlasts_the_nodes(machines: list[Machine]) -> None:
+    first, second = machines
+    make_key, copy_key, start, check, switch = commands(PAGE)
+    assert first.run(make_key)
+    *_, file, target = copy_key.text.split()
+    shutil.copy(first.directory / file, second.local(target.removeprefix("10.0.0.2:")))
+    assert f"/{start.text.split()[-1]}.service\n" in UNIT
+    assert SERVICE["Restart"] == "always"
+    for machine, port in zip(machines, free_ports(2), strict=True):
+        machine.start_node()
+        machine.start_gunicorn(port)
+    eventually(lambda: first.run(check) and second.run(check), within=60)
+    assert first.page() == second.page() == "Welcome"
+    assert first.run(Command(switch.text.replace(" --parse", ""), ""))
+    assert first.page() == "Welcome"
+    assert first.run(switch)
+    assert first.page() == "Sale!"
+    eventually(lambda: second.page() == "Sale!")
+
+    # Both nodes stop, and the second machine loses its disk.
+    for machine in machines:
+        assert machine.node.stop() == 0
+        assert machine.page() == "Sale!"
+        machine.gunicorn.wait_for("node_missing")
+        assert "worker_failing" not in machine.gunicorn.text
+    shutil.rmtree(second.state)
+    assert second.page() == 500
+    second.start_node()
+    eventually(lambda: "GOSSIP_FOUND_AFTER is never" in str(second.api.health()))
+    assert (second.page(), second.api.is_ready()) == (500, False)
+    first.start_node()
+    eventually(lambda: second.page() == "Sale!", within=60)

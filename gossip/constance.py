@@ -104,7 +104,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
 
 
 def _default(key: str) -> Any:
-    return settings.CONSTANCE_CONFIG[key][0]
+    return settings.CONSTANCE_CONFIG[key][0]  # type: ignore[misc]  # a setting of the site
 
 
 def _cache() -> BaseCache:

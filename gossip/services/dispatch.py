@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 _OWN_NODE_DOWN: Final = "the node of this process is starting or stopping, or has failed"
 _IN_A_TEST: Final = (
-    "this test has no node: give it one in memory with `gossip.testing.override_entries({})`"
+    "no node runs in this process: give the test one with `gossip.testing.override_entries({})`"
 )
 
 

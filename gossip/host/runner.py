@@ -272,7 +272,9 @@ class Runner:
         return self._settings.published_prefixes, self._settings.published_topics
 
     async def _leave(self, engine: Engine, election: Election) -> None:
-        if self._role is Role.EMBEDDED and engine.ready:
+        # Also if it is not ready yet: a process may take the node over while its server stops. A
+        # peer that has just got its `join` would miss the `leave`.
+        if self._role is Role.EMBEDDED and engine.error is None:
             await _wait_for_a_link(engine)
         # If a standby goes on with this node, the cluster need not notice.
         await engine.finish(leave=not election.has_successor)

@@ -1,7 +1,7 @@
 """Proxy for a node that runs in another process."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing, suppress
 from math import inf
 from time import monotonic, monotonic_ns
@@ -24,13 +24,16 @@ from gossip.rpc.subscriptions import RemoteListeners, RemoteWatches
 from gossip.runtime.backpressure import Written
 from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.history import Record
-from gossip.runtime.in_process import CATCH_UP_WITHIN
+from gossip.runtime.in_process import CATCH_UP_WITHIN, STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
+
+KEPT_STREAMS = 16
+"""Listings that keep a stream open. Each takes about a megabyte, here and at the worker."""
 
 
 class RemoteNode:
@@ -49,6 +52,8 @@ class RemoteNode:
         """What `close` releases at the end."""
         self.client = RpcClient(find, self._end_streams, name)
         self._stored = StoredEntries(alias)
+        self._kept_streams = asyncio.Semaphore(KEPT_STREAMS)
+        self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
         self._hub = ForwardingHub(self.client)
         self._loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
@@ -182,7 +187,7 @@ class RemoteNode:
         try:
             self._require_connection()
             within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
-            listing = self.client.stream(within, RemotePort.entries, prefix, after)
+            listing = self._listing(within, prefix, after)
             async with aclosing(listing):
                 async for step in listing:
                     yield step
@@ -194,6 +199,25 @@ class RemoteNode:
                 self._mark_stale()
                 yield stored
             self._mark_stale()
+
+    async def _listing(
+        self, within: float, prefix: str, after: str
+    ) -> AsyncGenerator[list[Entry], None]:
+        """Yield the steps. Beyond `KEPT_STREAMS`, listings take turns to fetch one step each."""
+        while True:
+            async with AsyncExitStack() as held:
+                keeps_stream = not self._kept_streams.locked()
+                await held.enter_async_context(self._kept_streams if keeps_stream else self._turns)
+                stream = self.client.stream(within, RemotePort.entries, prefix, after)
+                await held.enter_async_context(aclosing(stream))
+                if keeps_stream:
+                    async for step in stream:
+                        yield step
+                    return
+                if not (step := await anext(stream, [])):
+                    return
+            yield step
+            after = step[-1].key
 
     async def members(self) -> list[MemberView]:
         return await self._latest(RemotePort.members)

@@ -1,0 +1,36 @@
+"""A crowd of listings in a process that does not run the node."""
+
+import asyncio
+from collections.abc import AsyncIterator
+
+from gossip.core.events import KeyWrite
+from gossip.rpc.remote import KEPT_STREAMS
+from gossip.runtime.ports import STEP
+from tests.contracts.test_port import beside, socket_path
+from tests.support.runtime import until
+
+__all__ = ["socket_path"]
+
+
+async def test_listings_that_stall_keep_few_streams_and_miss_no_key(socket_path: str) -> None:
+    keys = [f"{number:04}" for number in range(2 * STEP)]
+    async with beside(socket_path) as made:
+        await made.port.batch([KeyWrite(key, b"1") for key in keys])
+        stream, opened = made.port.client.stream, set[object]()
+
+        async def counted(*arguments: object) -> AsyncIterator[object]:
+            opened.add(mark := object())
+            try:
+                async for step in stream(*arguments):
+                    yield step
+            finally:
+                opened.remove(mark)
+
+        made.port.client.stream = counted
+        listings = [made.port.entries() for _ in range(2 * KEPT_STREAMS)]
+        firsts = await asyncio.gather(*map(anext, listings))
+        assert len(opened) == KEPT_STREAMS
+        for first, listing in zip(firsts, listings, strict=True):
+            steps = [first, *[step async for step in listing]]
+            assert [entry.key for step in steps for entry in step] == keys
+        await until(lambda: not opened)

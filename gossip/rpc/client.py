@@ -13,6 +13,7 @@ from websockets.asyncio.client import ClientConnection, connect, unix_connect
 from websockets.exceptions import ConnectionClosed, InvalidHandshake
 
 from gossip.core.errors import GossipError, WriteUnanswered
+from gossip.core.health import Problem
 from gossip.core.stats import Overview
 from gossip.rpc import protocol
 from gossip.rpc.protocol import Method, P, RemotePort, SendBuffer, Stream, T, lag_tolerant_timeout
@@ -258,7 +259,7 @@ class RpcClient:
         if then is not None and not members_outdated(then, now, monotonic() - self.kept_at(method)):
             return True
         # The node responds only once its first dials have settled.
-        return any(it.startswith("starting") for it in now.reasons)
+        return Problem.STARTING in now.problems
 
     def _note_lost(self, session: "_Session") -> None:
         if self._session is not session:

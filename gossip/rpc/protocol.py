@@ -31,6 +31,7 @@ from websockets.exceptions import ConnectionClosed
 from websockets.protocol import State
 
 from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.core.health import Mark
 from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.change_counters import Location
 from gossip.runtime.listeners import Gap, Message, Topics
@@ -47,7 +48,7 @@ LOCAL_PEER: Final = "/peer/local"
 """The path for a peer that runs on the same machine as the process that forwards it."""
 BY_TLS: Final = "/tls"
 """Appended to the path if the peer came by TLS."""
-WORKER: Final = "worker"
+WORKER: Final = Mark.WORKER
 """The value of `NodePort.stale` in a process that responds without the one that runs the node."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
 """The methods that may have changed something if their response is lost."""

@@ -9,6 +9,7 @@ from time import monotonic, monotonic_ns
 import msgspec
 
 from gossip.core.events import Copies, KeyWrite
+from gossip.core.health import Problem
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
@@ -100,7 +101,7 @@ class RemoteNode:
     @property
     def reasons(self) -> tuple[str, ...]:
         if not self.client.connected:
-            return (f"worker: {self.client.last_error}",)
+            return (Problem.WORKER.reason(self.client.last_error),)
         if self.client.last(RemotePort.vitals).ready:
             return ()
         return self.client.last(RemotePort.overview).reasons or ("not serving",)

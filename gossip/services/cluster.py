@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 
 from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.core.health import Mark, Problem, by_kind
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberFilter as MemberFilter  # noqa: PLC0414  # for the interfaces
@@ -237,7 +238,7 @@ def ready() -> Readiness:
     if found is None:
         return Readiness(ready=False, reasons=("no node runs in this process",))
     if registry.draining():
-        return Readiness(ready=False, reasons=("stopping",))
+        return Readiness(ready=False, reasons=(Problem.STOPPING.reason(),))
     if found.port.ready:
         return Readiness(ready=True)
     return Readiness(ready=False, reasons=found.reasons or ("not serving",))
@@ -261,7 +262,7 @@ def mark(*, listing: bool = False) -> str | None:
         port = reading_port()
     except NoEngine:
         return None
-    return port.stale or ("partial" if listing and port.partial else None)
+    return port.stale or (Mark.PARTIAL if listing and port.partial else None)
 
 
 async def _members(
@@ -317,7 +318,7 @@ async def _health(port: NodePort) -> Health:
 
 def _status(peers: PeerCounts, reasons: tuple[str, ...]) -> str:
     # Without a worker, nobody knows whether the node has peers.
-    if any(reason.startswith("worker:") for reason in reasons):
+    if Problem.WORKER in by_kind(reasons):
         return "degraded"
     if peers.active == 0:
         return "isolated"

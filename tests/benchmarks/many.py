@@ -67,7 +67,7 @@ class Watchers:
         return max(times.values())
 
 
-def many(size: int, checkout: Path | None = None) -> Values:
+def many(size: int, at_once: int, checkout: Path | None = None) -> Values:
     """Start the nodes of this checkout or of another, write, and let some of them fail."""
     with tempfile.TemporaryDirectory() as directory:
         nodes = Cluster(Path(directory), size)
@@ -78,8 +78,11 @@ def many(size: int, checkout: Path | None = None) -> Values:
         try:
             seed.bring_up()
             began = time.perf_counter()
-            for node in others:
-                node.start()
+            for first in range(0, len(others), at_once):
+                for node in others[first : first + at_once]:
+                    node.start()
+                for node in others[first : first + at_once]:
+                    node.wait_ready(PATIENCE * 2)
             nodes.wait_whole(PATIENCE * 2)
             started = time.perf_counter() - began
             time.sleep(REST)
@@ -140,17 +143,18 @@ async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess]
         victim.kill()
 
 
-def _case(size: int, words: str, links: str) -> Case:
+def _case(size: int, at_once: int, words: str, links: str) -> Case:
+    launched = "all others at once" if at_once == size else f"the others, {at_once} at a time,"
     return Case(
         f"{words} nodes",
         f"They share the cores, and {links}. Each has a watcher, and a time ends when the last"
         " watcher has the event. The writes begin a minute after the start.",
-        partial(many, size),
+        partial(many, size, at_once),
         {
             "start": Figure(
                 "all start through one seed",
                 Unit.SECONDS,
-                "from the launch of all others at once until each is ready and lists all; once",
+                f"from the launch of {launched} until each is ready and lists all; once",
             ),
             "write": Figure("a write is on all", Unit.MILLISECONDS, f"median of {WRITES}"),
             "row": Figure(
@@ -170,5 +174,6 @@ def _case(size: int, words: str, links: str) -> Case:
     )
 
 
-FIFTY = _case(50, "Fifty", "all are linked to all")
-HUNDRED = _case(100, "A hundred", "each is linked to a dozen or more")
+FIFTY = _case(50, 50, "Fifty", "all are linked to all")
+# All at once, they overload two cores and suspect each other for ten minutes.
+HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more")

@@ -47,12 +47,12 @@ async def test_the_admin_answers_a_bounded_number_of_requests_at_a_time(
     monkeypatch.setattr(ASGIHandler, "run_get_response", in_a_thread)
     handler = AdminHandler()
     threads = threading.active_count()
-    asking = [asyncio.create_task(ask(handler, scope("GET", LOGIN))) for _ in range(4 * AT_ONCE)]
+    requests = [asyncio.create_task(ask(handler, scope("GET", LOGIN))) for _ in range(4 * AT_ONCE)]
     async with asyncio.timeout(10):
         while under_way < AT_ONCE:
             await asyncio.sleep(0.001)
     # Clients that leave make no room, because their threads go on.
-    leaving, staying = asking[:AT_ONCE], asking[AT_ONCE:]
+    leaving, staying = requests[:AT_ONCE], requests[AT_ONCE:]
     for each in leaving:
         each.cancel()
     await asyncio.gather(*leaving, return_exceptions=True)

@@ -29,8 +29,8 @@ def node() -> Iterator[MemoryNode]:
 
 
 @pytest.fixture
-def told(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[tuple[Any, ...]]]:
-    """What receivers were told."""
+def received(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[tuple[Any, ...]]]:
+    """The signals that the receivers got."""
     monkeypatch.setattr(signals, "RETRY", 0.001)
     heard: list[tuple[Any, ...]] = []
 
@@ -48,21 +48,21 @@ def told(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[tuple[Any, ...]]]:
 
 
 async def test_receivers_get_changes_of_data_and_members(
-    node: MemoryNode, told: list[tuple[Any, ...]]
+    node: MemoryNode, received: list[tuple[Any, ...]]
 ) -> None:
     sending = asyncio.create_task(send_changes())
     await until(lambda: services.watch_counts().watching == 1)
     await services.aset("flags/dark", True)
     await services.adelete("flags/dark")
     await asyncio.to_thread(node.set_member, "b")
-    await until(lambda: len(told) == 3)
+    await until(lambda: len(received) == 3)
     sending.cancel()
-    assert told == [("flags/dark", True), ("flags/dark", None), ("b", "peer_joined")]
+    assert received == [("flags/dark", True), ("flags/dark", None), ("b", "peer_joined")]
 
 
 @pytest.mark.usefixtures("node")
 async def test_receivers_that_fell_behind_get_all_entries_again(
-    told: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch
+    received: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watch, "QUEUED", 5_000)
     sending = asyncio.create_task(send_changes())
@@ -70,7 +70,7 @@ async def test_receivers_that_fell_behind_get_all_entries_again(
     for number in range(100):
         await services.aset(f"k{number}", number)
     wanted = {(f"k{number}", number) for number in range(100)}
-    await until(lambda: wanted <= set(told))
+    await until(lambda: wanted <= set(received))
     sending.cancel()
 
 
@@ -85,22 +85,22 @@ async def newcomer() -> AsyncIterator[FakePort]:
 
 
 async def test_receivers_hear_once_of_what_a_new_node_fetched_and_whom_it_met(
-    newcomer: FakePort, told: list[tuple[Any, ...]]
+    newcomer: FakePort, received: list[tuple[Any, ...]]
 ) -> None:
     sending = asyncio.create_task(send_changes())
     await until(lambda: newcomer.refused_as_behind > 1)
     newcomer.know("b")
     newcomer.hold(services.Entry("fetched", 1, b"1"))
     newcomer.catch_up()
-    await until(lambda: len(told) == 2)
+    await until(lambda: len(received) == 2)
     await services.aset("later", 2)
-    await until(lambda: len(told) == 3)
+    await until(lambda: len(received) == 3)
     sending.cancel()
-    assert told == [("b", "peer_joined"), ("fetched", 1), ("later", 2)]
+    assert received == [("b", "peer_joined"), ("fetched", 1), ("later", 2)]
 
 
 async def test_receivers_hear_of_all_that_is_there_if_the_first_watch_failed(
-    told: list[tuple[Any, ...]],
+    received: list[tuple[Any, ...]],
 ) -> None:
     failed = asyncio.Event()
     node = FakeNode(FakePort())
@@ -110,7 +110,7 @@ async def test_receivers_hear_of_all_that_is_there_if_the_first_watch_failed(
     await failed.wait()
     registry.register(node)
     try:
-        await until(lambda: told == [("b", "peer_joined"), ("earlier", 1)])
+        await until(lambda: received == [("b", "peer_joined"), ("earlier", 1)])
     finally:
         sending.cancel()
         registry.unregister(node)

@@ -281,8 +281,8 @@ def test_the_history_records_only_successful_deletions(
     for number in (1, 2):
         client.post(f"{LIST}key_2F0000{number}/delete/", {"post": "yes"})
     client.post(LIST, chosen("key/00003"))
-    told = LogEntry.objects.order_by("object_id").values_list("object_id", flat=True)
-    assert list(told) == ["key/00001", "key/00003"]
+    logged = LogEntry.objects.order_by("object_id").values_list("object_id", flat=True)
+    assert list(logged) == ["key/00001", "key/00003"]
 
 
 def test_only_one_page_of_entries_is_deleted_at_a_time(client: Client, deleted: list[str]) -> None:

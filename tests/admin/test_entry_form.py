@@ -30,13 +30,13 @@ def test_a_saved_entry_is_written(port: FakePort) -> None:
 
 
 @pytest.mark.parametrize(
-    ("field", "value", "told"),
+    ("field", "value", "expected"),
     [("value", "{", "Not a value"), ("value", "[NaN]", "Not a value"), ("key", "k" * 513, "bytes")],
 )
 def test_the_form_explains_why_an_entry_is_invalid(
-    port: FakePort, field: str, value: str, told: str
+    port: FakePort, field: str, value: str, expected: str
 ) -> None:
-    assert told in str(form("0", **{field: value}).errors)
+    assert expected in str(form("0", **{field: value}).errors)
 
 
 def test_blanks_around_a_key_are_kept(port: FakePort) -> None:
@@ -51,8 +51,8 @@ def test_a_concurrent_write_is_shown_and_replaced_by_a_second_save(
     port.hold(OTHERS)
     first = form(seen)
     assert not first.is_valid()
-    [told] = first.non_field_errors()
-    assert 'it is now "theirs", by 0xother' in told
+    [error] = first.non_field_errors()
+    assert 'it is now "theirs", by 0xother' in error
     assert (held(), first["value"].value()) == (b'"theirs"', '"mine"')
     assert form(first["seen"].value()).is_valid()
     assert held() == b'"mine"'

@@ -57,7 +57,7 @@ def table(page: str) -> list[dict[str, str]]:
 def test_the_members_begin_with_this_node_which_cannot_be_forgotten(
     client: Client, port: FakePort
 ) -> None:
-    port.tell(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
+    port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
     port.know("0xa", name="a", last_seen=NOW - 3_000)
     port.views = [msgspec.structs.replace(port.views[0], linked=True, encryption="none")]
     port.know("0x1", "inactive", name="b", last_seen=NOW - 9_000)

@@ -83,8 +83,8 @@ async def test_a_node_under_another_server_takes_local_writes_once_host_is_set(
     message = (await write(configure(binds_itself=False))).json()["message"]
     assert "HOST" in message
     assert "other machines" not in message
-    told = configure(binds_itself=False, host_given=True)
-    assert (await write(told)).status_code == 201
+    configured = configure(binds_itself=False, host_given=True)
+    assert (await write(configured)).status_code == 201
 
 
 async def test_an_embedded_node_advises_a_token_and_not_host(

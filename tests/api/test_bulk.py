@@ -149,8 +149,8 @@ def test_an_export_has_no_pages(http: httpx.Client) -> None:
 async def test_a_node_that_lacks_keys_exports_nothing(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(damaged=1)
+    port.set_overview(damaged=1)
     assert "damaged" in (await client.get("/gossip/export")).json()["message"]
-    port.tell(damaged=0)
+    port.set_overview(damaged=0)
     port.fall_behind()
     assert (await client.get("/gossip/export")).status_code == 503

@@ -21,7 +21,7 @@ async def plain(port: FakePort) -> Any:
     """A view as it comes from Redis."""
     port.know("0xa", "suspected")
     port.views[0] = msgspec.structs.replace(port.views[0], silent_since=NOW)
-    port.tell(stats=Stats(refused=Counter({"size": 2}), last_gossip_time=NOW))
+    port.set_overview(stats=Stats(refused=Counter({"size": 2}), last_gossip_time=NOW))
     return msgspec.json.decode(msgspec.json.encode(await take(port)))
 
 
@@ -65,8 +65,8 @@ async def test_a_spoiled_view_is_refused_or_can_be_shown(
             view = parse(wrong)
         except ValueError:
             continue
-        port.tell(**msgspec.structs.asdict(view.overview))
-        port.feel(**msgspec.structs.asdict(view.vitals))
+        port.set_overview(**msgspec.structs.asdict(view.overview))
+        port.set_vitals(**msgspec.structs.asdict(view.vitals))
         port.views = view.members
         for path in PATHS:
             assert (await client.get(path)).status_code == 200, (path, wrong)

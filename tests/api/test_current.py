@@ -196,7 +196,7 @@ async def test_an_option_without_effect_is_refused(client: httpx.AsyncClient, qu
 
 async def test_only_a_stream_that_asks_gets_heartbeats_as_events(port: FakePort) -> None:
     port.stale = "minority"
-    async with browsing(b"heartbeat=1") as plain, browsing(b"heartbeat=1&beats=true") as asking:
-        await until(lambda: b": minority" in plain.body and b": minority" in asking.body)
+    async with browsing(b"heartbeat=1") as plain, browsing(b"heartbeat=1&beats=true") as with_beats:
+        await until(lambda: b": minority" in plain.body and b": minority" in with_beats.body)
     assert [event.kind for event in plain.events] == ["hello"]
-    assert asking.events[1] == ("heartbeat", {"stale": "minority"}, None)
+    assert with_beats.events[1] == ("heartbeat", {"stale": "minority"}, None)

@@ -82,7 +82,7 @@ async def heard(browser: Browser, count: int) -> list[ServerSentEvent]:
 
 
 async def test_the_stream_opens_with_the_node_and_an_event_id(port: FakePort) -> None:
-    port.tell(started=NOW)
+    port.set_overview(started=NOW)
     async with browsing() as browser:
         assert browser.status == 200
         assert browser.headers["content-type"] == "text/event-stream"
@@ -230,9 +230,9 @@ async def test_a_refused_browser_is_told_when_to_retry(port: FakePort) -> None:
     request = scope("GET", b"/gossip/events", headers={"accept": "text/event-stream"})
     answer = await ask(ApiHandler(), request)
     assert (answer.status, answer.headers["content-type"]) == (200, "text/event-stream")
-    retry, told = answer.body.split(b"\n", 1)
+    retry, rest = answer.body.split(b"\n", 1)
     assert retry == b"retry: 3000"
-    [end] = parse(told)
+    [end] = parse(rest)
     assert (end.kind, end.data["reason"]) == ("end", "refused")
     assert "stopping" in end.data["message"]
 

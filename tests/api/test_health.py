@@ -13,7 +13,7 @@ async def test_health_reports_status_peers_gossip_and_connectivity(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa")
-    port.tell(stats=Stats(gossip_rounds=3, messages_sent=4, last_gossip_time=NOW))
+    port.set_overview(stats=Stats(gossip_rounds=3, messages_sent=4, last_gossip_time=NOW))
     answer = (await client.get("/gossip/health")).json()
     assert answer["success"] is True
     assert answer["health"] == {
@@ -54,7 +54,7 @@ async def test_the_status_depends_on_the_members_and_reasons(
 ) -> None:
     for number, member in enumerate(members):
         port.know(f"0x{number}", member)
-    port.tell(reasons=reasons)
+    port.set_overview(reasons=reasons)
     answer = await client.get("/gossip/health")
     assert answer.status_code == 200
     assert answer.json()["health"]["status"] == status

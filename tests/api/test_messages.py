@@ -65,17 +65,17 @@ async def test_a_query_has_its_deadline_by_the_clock_of_hello(port: FakePort) ->
         port.listeners.deliver(
             DeliveredMessage("0xa", "t", b"1", "", "r", None, at) for at in deadlines
         )
-        told = [event.data["deadline"] for event in await heard(listener, 2)]
-    assert told == [now + 60_000, now + 70_000]
+        delivered = [event.data["deadline"] for event in await heard(listener, 2)]
+    assert delivered == [now + 60_000, now + 70_000]
 
 
 async def test_heartbeats_are_events_only_for_a_listener_that_asks(port: FakePort) -> None:
     async with (
         browsing(b"heartbeat=1", path=PATH.encode()) as plain,
-        browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as asking,
+        browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as with_beats,
     ):
-        await until(lambda: len(named(asking.body)) > 1)
-        beat = named(asking.body)[1]
+        await until(lambda: len(named(with_beats.body)) > 1)
+        beat = named(with_beats.body)[1]
         assert (beat.kind, beat.data) == ("heartbeat", {"stale": None})
         assert [event.kind for event in named(plain.body)] == ["hello"]
 
@@ -137,7 +137,7 @@ async def test_several_messages_are_sent_in_order_and_may_exceed_the_size_of_one
 
 
 @pytest.mark.parametrize(
-    ("body", "status", "told"),
+    ("body", "status", "expected"),
     [
         ({"value": 1}, 400, "`topic`"),
         ({"topic": "news"}, 400, "`value`"),
@@ -161,11 +161,11 @@ async def test_several_messages_are_sent_in_order_and_may_exceed_the_size_of_one
     ],
 )
 async def test_a_refused_request_sends_nothing(
-    client: httpx.AsyncClient, port: FakePort, body: Any, status: int, told: str
+    client: httpx.AsyncClient, port: FakePort, body: Any, status: int, expected: str
 ) -> None:
     answer = await client.post(PATH, json=body)
     assert (answer.status_code, port.sent, port.listener_counts.watching) == (status, [], 0)
-    assert told in answer.json()["message"]
+    assert expected in answer.json()["message"]
 
 
 @pytest.mark.parametrize("depth", [LIMITS.depth + 1, 100_000])
@@ -196,12 +196,12 @@ async def test_a_sender_is_told_to_come_again(
 async def test_a_query_streams_its_replies_until_its_time_is_over(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    asking = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
+    posting = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
     await until(lambda: port.sent)
     [query] = port.sent
     assert query == Outgoing("news", b"1", "", query.reply, timeout=300)
     port.listeners.deliver([DeliveredMessage("0xa", query.reply, b'"yes"', "0xme", "")])
-    answer = await asking
+    answer = await posting
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")
     reply, end = named(answer.content)
     assert (reply.kind, reply.data["from"], reply.data["value"]) == ("reply", "0xa", "yes")

@@ -41,7 +41,7 @@ async def samples(client: httpx.AsyncClient) -> dict[tuple[str, str], float]:
 
 async def test_every_counter_is_a_metric(client: httpx.AsyncClient, port: FakePort) -> None:
     numbers = {name: number for number, name in enumerate(COUNTERS, 1)}
-    port.tell(stats=msgspec.convert(numbers, Stats))
+    port.set_overview(stats=msgspec.convert(numbers, Stats))
     found = await samples(client)
     for name, number in numbers.items():
         assert found[f"gossip_{name.removeprefix('gossip_')}_total", ""] == number
@@ -50,7 +50,7 @@ async def test_every_counter_is_a_metric(client: httpx.AsyncClient, port: FakePo
 async def test_every_field_of_the_stats_is_a_metric(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(stats=Stats(refused=Counter({"json": 1})))
+    port.set_overview(stats=Stats(refused=Counter({"json": 1})))
     found = {name for name, _ in await samples(client)}
     for field in (await client.get("/gossip/stats")).json()["stats"]:
         name = "gossip_" + re.sub("([A-Z])", r"_\1", field).lower().removeprefix("gossip_")
@@ -66,7 +66,7 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
     await client.put("/gossip/data/k", json=1)
     stats = Stats()
     stats.refused["json"] += 3
-    port.tell(stats=stats, reasons=("clock: …",), absent=2)
+    port.set_overview(stats=stats, reasons=("clock: …",), absent=2)
     found = await samples(client)
     assert found["gossip_members", "absent"] == 2
     assert found["gossip_members", "active"] == found["gossip_members", "suspected"] == 1
@@ -80,7 +80,7 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
 async def test_the_metrics_and_the_stats_tell_the_size_and_what_the_node_lacks(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
+    port.set_overview(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
     found = await samples(client)
     names = ("state_bytes", "max_state_bytes", "complete", "damaged_keys", "withheld_keys")
     assert [found[f"gossip_{name}", ""] for name in names] == [700, 1_000, 0, 2, 0]
@@ -121,15 +121,15 @@ async def test_silent_members_with_the_same_name_give_one_metric(
         port.know(node_id, "lost", name="twin")
     port.views = [msgspec.structs.replace(view, silent_since=5_000) for view in port.views]
     text = (await client.get("/metrics")).text
-    told = [line for line in text.splitlines() if line.startswith("gossip_member_silent")]
-    assert told == ['gossip_member_silent_timestamp_seconds{member="twin",status="lost"} 5.0']
+    silent = [line for line in text.splitlines() if line.startswith("gossip_member_silent")]
+    assert silent == ['gossip_member_silent_timestamp_seconds{member="twin",status="lost"} 5.0']
 
 
 async def test_the_event_loop_lag_is_a_histogram(client: httpx.AsyncClient, port: FakePort) -> None:
     lag = Histogram()
     for seconds in (0.0005, 0.03, 9.0):
         lag.observe(seconds)
-    port.feel(loop_lag=lag.read(), backlog=7, journal_failing=True)
+    port.set_vitals(loop_lag=lag.read(), backlog=7, journal_failing=True)
     found = await samples(client)
     assert found["gossip_event_loop_lag_seconds_bucket", "0.001"] == 1
     assert found["gossip_event_loop_lag_seconds_bucket", "0.05"] == 2
@@ -142,7 +142,7 @@ async def test_the_event_loop_lag_is_a_histogram(client: httpx.AsyncClient, port
 async def test_the_metrics_count_the_web_processes(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.feel(web_processes=3)
+    port.set_vitals(web_processes=3)
     assert (await samples(client))["gossip_web_processes", ""] == 3
 
 
@@ -150,7 +150,7 @@ async def test_a_node_with_a_worker_keeps_the_deprecated_counters_of_the_layer(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     assert "gossip_layer_" not in (await client.get("/metrics")).text
-    port.feel(layer={"web": LayerCounts()})
+    port.set_vitals(layer={"web": LayerCounts()})
     found = await samples(client)
     for name in ("resent", "dropped", "failures"):
         assert found[f"gossip_layer_{name}_total", "web"] == 0
@@ -169,7 +169,7 @@ async def test_a_refusal_reason_chosen_by_a_peer_cannot_forge_a_metric(
 ) -> None:
     stats = Stats()
     stats.refused['x"} 1\ngossip_ready 0\n'] += 1
-    port.tell(stats=stats)
+    port.set_overview(stats=stats)
     found = await samples(client)
     assert found["gossip_ready", ""] == 1
 
@@ -177,8 +177,8 @@ async def test_a_refusal_reason_chosen_by_a_peer_cannot_forge_a_metric(
 async def test_the_alert_rules_and_the_dashboard_query_only_existing_metrics(
     client: httpx.AsyncClient,
 ) -> None:
-    told = (await client.get("/metrics")).text
-    known = set(re.findall(r"^# TYPE (\w+)", told, re.MULTILINE))
+    exposition = (await client.get("/metrics")).text
+    known = set(re.findall(r"^# TYPE (\w+)", exposition, re.MULTILINE))
     manual = ROOT / "docs" / "monitoring"
     panels = json.loads((manual / "dashboard.json").read_text())["panels"]
     asked = " ".join(target["expr"] for panel in panels for target in panel["targets"])

@@ -29,7 +29,7 @@ async def test_a_dialer_that_takes_this_node_for_a_legacy_one_gets_no_list(
 async def test_the_list_of_peers_begins_with_this_node(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(heartbeats_sent=3)
+    port.set_overview(heartbeats_sent=3)
     port.know("0xa", gossip_endpoint=None)
     me, other = (await client.get("/gossip/peers/")).json()["peers"]
     assert list(me) == [

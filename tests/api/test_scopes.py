@@ -258,7 +258,7 @@ async def test_neither_health_nor_the_probe_names_keys_outside_the_scope(
     shop: httpx.AsyncClient, port: FakePort, node
 ) -> None:
     reasons = "damaged: 'a/1': the stored rows failed their check", "withheld: 'c/1': old"
-    port.tell(reasons=reasons)
+    port.set_overview(reasons=reasons)
     port.ready, node.reasons = False, reasons
     assert (await shop.get("/gossip/health")).json()["health"]["reasons"] == ["damaged", "withheld"]
     assert "a/1" not in (await shop.get("/readyz")).text

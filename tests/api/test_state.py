@@ -39,7 +39,7 @@ async def test_an_expired_key_is_listed_without_its_value(
 async def test_an_empty_state_gives_the_start_as_its_update(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(started=1_000)
+    port.set_overview(started=1_000)
     answer = await client.get("/gossip/state/")
     assert answer.json()["state"] == {
         "nodeId": "0xme",

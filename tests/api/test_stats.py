@@ -16,7 +16,7 @@ async def test_the_stats_begin_with_the_seven_fields_of_legacy_nodes(
     for number, status in enumerate(["active", "active", "suspected", "inactive"]):
         port.know(f"0x{number}", status)
     counted = Stats(messages_sent=5, messages_received=6, gossip_rounds=7, last_gossip_time=NOW)
-    port.tell(stats=counted)
+    port.set_overview(stats=counted)
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert list(stats.items())[:7] == [
         ("totalPeers", 4),
@@ -40,16 +40,16 @@ async def test_the_stats_include_every_counter(client: httpx.AsyncClient, port: 
         name for name in Stats.__struct_fields__ if name not in {"last_gossip_time", "refused"}
     ]
     counted = msgspec.convert({name: 1000 + n for n, name in enumerate(names)}, Stats)
-    port.tell(stats=counted)
-    told = (await client.get("/gossip/stats")).json()["stats"]
-    numbers = {value for value in told.values() if isinstance(value, int)}
+    port.set_overview(stats=counted)
+    reported = (await client.get("/gossip/stats")).json()["stats"]
+    numbers = {value for value in reported.values() if isinstance(value, int)}
     assert numbers >= {*range(1000, 1000 + len(names))}
 
 
 async def test_the_stats_count_refusals_by_reason(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(stats=Stats(refused=Counter({"version": 2, "json": 1})), links=3)
+    port.set_overview(stats=Stats(refused=Counter({"version": 2, "json": 1})), links=3)
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert stats["refused"] == {"json": 1, "version": 2}
     assert stats["links"] == 3
@@ -59,7 +59,7 @@ async def test_the_deprecated_stats_have_four_fields(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa")
-    port.tell(links=2)
+    port.set_overview(links=2)
     answer = await client.get("/p2p/stats/")
     number = settings.GOSSIP.port
     assert answer.json() == {

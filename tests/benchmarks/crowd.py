@@ -19,7 +19,7 @@ from tests.benchmarks.nodes import PATIENCE, cpu, settle, single
 from tests.support.client import Client, Peer, dialed
 from tests.support.core import Subject
 from tests.support.frames import WALL, exchange, record, row, rows
-from tests.support.members import death, listening, tell
+from tests.support.members import death, deliver_rows, listening
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
@@ -37,7 +37,7 @@ PAGE = 100
 
 def crowd() -> Values:
     """Let one real node list more and more members; then measure the core alone."""
-    with single() as node, _teller(node) as peer:
+    with single() as node, _only_peer(node) as peer:
         _list(node, peer, range(FEW))
         few = _idle(node)
         _list(node, peer, range(FEW, WATCHED))
@@ -48,7 +48,7 @@ def crowd() -> Values:
 
 
 @contextmanager
-def _teller(node: NodeProcess) -> Iterator[Peer]:
+def _only_peer(node: NodeProcess) -> Iterator[Peer]:
     """The only peer of the node. It responds to probes."""
 
     def respond() -> None:
@@ -129,7 +129,7 @@ def _tag_change(node: NodeProcess, peer: Peer) -> float:
 def _tick() -> float:
     subject = listening()
     for start in range(0, LOST, PAGE):
-        tell(subject, *(death(f"m{number}") for number in range(start, start + PAGE)))
+        deliver_rows(subject, *(death(f"m{number}") for number in range(start, start + PAGE)))
     costs = []
     for _ in range(TICKS):
         before = time.thread_time()

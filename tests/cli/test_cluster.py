@@ -21,8 +21,8 @@ def test_members_and_health_show_the_other_node_until_it_stops(tmp_path: Path) -
             ("active", url(first), ids[0]),
             ("active", url(second), ids[1]),
         ]
-        told = [json.loads(line) for line in script("members", "--json").output.splitlines()]
-        assert [member["nodeId"] for member in told] == ids
+        printed = [json.loads(line) for line in script("members", "--json").output.splitlines()]
+        assert [member["nodeId"] for member in printed] == ids
         assert script("members", "--status", "lost") == Ended(0, "")
         table = on_terminal(script.environment, "members").output
         assert "STATUS" in table

@@ -51,8 +51,8 @@ def test_json_output_has_all_fields_of_an_entry(script: Script) -> None:
     assert json.loads(script("list", "entry", "--json").output) == entry
     assert json.loads(script("get", "entry", "--json").output) == entry
     assert script("get", "entry", "--version").output == f"{entry['version']}\n"
-    told = json.loads(script("get", "entry", "--version", "--json").output)
-    assert told == entry["version"]
+    printed = json.loads(script("get", "entry", "--version", "--json").output)
+    assert printed == entry["version"]
     assert script("get", "entry").output == '{"a":[1,null]}\n'
 
 
@@ -87,8 +87,8 @@ def test_each_kind_of_error_has_its_exit_code_and_one_line(script: Script, tmp_p
         (script("set", "k" * 513, "1"), 2, "A key has 1 to 512 bytes, this one 513"),
     ):
         assert (done.code, done.output) == (code, "")
-        [told] = done.errors.splitlines()
-        assert told.startswith(f"gossipnode: {line}")
+        [error] = done.errors.splitlines()
+        assert error.startswith(f"gossipnode: {line}")
     assert script("set", "codes", "2", "--if-version", str(version)) == Ended(0, "")
     assert script("delete", "codes") == Ended(0, "")
 

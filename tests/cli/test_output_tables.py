@@ -23,8 +23,8 @@ def draw(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) ->
         monkeypatch.setenv("TERM", "xterm")
         monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
         show(headings, rows)
-        shown, told = capsys.readouterr()
-        return re.sub(r"\x1b\[\d*m", "", shown), told
+        shown, errors = capsys.readouterr()
+        return re.sub(r"\x1b\[\d*m", "", shown), errors
 
     return draw
 
@@ -38,14 +38,14 @@ def test_each_cell_of_a_member_can_be_copied_at_every_width(draw: Draw) -> None:
 
 def test_keys_and_values_wrap_and_lose_nothing(draw: Draw) -> None:
     for width in range(1, 140):
-        shown, told = draw(width, ("KEY", "VALUE"), [("鍵" * 40 + "k", "v" * CELL), ("k", "v")])
+        shown, errors = draw(width, ("KEY", "VALUE"), [("鍵" * 40 + "k", "v" * CELL), ("k", "v")])
         assert [shown.count(each) for each in "鍵kv"] == [40, 2, CELL + 1], width
-        assert told == ""
+        assert errors == ""
 
 
 def test_a_cut_value_is_marked_and_explained(draw: Draw) -> None:
-    shown, told = draw(80, ("KEY", "VALUE"), [("k", "v" * (CELL + 1))])
-    assert (shown.count("v"), "v…" in shown, "--json" in told) == (CELL, True, True)
+    shown, errors = draw(80, ("KEY", "VALUE"), [("k", "v" * (CELL + 1))])
+    assert (shown.count("v"), "v…" in shown, "--json" in errors) == (CELL, True, True)
 
 
 def test_spaces_at_the_ends_of_a_key_are_shown(draw: Draw) -> None:

@@ -141,7 +141,7 @@ def test_a_fault_in_the_last_line_leaves_the_node_unchanged(run: Run, node: Node
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "expected"),
     [
         (["missing"], "missing: No such file"),
         (["."], "no backup"),
@@ -149,11 +149,11 @@ def test_a_fault_in_the_last_line_leaves_the_node_unchanged(run: Run, node: Node
     ],
 )
 def test_a_source_without_keys_is_an_error(
-    run: Run, node: NodeProcess, arguments: list[str], told: str
+    run: Run, node: NodeProcess, arguments: list[str], expected: str
 ) -> None:
     saved({"a": 1})
     done = run("import", *arguments, "--url", url(node))
-    assert (done.code, told in done.errors) == (ExitCode.FAILED, True)
+    assert (done.code, expected in done.errors) == (ExitCode.FAILED, True)
 
 
 @contextmanager
@@ -209,11 +209,11 @@ def test_a_node_that_fails_halfway_leaves_an_account_of_what_was_written(
 
 
 @pytest.mark.parametrize(
-    ("key", "status", "told"),
+    ("key", "status", "expected"),
     [("a", 409, "skipped 1 that have a value"), (f"@0x{'0' * 64}/a", 403, "only their own node")],
 )
 def test_a_key_that_was_taken_meanwhile_or_belongs_to_another_node_is_skipped(
-    run: Run, key: str, status: int, told: str
+    run: Run, key: str, status: int, expected: str
 ) -> None:
     absent = [(404, {"success": False, "message": f"Key '{k}' not found"}) for k in (key, "b")]
     message = f"{key!r} belongs to the node whose id is in it" if status == 403 else "no"
@@ -221,7 +221,11 @@ def test_a_key_that_was_taken_meanwhile_or_belongs_to_another_node_is_skipped(
     taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
     with failing_node(*absent, refused, taken) as (address, bodies):
         done = run("import", saved({key: 1, "b": 2}), "--url", address)
-    assert (done.code, "wrote 1 key from" in done.errors, told in done.errors) == (0, True, True)
+    assert (done.code, "wrote 1 key from" in done.errors, expected in done.errors) == (
+        0,
+        True,
+        True,
+    )
     assert bodies[-1] == {"writes": [{"key": "b", "value": 2, "ifVersion": 0}]}
 
 

@@ -90,11 +90,11 @@ def test_watch_with_json_prints_each_change_as_json(script: Script, node: NodePr
     with waiting(script, node, "watch", "json/", "--json") as process:
         assert process.stdout is not None
         version = node.client.set("json/a", None)
-        told = {"event": "set", "key": "json/a", "value": None, "version": version}
-        assert json.loads(process.stdout.readline()) == told
+        expected = {"event": "set", "key": "json/a", "value": None, "version": version}
+        assert json.loads(process.stdout.readline()) == expected
         version = node.client.delete("json/a").json["version"]
-        told = {"event": "deleted", "key": "json/a", "version": version}
-        assert json.loads(process.stdout.readline()) == told
+        expected = {"event": "deleted", "key": "json/a", "version": version}
+        assert json.loads(process.stdout.readline()) == expected
 
 
 def test_watch_passes_key_and_value_to_its_program_as_data(
@@ -142,8 +142,8 @@ def test_watch_names_a_program_that_cannot_run(
 def test_watch_with_json_gives_its_program_json(script: Script, node: NodeProcess) -> None:
     node.client.set("whole/a", 1)
     options = ("--current", "--once", "--json", "--exec", "cat")
-    told = json.loads(script("watch", "whole/", *options).output)
-    assert (told["event"], told["key"], told["value"]) == ("set", "whole/a", 1)
+    printed = json.loads(script("watch", "whole/", *options).output)
+    assert (printed["event"], printed["key"], printed["value"]) == ("set", "whole/a", 1)
     assert script("watch", "whole/", *options[:2], "--exec", "false").code == 1
     assert script("watch", "whole/", *options[:2], "--exec", "sh -c 'kill -9 $$'").code == 137
 
@@ -179,8 +179,8 @@ def test_watch_runs_its_program_once_for_a_burst(script: Script, node: NodeProce
 
 
 def test_watch_members_begins_with_the_node_itself(script: Script, node: NodeProcess) -> None:
-    told = json.loads(script("watch", "--members", "--current", "--once", "--json").output)
-    assert (told["event"], told["nodeId"]) == ("active", node.client.node_id())
+    printed = json.loads(script("watch", "--members", "--current", "--once", "--json").output)
+    assert (printed["event"], printed["nodeId"]) == ("active", node.client.node_id())
 
 
 def test_watch_refuses_options_that_it_cannot_follow(script: Script) -> None:

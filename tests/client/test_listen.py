@@ -49,12 +49,12 @@ def test_a_slow_listener_returns_to_its_node_and_reports_a_gap() -> None:
 
 
 def test_a_query_that_the_node_cuts_short_is_not_sent_again() -> None:
-    asking = QueryStream("t", 1, None, 5.0, Attempts(NodeSelector(2), 2, 10.0, is_read=False))
-    asking.begin()
+    query = QueryStream("t", 1, None, 5.0, Attempts(NodeSelector(2), 2, 10.0, is_read=False))
+    query.begin()
     with pytest.raises(Exception, match="Too slow") as ended:
-        list(asking.receive(SLOW))
+        list(query.receive(SLOW))
     with pytest.raises(AnswerLost):
-        asking.retry_delay(ended.value)
+        query.retry_delay(ended.value)
 
 
 def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> None:

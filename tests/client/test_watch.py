@@ -49,12 +49,12 @@ def connect(following: Watcher[Change], *, resumed: bool = False, number: int = 
 
 def read(following: Watcher[Change], *pages: httpx.Response) -> list[Change]:
     """Answer the reads that the watch asks for with these pages; return the changes."""
-    told: list[Change] = []
+    received: list[Change] = []
     for page in pages:
         assert following.to_read is not None
-        told += following.take(following.to_read.parse_response(page))
+        received += following.take(following.to_read.parse_response(page))
     assert following.to_read is None
-    return told
+    return received
 
 
 @pytest.fixture

@@ -48,15 +48,15 @@ def test_a_watch_reports_the_writes_from_while_its_connection_was_broken(
 ) -> None:
     port = free_port()
     prefix = f"cut/{port}/"
-    beside = connect(url(node))
-    beside.set(f"{prefix}a", 0)
+    direct = connect(url(node))
+    direct.set(f"{prefix}a", 0)
     with Network([(port, node.port)]) as network:
         changes = connect(f"http://localhost:{port}").watch(prefix, current=True)
         assert brief(next(changes)) == (f"{prefix}a", 0)
         for number in range(3):
             broken = network.disturb_node(Trouble.CUT, 0, 0.0)
-            beside.set(f"{prefix}b", number)
-            beside.set(f"{prefix}c", number)
+            direct.set(f"{prefix}b", number)
+            direct.set(f"{prefix}c", number)
             broken.end()
             assert [brief(change) for change in islice(changes, 2)] == [
                 (f"{prefix}b", number),

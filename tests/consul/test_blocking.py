@@ -316,7 +316,7 @@ async def test_a_node_that_catches_up_or_has_damaged_keys_lists_nothing(
     for where in ("kv/k", "kv/?recurse", "kv/?keys&index=7"):
         assert (await client.get(f"/v1/{where}")).status_code == 503
     port.catch_up()
-    port.tell(damaged=1)
+    port.set_overview(damaged=1)
     assert (await client.get("/v1/kv/?recurse")).status_code == 503
 
 

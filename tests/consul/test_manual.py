@@ -51,7 +51,7 @@ class Stage:
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         self.directory, self.stack = directory, stack
         self.cluster = stack.enter_context(Cluster(directory, 3))
-        own, beside_shop, _ = self.cluster
+        own, shop_node, _ = self.cluster
         self.ports = dict(zip(("8000", "8080"), free_ports(2), strict=True)) | {"3001": own.port}
         for text in re.findall(r"^```\w+\n(# .*?)^```$", TEXT, re.MULTILINE | re.DOTALL):
             (directory / text.split()[1]).write_text(self.local(text))
@@ -62,9 +62,7 @@ class Stage:
         ).items():
             (installed / name).write_text(f'#!/bin/sh\nexec {shlex.join(words)} "$@"\n')
             (installed / name).chmod(0o700)
-        self.variables = environment(
-            GOSSIP_URL=f"http://localhost:{beside_shop.port}", no_proxy="*"
-        )
+        self.variables = environment(GOSSIP_URL=f"http://localhost:{shop_node.port}", no_proxy="*")
         self.variables["PATH"] = f"{installed}:{self.variables['PATH']}"
 
     def local(self, text: str) -> str:

@@ -161,11 +161,11 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
 
 
 @asynccontextmanager
-async def beside(path: str) -> AsyncIterator[Subject]:
+async def same_machine(path: str) -> AsyncIterator[Subject]:
     """The port of another process on the same machine, which reaches the node without Redis."""
     async with in_process() as made:
-        door = RpcServer(made.hub, made.port)
-        await door.open_socket(path)
+        rpc_server = RpcServer(made.hub, made.port)
+        await rpc_server.open_socket(path)
 
         async def find() -> Address:
             return Address(path=path)
@@ -176,7 +176,7 @@ async def beside(path: str) -> AsyncIterator[Subject]:
         yield Subject(node, made.hold, made.waiting, made.release, made.add_reason)
         made.release()
         await node.close()
-        await door.close()
+        await rpc_server.close()
 
 
 @asynccontextmanager
@@ -184,7 +184,7 @@ async def fake() -> AsyncIterator[Subject]:
     port = FakePort()
 
     def add_reason(reason: str) -> None:
-        port.tell(reasons=(reason,))
+        port.set_overview(reasons=(reason,))
 
     yield Subject(port, port.gate.clear, lambda: port.waiting, port.gate.set, add_reason)
 
@@ -196,7 +196,7 @@ def socket_path() -> Iterator[str]:
         yield f"{directory}/door"
 
 
-@pytest_asyncio.fixture(params=["in_process", "shared", "beside", "in_a_test", "fake"])
+@pytest_asyncio.fixture(params=["in_process", "shared", "same_machine", "in_a_test", "fake"])
 async def subject(request: pytest.FixtureRequest) -> AsyncIterator[Subject]:
     make: AbstractAsyncContextManager[Subject]
     match request.param:
@@ -204,8 +204,8 @@ async def subject(request: pytest.FixtureRequest) -> AsyncIterator[Subject]:
             make = in_process()
         case "shared":
             make = shared(request.getfixturevalue("server"), request.getfixturevalue("tmp_path"))
-        case "beside":
-            make = beside(request.getfixturevalue("socket_path"))
+        case "same_machine":
+            make = same_machine(request.getfixturevalue("socket_path"))
         case "in_a_test":
             make = in_a_test()
         case _:
@@ -361,10 +361,10 @@ async def test_concurrent_writes_are_all_answered(port: NodePort) -> None:
 
 
 async def test_other_threads_can_read_ready_stale_for_and_watch_counts(port: NodePort) -> None:
-    def look() -> tuple[bool, bool, int]:
+    def poll() -> tuple[bool, bool, int]:
         return port.ready, port.stale_for < 1, port.watch_counts.watching
 
-    assert await asyncio.to_thread(look) == (True, True, 0)
+    assert await asyncio.to_thread(poll) == (True, True, 0)
 
 
 async def test_a_watcher_gets_each_write_and_delete_with_its_entry(port: NodePort) -> None:

@@ -30,7 +30,7 @@ from tests.support.core import (
     sent,
 )
 from tests.support.frames import WALL, join, record, row, sync
-from tests.support.members import GONE, death, later, listening, suspicion, tell, verdict
+from tests.support.members import GONE, death, deliver_rows, later, listening, suspicion, verdict
 
 # Start and stop
 
@@ -145,8 +145,10 @@ def test_a_search_finds_what_a_filter_of_all_members_does(
     wanted: MemberFilter, ids: list[str]
 ) -> None:
     subject = listening()
-    tell(subject, suspicion("d"), death(record("c", tags={"role": "web"})))
-    tell(subject, row(record("b", tags={"role": "db"})), row(record("a", tags={"role": "web"})))
+    deliver_rows(subject, suspicion("d"), death(record("c", tags={"role": "web"})))
+    deliver_rows(
+        subject, row(record("b", tags={"role": "db"})), row(record("a", tags={"role": "web"}))
+    )
     found = subject.node.find_members(wanted)
     assert [view.node_id for view in found] == ids
     assert found == wanted.select(subject.node.members())
@@ -159,12 +161,12 @@ def test_a_member_that_left_counts_as_absent_until_it_returns_or_is_forgotten() 
         return now.by_status["inactive"], now.absent
 
     subject = listening()
-    tell(subject, *(row(record(name, left=WALL + GONE)) for name in "ab"))
+    deliver_rows(subject, *(row(record(name, left=WALL + GONE)) for name in "ab"))
     assert counts() == (2, 0)
     subject.wait(62)
     assert counts() == (0, 2)
     assert subject.reasons() == ()
-    tell(subject, row(later("a")))
+    deliver_rows(subject, row(later("a")))
     assert counts() == (0, 1)
     subject.handle(ForgetRequested("b"))
     assert counts() == (0, 0)

@@ -50,7 +50,7 @@ async def test_the_page_shows_the_nodes_problems_members_and_counters(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa", "active", last_seen=NOW - 3_000)
-    port.tell(
+    port.set_overview(
         started=NOW - 3_700_000,
         reasons=("journal: disk full", "never heard of"),
         stats=Stats(messages_sent=12_345, refused=Counter({"json": 2, "new": 3})),
@@ -108,7 +108,7 @@ async def test_the_headline_names_the_gravest_problem(
         port.know(f"0x{number}", status, name=f"n{number}")
         if status in {"suspected", "lost"}:
             port.views[-1] = msgspec.structs.replace(port.views[-1], silent_since=SILENT)
-    port.tell(reasons=reasons)
+    port.set_overview(reasons=reasons)
     assert await headline(client) == said
 
 
@@ -117,11 +117,11 @@ async def test_the_overview_reports_a_lost_member_once(
 ) -> None:
     port.know("0xa", "lost", name="node2")
     port.views[-1] = msgspec.structs.replace(port.views[-1], silent_since=SILENT)
-    port.tell(reasons=("lost: node2 since 06:02",))
+    port.set_overview(reasons=("lost: node2 since 06:02",))
     notices = (await page(client)).partition("<main")[2].partition('id="tiles"')[0]
     assert notices.count("node2") == 1
     # A graver problem takes the headline.
-    port.tell(reasons=("lost: node2 since 06:02", "journal: full"))
+    port.set_overview(reasons=("lost: node2 since 06:02", "journal: full"))
     assert "lost: node2" in await page(client)
 
 
@@ -129,7 +129,7 @@ async def test_the_overview_reports_a_lost_member_once(
 async def test_the_problem_in_the_headline_is_named_once_with_its_details(
     client: httpx.AsyncClient, port: FakePort, view: str
 ) -> None:
-    port.tell(reasons=("journal: disk full", "quota: 90%"))
+    port.set_overview(reasons=("journal: disk full", "quota: 90%"))
     text = plain((await page(client, f"?view={view}")).partition("<main")[2])
     for said in ("The store takes no writes", "disk full", "near or at its quota", "90%"):
         assert text.count(said) == 1, said
@@ -142,7 +142,7 @@ async def test_commands_in_advice_are_shown_as_code(client: httpx.AsyncClient) -
 
 
 async def test_the_members_include_this_node(client: httpx.AsyncClient, port: FakePort) -> None:
-    port.tell(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
+    port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
     port.know("0xa", "suspected")
     text = plain(await page(client, "?view=members"))
     assert "Members 1 active, 1 suspected" in text
@@ -216,7 +216,7 @@ async def test_text_from_peers_and_clients_is_escaped(
     port.hold(
         Entry(HOSTILE, 1, msgspec.json.encode(HOSTILE)), Entry(f"{HOSTILE}/{HOSTILE}/k", 1, b"1")
     )
-    port.tell(
+    port.set_overview(
         me=msgspec.structs.replace(ME, node_id=HOSTILE, region=HOSTILE),
         reasons=(HOSTILE,),
         stats=Stats(refused=Counter({HOSTILE: 1})),
@@ -299,7 +299,7 @@ async def test_a_node_without_members_and_data_says_so(client: httpx.AsyncClient
 async def test_the_page_shows_the_size_of_the_state_and_its_quota(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
+    port.set_overview(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
     assert "1.2 GiB free 768.0 MiB of 2.0 GiB (37&nbsp;%)" in plain(await page(client))
 
 
@@ -309,7 +309,7 @@ async def test_the_page_opens_without_its_data_while_the_node_catches_up(
 ) -> None:
     port.know("0xa", name="node2")
     port.fall_behind()
-    port.tell(reasons=reasons)
+    port.set_overview(reasons=reasons)
     text = await all_views(client)
     assert "The keys cannot be listed now: this node is catching up." in text
     assert "node2" in text
@@ -321,7 +321,7 @@ async def test_a_node_that_lacks_keys_does_not_claim_that_there_are_none(
     client: httpx.AsyncClient, port: FakePort, lack: dict[str, object]
 ) -> None:
     assert "Keys may be missing" not in await page(client, "?view=keys")
-    port.tell(**lack)
+    port.set_overview(**lack)
     text = await page(client, "?view=keys")
     assert "Keys may be missing" in text
     assert "There are no keys" not in text
@@ -368,7 +368,7 @@ async def test_the_page_shows_tags_as_text_and_finds_members_by_them(
 ) -> None:
     port.know("0xa", tags={"role": "signer", "note": f"{HOSTILE}\u202e"})
     port.know("0xb", tags={"role": "idle"})
-    port.tell(me=msgspec.structs.replace(ME, tags={"own": "yes"}))
+    port.set_overview(me=msgspec.structs.replace(ME, tags={"own": "yes"}))
     text = await page(client, "?member=Role%3Dsigner")
     assert re.findall(r'class="member" data-name="(\w+)"', text) == ["0xa"]
     assert "<code>role=signer</code>" in text
@@ -381,13 +381,13 @@ async def test_the_page_shows_tags_as_text_and_finds_members_by_them(
 async def test_every_view_names_the_node_and_warns_of_problems(
     client: httpx.AsyncClient, port: FakePort, view: str
 ) -> None:
-    port.tell(me=msgspec.structs.replace(ME, name="node1"))
+    port.set_overview(me=msgspec.structs.replace(ME, name="node1"))
     text = await page(client, f"?view={view}")
     assert '<span id="node-name">node1</span>' in text
     assert re.findall(r'aria-current="page">(\w+)', text) == [view.title()]
     assert "Gossip-Stale" not in text
     port.stale = "minority"
-    port.tell(reasons=("journal: full",))
+    port.set_overview(reasons=("journal: full",))
     text = plain((await page(client, f"?view={view}")).partition("<main")[2])
     assert f"{STALE['minority']} Clients get Gossip-Stale: minority" in text
     assert "The store takes no writes" in text
@@ -396,7 +396,7 @@ async def test_every_view_names_the_node_and_warns_of_problems(
 async def test_a_view_repeats_the_health_reasons_that_concern_it(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(reasons=("slow: node2", "damaged: k"), damaged=1)
+    port.set_overview(reasons=("slow: node2", "damaged: k"), damaged=1)
     port.partial = True
     members, keys = await page(client, "?view=members"), await page(client, "?view=keys")
     assert ("slow: node2" in members, "damaged: k" in members) == (True, False)
@@ -411,7 +411,7 @@ async def test_the_overview_counts_members_and_encrypted_links(
     for status, link in (("active", "keys"), ("active", "none"), ("suspected", None)):
         port.know(f"0x{len(port.views)}", status)
         port.views[-1] = msgspec.structs.replace(port.views[-1], encryption=link)
-    port.tell(reasons=("provisional: node2 is silent",))
+    port.set_overview(reasons=("provisional: node2 is silent",))
     text = plain(await page(client))
     for said in ("2 active, 1 suspected", "Encrypted links 1 of 2", "Keys 0 provisional"):
         assert said in text, said
@@ -455,7 +455,7 @@ async def test_every_view_needs_the_token_for_reading(
 async def test_services_are_members_grouped_by_their_tags(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
-    port.tell(me=msgspec.structs.replace(ME, name="me", tags={"role": "signer"}))
+    port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"role": "signer"}))
     for number, status in enumerate(["active"] * 7 + ["suspected", "inactive"]):
         tags = {"role": "signer", "api": f"h:{number}"}
         port.know(f"0x{number}", status, name=f"n{number}", tags=tags)
@@ -481,7 +481,9 @@ async def test_no_page_logs_a_traceback_at_the_level_debug(
             port.past.add(NOW, "trouble", "slow", "", "slow: a")
         sample = Sample(writes=1, frames=0, commit=None, lag=1, members=2, keys=3)
         port.past.add(NOW, SAMPLE, detail=msgspec.json.encode(sample).decode())
-        port.tell(reasons=("slow: a", "quota: b", "new"), stats=Stats(refused=Counter(json=1)))
+        port.set_overview(
+            reasons=("slow: a", "quota: b", "new"), stats=Stats(refused=Counter(json=1))
+        )
         port.stale = "minority"
         await all_views(client)
         port.fall_behind()

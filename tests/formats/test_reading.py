@@ -110,7 +110,7 @@ def test_the_format_option_settles_a_file_that_fits_two() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "told"),
+    ("given", "expected"),
     [
         (" \n", "it is empty"),
         ("a=1", "line 1 .* not JSON: expecting value at 'a=1'"),
@@ -148,8 +148,8 @@ def test_the_format_option_settles_a_file_that_fits_two() -> None:
         ('{\n"a": "ä"}'.encode("cp1252"), "line 2 is not UTF-8"),
     ],
 )
-def test_a_fault_is_named_with_line_and_cause(given: bytes | str, told: str) -> None:
-    with pytest.raises((ArchiveFault, Undecodable), match=told):
+def test_a_fault_is_named_with_line_and_cause(given: bytes | str, expected: str) -> None:
+    with pytest.raises((ArchiveFault, Undecodable), match=expected):
         read(given)
 
 

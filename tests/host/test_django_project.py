@@ -136,7 +136,7 @@ def test_a_wrong_variable_with_our_prefix_is_refused(environment: pytest.MonkeyP
 
 
 @pytest.mark.parametrize(
-    ("given", "told"),
+    ("given", "expected"),
     [
         ({"GOSSIP_FANUOT": 5}, "'GOSSIP_FANUOT' is not a variable of a node: did you mean GOSSIP_"),
         ({"FANOUT": 5}, "'FANOUT' is not a variable of a node: did you mean GOSSIP_FANOUT?"),
@@ -146,10 +146,10 @@ def test_a_wrong_variable_with_our_prefix_is_refused(environment: pytest.MonkeyP
         (["GOSSIP_FANOUT"], "GOSSIP must be a dict"),
     ],
 )
-def test_a_wrong_setting_is_refused_by_name(given: Any, told: str) -> None:
+def test_a_wrong_setting_is_refused_by_name(given: Any, expected: str) -> None:
     with pytest.raises(ImproperlyConfigured) as refusal:
         configure(project(GOSSIP=given))
-    assert told in str(refusal.value)
+    assert expected in str(refusal.value)
 
 
 def test_a_setting_outside_the_dict_gives_a_warning() -> None:

@@ -43,13 +43,13 @@ def all_accept(nodes: Iterable[NodeProcess], *keys: str) -> bool:
     """Whether each node knows that all of them accept exactly these keys."""
     names = [key.name for text in keys if (key := read_key(text))]
     ids = {node.client.node_id() for node in nodes}
-    told = [
+    reported = [
         peer["clusterKeys"]
         for node in nodes
         for peer in node.client.get("/gossip/peers").json["peers"]
         if peer["nodeId"] in ids
     ]
-    return all(each == names for each in told)
+    return all(each == names for each in reported)
 
 
 def lists(node: NodeProcess, others: set[str]) -> bool:

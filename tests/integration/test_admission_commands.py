@@ -41,9 +41,9 @@ def test_the_appended_output_of_the_key_command_is_a_valid_keys_file(
     file = tmp_path / "cluster.keys"
     # The settings may name the file before it exists.
     unborn.settings["GOSSIP_CLUSTER_KEYS_FILE"] = str(file)
-    told = [append(unborn, "key", file) for _ in range(2)]
+    printed = [append(unborn, "key", file) for _ in range(2)]
     keys = AdmissionFiles(load(unborn.settings, tmp_path)).rules.keys
-    assert told == [f"made the key {key.name}\n" for key in keys]
+    assert printed == [f"made the key {key.name}\n" for key in keys]
     assert len(set(keys)) == 2
     assert not unborn.data_dir.exists()
 
@@ -52,10 +52,10 @@ def test_the_identity_command_creates_the_identity_before_the_first_start(
     unborn: NodeProcess, tmp_path: Path
 ) -> None:
     file = tmp_path / "members"
-    told = append(unborn, "identity", file)
+    printed = append(unborn, "identity", file)
     named = load({"GOSSIP_MEMBERS_FILE": str(file)}, tmp_path)
     [(node_id, node_key)] = AdmissionFiles(named).rules.members or ()
-    assert told.splitlines() == [
+    assert printed.splitlines() == [
         f"node id:  {node_id}",
         f"node key: {node_key}",
         "line for GOSSIP_MEMBERS_FILE:",
@@ -75,6 +75,6 @@ def test_the_identity_command_refuses_an_id_that_no_members_file_can_name(
     unborn: NodeProcess,
 ) -> None:
     unborn.settings["NODE_ID"] = "#7"
-    status, output, told = gossip(unborn, "identity")
+    status, output, errors = gossip(unborn, "identity")
     assert (status, output) == (1, b"")
-    assert told.splitlines()[-1].endswith("no members file can name '#7': set another NODE_ID")
+    assert errors.splitlines()[-1].endswith("no members file can name '#7': set another NODE_ID")

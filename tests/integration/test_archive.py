@@ -20,10 +20,10 @@ def gossip(node: NodeProcess, *arguments: str, given: bytes = b"") -> tuple[int,
     """
     command = [sys.executable, "manage.py", "gossip", *arguments]
     done = run(command, cwd=ROOT, env=node.environment(), given=given)
-    told = done.stderr.decode().splitlines(keepends=True)
+    errors = done.stderr.decode().splitlines(keepends=True)
     passing = re.compile(r"gossipnode: the database is .*\n|\w+ [\d, of]+ entries\n")
-    told = [line for line in told[:-1] if not passing.fullmatch(line)] + told[-1:]
-    return done.returncode, done.stdout, "".join(told)
+    errors = [line for line in errors[:-1] if not passing.fullmatch(line)] + errors[-1:]
+    return done.returncode, done.stdout, "".join(errors)
 
 
 @pytest.fixture
@@ -43,8 +43,8 @@ def test_export_and_import_move_a_state_to_a_new_node(
     assert gossip(node, "export", str(file)) == (0, b"", "exported 2 entries\n")
     state = node.client.state()
     node.stop()
-    told = "imported 2 entries: 2 were newer than what was here\n"
-    assert gossip(other, "import", str(file)) == (0, b"", told)
+    expected = "imported 2 entries: 2 were newer than what was here\n"
+    assert gossip(other, "import", str(file)) == (0, b"", expected)
     other.bring_up()
     assert other.client.state() == state
     other.stop()
@@ -53,10 +53,10 @@ def test_export_and_import_move_a_state_to_a_new_node(
 
 def test_import_refuses_the_database_of_a_running_node(node: NodeProcess) -> None:
     node.bring_up()
-    status, _, told = gossip(node, "import", "-")
+    status, _, errors = gossip(node, "import", "-")
     assert status == 1
-    assert f"process {node.pid} runs this node" in told
-    assert "Traceback" not in told
+    assert f"process {node.pid} runs this node" in errors
+    assert "Traceback" not in errors
 
 
 def test_one_line_explains_why_an_import_or_export_failed(
@@ -68,10 +68,10 @@ def test_one_line_explains_why_an_import_or_export_failed(
         (("import", "-"), "-: it is empty"),
         (("export", str(missing / "file")), f"{missing / 'file'}: No such file or directory"),
     ):
-        status, _, told = gossip(other, *arguments)
+        status, _, errors = gossip(other, *arguments)
         assert status == 1
-        assert reason in told
-        assert told.count("\n") == 1
+        assert reason in errors
+        assert errors.count("\n") == 1
 
 
 def test_an_export_replaces_neither_a_link_nor_a_pipe(tmp_path: Path) -> None:
@@ -94,8 +94,8 @@ def test_a_failed_export_leaves_the_existing_file_unchanged(
 ) -> None:
     file = tmp_path / "state.jsonl"
     file.write_text("before")
-    status, _, told = gossip(other, "export", str(file))
+    status, _, errors = gossip(other, "export", str(file))
     assert status == 1
-    assert "there is none" in told
+    assert "there is none" in errors
     assert file.read_text() == "before"
     assert [path.name for path in tmp_path.iterdir() if path.is_file()] == [file.name]

@@ -31,10 +31,10 @@ def backup(cluster: Cluster, tmp_path: Path) -> Path:
     node = cluster.nodes[0]
     node.client.set("backup/k", "then")
     target = tmp_path / "backups" / "one"
-    status, _, told = manage(
+    status, _, errors = manage(
         {"GOSSIP_DATA_DIR": str(node.data_dir)}, "gossip", "backup", f"{target}"
     )
-    assert status == 0, told
+    assert status == 0, errors
     return target
 
 
@@ -86,8 +86,8 @@ def test_a_backup_opens_in_a_read_only_place_also_one_of_an_earlier_release(
     with offline:
         assert offline.client.read("backup/k").json["data"] == "then"
     variables = {"GOSSIP_DATA_DIR": str(backup)}
-    status, output, told = manage(variables, "gossip", "export", "-", prefix=WITHOUT_PRIVILEGE)
-    assert (status, "backup/k" in output) == (0, True), told
+    status, output, errors = manage(variables, "gossip", "export", "-", prefix=WITHOUT_PRIVILEGE)
+    assert (status, "backup/k" in output) == (0, True), errors
     backup.chmod(0o700)
 
 
@@ -152,10 +152,10 @@ def test_a_backup_refuses_an_existing_target_and_an_empty_source(
     there = tmp_path / "there"
     there.mkdir()
     data_dir = str(cluster.nodes[0].data_dir)
-    status, _, told = manage({"GOSSIP_DATA_DIR": data_dir}, "gossip", "backup", str(there))
-    assert (status, "exists" in told[-1]) == (1, True)
-    status, _, told = manage({"GOSSIP_DATA_DIR": str(there)}, "gossip", "backup", f"{there}/b")
-    assert (status, "there is no" in told[-1]) == (1, True)
+    status, _, errors = manage({"GOSSIP_DATA_DIR": data_dir}, "gossip", "backup", str(there))
+    assert (status, "exists" in errors[-1]) == (1, True)
+    status, _, errors = manage({"GOSSIP_DATA_DIR": str(there)}, "gossip", "backup", f"{there}/b")
+    assert (status, "there is no" in errors[-1]) == (1, True)
     assert list(there.iterdir()) == []
 
 
@@ -165,8 +165,8 @@ def test_a_damaged_database_is_refused_in_one_line(tmp_path: Path) -> None:
     (damaged / "gossip.sqlite3").write_bytes(b"not a database" * 1_000)
     variables = {"GOSSIP_DATA_DIR": str(damaged)}
     for command in (("gossip", "backup", f"{tmp_path}/copy"), ("rungossip", "--offline")):
-        status, _, told = manage(variables, *command)
+        status, _, errors = manage(variables, *command)
         assert status == 1
-        assert "not a database" in told[-1]
-        assert "Traceback" not in "".join(told)
+        assert "not a database" in errors[-1]
+        assert "Traceback" not in "".join(errors)
     assert not (tmp_path / "copy").exists()

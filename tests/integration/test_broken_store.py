@@ -70,7 +70,7 @@ def test_a_node_with_a_broken_store_refuses_writes_and_recovers(
     node.client.set("before", 1)
     with broken(node):
         refused = _write_until_refused(node, acknowledged)
-        _tells_of_its_journal(node)
+        _reports_journal_failure(node)
         assert node.client.read("before").status == 200
         other.client.set("from-peer", 2)
         eventually(lambda: node.client.read("from-peer").status == 200)
@@ -102,7 +102,7 @@ def _write_until_refused(node: NodeProcess, acknowledged: set[str]) -> str:
     raise AssertionError("every write was taken")
 
 
-def _tells_of_its_journal(node: NodeProcess) -> None:
+def _reports_journal_failure(node: NodeProcess) -> None:
     assert node.client.get("/readyz").status == 503
     assert node.client.get("/healthz").status == 200
     health = node.client.health()

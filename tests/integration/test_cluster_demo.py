@@ -38,16 +38,16 @@ class Demo:
             stderr=subprocess.STDOUT,
             text=True,
         )
-        self.told = ""
+        self.printed = ""
 
     def read_until(self, end: str) -> str:
         """Read the output up to a line that contains this text; return all of it."""
         assert self.program.stdout is not None
         for line in self.program.stdout:
-            self.told += line
+            self.printed += line
             if end in line:
-                return self.told
-        raise AssertionError(f"it ended:\n{self.told}")
+                return self.printed
+        raise AssertionError(f"it ended:\n{self.printed}")
 
     def processes(self) -> list[int]:
         """The running processes that it started, found by its directory in their environment."""
@@ -90,16 +90,16 @@ def temporary() -> Iterator[Path]:
 
 def test_the_demo_runs_one_cluster_replaces_its_worker_and_cleans_up(temporary: Path) -> None:
     with demo(temporary, free_row(PORTS).start) as shown:
-        told = shown.read_until("Ctrl-C")
-        clients = [Client(int(port)) for port in re.findall(r"http://localhost:(\d+)/ ", told)]
+        printed = shown.read_until("Ctrl-C")
+        clients = [Client(int(port)) for port in re.findall(r"http://localhost:(\d+)/ ", printed)]
         assert len(clients) == PORTS
-        write, read = re.findall(r"^  (curl .*)$", told, re.MULTILINE)
+        write, read = re.findall(r"^  (curl .*)$", printed, re.MULTILINE)
         assert curl(write)["success"]
         eventually(lambda: curl(read) == {"success": True, "data": "hello"})
         assert len({client.node_id() for client in clients}) == 3
         assert len(shown.processes()) == 7, "six and a Redis server"
         # This worker started the Redis server, and nothing else would stop it.
-        (worker,) = re.findall(r"a worker, pid (\d+)", told)
+        (worker,) = re.findall(r"a worker, pid (\d+)", printed)
         os.kill(int(worker), signal.SIGKILL)
         shown.read_until("worker-1 ended (SIGKILL)")
         eventually(lambda: clients[-1].post("after", 1).status == 201, within=20)
@@ -122,8 +122,8 @@ def test_a_killed_demo_leaves_no_process_behind(temporary: Path) -> None:
 def test_the_demo_names_a_port_that_is_in_use(temporary: Path) -> None:
     first, _, taken, _ = free_row(PORTS)
     with socket.create_server(("127.0.0.1", taken)), demo(temporary, first) as shown:
-        told = shown.read_until("gossipnode: ")
-        assert f"{taken} cannot be bound (Address already in use)" in told
+        printed = shown.read_until("gossipnode: ")
+        assert f"{taken} cannot be bound (Address already in use)" in printed
         assert shown.program.wait(10) == 1
         assert list(temporary.iterdir()) == []
 

@@ -55,10 +55,10 @@ def test_a_command_before_the_first_start_asks_to_start_the_node(
 
 
 def test_a_command_names_its_database(tmp_path: Path) -> None:
-    told = f"gossipnode: the database is {tmp_path}/gossip.sqlite3"
+    expected = f"gossipnode: the database is {tmp_path}/gossip.sqlite3"
     for command in (("migrate", "-v", "0"), CREATE, EXPORT):
         status, _, errors = manage({"GOSSIP_DATA_DIR": str(tmp_path)}, *command)
-        assert (status, errors[0]) == (0, told)
+        assert (status, errors[0]) == (0, expected)
 
 
 def test_a_command_run_by_the_wrong_user_names_the_right_one(tmp_path: Path) -> None:
@@ -145,9 +145,9 @@ def test_a_node_and_its_commands_mention_an_unused_sqlite_state(
     assert node.client.data() == {}
     node.stop()
     file = node.data_dir / "gossip.sqlite3"
-    told = f"{file} holds a state that is not used"
-    assert told in node.tail()
+    expected = f"{file} holds a state that is not used"
+    assert expected in node.tail()
     variables = settings | {"GOSSIP_DATA_DIR": str(node.data_dir)}
     status, _, errors = manage(variables, *EXPORT)
     assert status == 0
-    assert sum(told in line for line in errors) == 1
+    assert sum(expected in line for line in errors) == 1

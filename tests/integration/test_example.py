@@ -29,9 +29,9 @@ def manage(site: Path, *arguments: str, **environ: str) -> str:
         env=clean_environment() | {"PYTHONPATH": str(ROOT)} | environ,
         within=120,
     )
-    told = (done.stdout + done.stderr).decode()
-    assert done.returncode == 0, told
-    return told
+    printed = (done.stdout + done.stderr).decode()
+    assert done.returncode == 0, printed
+    return printed
 
 
 @pytest.fixture(scope="module")

@@ -25,21 +25,23 @@ def network(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[Ne
     Nobody can dial the node with a capital letter.
     """
     ids: str = request.param
-    ports, doors = free_ports(len(ids)), free_ports(len(ids))
-    first = f"ws://localhost:{doors[0]}/ws"
+    ports, proxy_ports = free_ports(len(ids)), free_ports(len(ids))
+    first = f"ws://localhost:{proxy_ports[0]}/ws"
     nodes = [
         NodeProcess(
             port,
             tmp_path / node_id,
             settings={
                 "NODE_ID": node_id,
-                "GOSSIP_PUBLIC_URL": ("none" if node_id.isupper() else f"ws://localhost:{door}/ws"),
+                "GOSSIP_PUBLIC_URL": (
+                    "none" if node_id.isupper() else f"ws://localhost:{proxy_port}/ws"
+                ),
                 "GOSSIP_BOOTSTRAP_PEERS": "" if node_id == ids[0] else first,
             },
         )
-        for node_id, port, door in zip(ids, ports, doors, strict=True)
+        for node_id, port, proxy_port in zip(ids, ports, proxy_ports, strict=True)
     ]
-    with Network(zip(doors, ports, strict=True)) as network, Cluster.of(nodes) as cluster:
+    with Network(zip(proxy_ports, ports, strict=True)) as network, Cluster.of(nodes) as cluster:
         yield network, cluster
 
 

@@ -32,8 +32,8 @@ def test_the_list_has_names_and_a_member_that_stopped_long_ago(tmp_path: Path) -
         assert away.stop() == 0
         eventually(lambda: away_id not in here.client.statuses(), within=30)
         by_port = NodeProcess(here.port, tmp_path / "elsewhere")
-        for asking in (here, by_port):
-            assert gossip(asking, "keys")[1].decode().splitlines() == [
+        for caller in (here, by_port):
+            assert gossip(caller, "keys")[1].decode().splitlines() == [
                 f"{key.name}\tabsent\t{away_id}\taway",
                 f"{key.name}\tactive\t{here_id}\there",
             ]

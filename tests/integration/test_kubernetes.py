@@ -177,7 +177,7 @@ def test_the_cluster_starts_and_is_updated_without_a_failed_or_lost_write(tmp_pa
     system.needs("a mount namespace", available())
     story = Story(tmp_path)
 
-    def tell() -> None:
+    def run_story() -> None:
         with story.cluster.running():
             story.start()
             story.update()
@@ -185,4 +185,4 @@ def test_the_cluster_starts_and_is_updated_without_a_failed_or_lost_write(tmp_pa
             story.add_a_key()
             story.check_files()
 
-    in_own_network(tell)
+    in_own_network(run_story)

@@ -56,9 +56,9 @@ def check_no_absence(node: NodeProcess, directory: Path) -> None:
     assert script("get", "held").output == "here\n"
     for words in ("get", "other"), ("delete", "other"), ("list",), ("delete", "--prefix", "h"):
         assert script(*words).code == 5, words
-    with shell(node) as beside:
-        eventually(lambda: beside("connect(), value('held')") == [True, "here"])
-        beside("from gossip.cache import GossipCache\ncache = GossipCache('', {})\nNone")
+    with shell(node) as site_shell:
+        eventually(lambda: site_shell("connect(), value('held')") == [True, "here"])
+        site_shell("from gossip.cache import GossipCache\ncache = GossipCache('', {})\nNone")
         for call in (
             "services.get('other')",
             "services.get_many(['held', 'other'])",
@@ -68,7 +68,7 @@ def check_no_absence(node: NodeProcess, directory: Path) -> None:
             "cache.get('other', 'default')",
             "cache.touch('other')",
         ) * 2:
-            assert "has not caught up" in str(beside(call)), call
+            assert "has not caught up" in str(site_shell(call)), call
     missing = node.client.read("other")
     assert (missing.status, missing.headers["Gossip-Stale"]) == (404, mark(node))
     assert node.client.data("held") == {"held": "here"}
@@ -147,9 +147,9 @@ def test_a_node_that_its_quota_left_behind_lists_and_deletes_but_no_copy_succeed
             assert (script("get", "other").code, asyncio.run(read_missing())) == (3, None)
             assert script("list", "held").output == "held\t1\n"
             assert "deleted 1 key" in script("delete", "--prefix", "unwanted").errors
-            with shell(small) as beside:
+            with shell(small) as site_shell:
                 listed = "connect(), value('other'), len(list(services.entries(prefix='held')))"
-                eventually(lambda: beside(listed) == [True, None, 1])
+                eventually(lambda: site_shell(listed) == [True, None, 1])
             check_copies(small, tmp_path, "held", by_url=True)
         check_copies(small, tmp_path, "held", by_url=False)
 

@@ -16,9 +16,9 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 
-def fires(server: Prometheus, alert: str, told: str = "") -> None:
+def fires(server: Prometheus, alert: str, expected: str = "") -> None:
     """Wait until this alert fires with this text."""
-    eventually(lambda: alert in (firing := server.firing()) and told in firing[alert])
+    eventually(lambda: alert in (firing := server.firing()) and expected in firing[alert])
 
 
 def quiet(server: Prometheus) -> None:

@@ -55,10 +55,10 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     of_the_site = certified("localhost", files)
 
     def followed(text: str) -> str:
-        beside, within = blocks("nginx")
+        for_server, for_location = blocks("nginx")
         text = re.sub(r"(ssl_certificate\w*) .*;", rf"\1 {of_the_site};", text)
-        text = text.replace("    ssl_protocols", f"{beside}    ssl_protocols")
-        text = text.replace("location = /ws {\n", f"location = /ws {{\n{within}")
+        text = text.replace("    ssl_protocols", f"{for_server}    ssl_protocols")
+        text = text.replace("location = /ws {\n", f"location = /ws {{\n{for_location}")
         return text.replace("/etc/ssl/", f"{files}/")
 
     port = free_port()

@@ -106,8 +106,8 @@ def test_an_import_from_another_directory_stops_the_running_node(
     node.client.set("before", 1)
     status, exported, _ = gossip(other, "export", "-")
     assert status == 0
-    status, _, told = gossip(other, "import", "-", given=exported)
+    status, _, errors = gossip(other, "import", "-", given=exported)
     assert status == 0
-    assert told.endswith("imported 1 entries: 0 were newer than what was here\n")
+    assert errors.endswith("imported 1 entries: 0 were newer than what was here\n")
     assert node.client.post("refused", 2).status == 503
     assert node.wait_ended() == 1

@@ -31,17 +31,17 @@ def test_metrics_and_health_show_the_active_worker_and_a_missing_standby(mixed: 
     client, active = mixed.scaled.clients[0], mixed.scaled.active
     (standby,) = (worker for worker in mixed.scaled.workers if worker is not active)
 
-    def told() -> str:
+    def metrics() -> str:
         return client.get("/metrics").body.decode()
 
-    eventually(lambda: f':{active.pid}"}} 1.0' in told())
-    eventually(lambda: "gossip_standby_timestamp_seconds 0.0" not in told())
+    eventually(lambda: f':{active.pid}"}} 1.0' in metrics())
+    eventually(lambda: "gossip_standby_timestamp_seconds 0.0" not in metrics())
     assert client.health()["reasons"] == []
     standby.kill()
     eventually(lambda: client.health()["reasons"])
     (reason,) = client.health()["reasons"]
     assert reason.startswith("standby: none since 20")
-    assert "gossip_standby_timestamp_seconds 0.0" in told()
+    assert "gossip_standby_timestamp_seconds 0.0" in metrics()
     standby.start()
     eventually(lambda: client.health()["reasons"] == [], within=20)
 
@@ -75,7 +75,7 @@ class Balancer:
         self._clients = clients
         self._ready = list(clients)
         self._stop = threading.Event()
-        self._looking = threading.Thread(target=self._look, daemon=True)
+        self._looking = threading.Thread(target=self._poll, daemon=True)
 
     def __enter__(self) -> Self:
         self._looking.start()
@@ -89,7 +89,7 @@ class Balancer:
         ready = self._ready
         return ready[number % len(ready)]
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         while not self._stop.wait(0.05):
             self._ready = [client for client in self._clients if client.is_ready()]
 

@@ -46,9 +46,9 @@ def test_a_worker_halted_before_it_acknowledges_a_write_neither_loses_nor_repeat
             halting.resume()
             assert halting.wait_ended() == 1
             load.wait_for_more()
-            told = halting.output.read_text()
-            assert "another" in told.rpartition("gossipnode: ")[2]
-            assert "Traceback" not in told
+            log = halting.output.read_text()
+            assert "another" in log.rpartition("gossipnode: ")[2]
+            assert "Traceback" not in log
 
 
 def test_a_take_over_waits_for_a_worker_paused_within_a_transaction(mixed: Mixed) -> None:

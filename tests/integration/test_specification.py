@@ -164,8 +164,8 @@ def test_gossip_spreads_an_update(first: Client, second: Client) -> None:
 def test_sync_brings_the_state_both_ways(first: Client) -> None:
     first.set("sync/ours", 1)
     with specified(first, "syncer") as peer:
-        told = read_until(peer, lambda frame: "sync/ours" in keys(frame))[-1]
-        assert told["type"] == "sync"
+        received = read_until(peer, lambda frame: "sync/ours" in keys(frame))[-1]
+        assert received["type"] == "sync"
         peer.send("sync", [entry("sync/a"), entry("sync/b")])
         eventually(lambda: first.data("sync/").keys() == {"sync/ours", "sync/a", "sync/b"})
 

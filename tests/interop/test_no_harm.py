@@ -21,7 +21,7 @@ def native(directory: Path, **settings: str) -> NodeProcess:
     return NodeProcess(port, directory, settings=SETTINGS | settings)
 
 
-def beside(node: NodeProcess) -> Settings:
+def signer_for(node: NodeProcess) -> Settings:
     return Settings("signer", bootstrap=(node.url,), timers=TIMERS, recent=True)
 
 
@@ -31,7 +31,7 @@ def reasons(node: NodeProcess) -> list[str]:
 
 async def test_a_signer_hears_of_no_address_that_kills_it(tmp_path: Path) -> None:
     node = native(tmp_path)
-    async with running(node), Double(beside(node)) as signer:
+    async with running(node), Double(signer_for(node)) as signer:
         await soon(lambda: "signer" in active(node.client))
         async with connect(node.url, proxy=None) as odd, connect(node.url, proxy=None) as usual:
             await odd.send(json.dumps(plain_join("odd", gossipEndpoint="ws://127.0.0.1.1:3001/ws")))
@@ -46,7 +46,7 @@ async def test_a_signer_survives_beside_a_state_that_it_cannot_hold(tmp_path: Pa
     async with running(node):
         await asyncio.to_thread(node.client.set, "large", "x" * 50_000)
         await asyncio.to_thread(node.client.set, "held", "new")
-        async with Double(replace(beside(node), fatal_state=30_000)) as signer:
+        async with Double(replace(signer_for(node), fatal_state=30_000)) as signer:
             signer.node.state.merge({"key": "held", "value": "old", "version": 1}, 1, 1)
             await until(lambda: signer.died or signer.get("held") == "new")
             assert (signer.died, data(signer)) == (None, {"held": "new"})
@@ -56,7 +56,7 @@ async def test_a_signer_survives_beside_a_state_that_it_cannot_hold(tmp_path: Pa
 
 async def test_a_slow_signer_does_not_pass_for_a_wrong_clock(tmp_path: Path) -> None:
     node = native(tmp_path)
-    async with running(node), Double(replace(beside(node), signing=5.0)) as signer:
+    async with running(node), Double(replace(signer_for(node), signing=5.0)) as signer:
         await soon(lambda: "signer" in active(node.client))
         await soon(lambda: node.client.get("/gossip/peers").json["peers"][1]["heartbeatCount"] > 3)
         assert (await asyncio.to_thread(reasons, node), signer.died) == ([], None)

@@ -35,7 +35,7 @@ BOUND = 128
 that a node remembers, and far below the number of frames."""
 TEXT = 4_000_000
 """Bytes of all texts that the node holds beside its state."""
-LOOK_EVERY = 500
+CHECK_EVERY = 500
 """Frames between two checks of all tables."""
 LIMITS = Limits(
     faults=8,
@@ -77,10 +77,10 @@ class Attack:
         """Send this many frames."""
         for _ in range(frames):
             self._step()
-            if self.frames % LOOK_EVERY == 0:
-                self.look()
+            if self.frames % CHECK_EVERY == 0:
+                self.check_bounds()
         self._done(self._subject.wait(200.0))
-        self.look()
+        self.check_bounds()
 
     def _step(self) -> None:
         rng, subject = self._rng, self._subject
@@ -169,7 +169,7 @@ class Attack:
 
     # What the node holds
 
-    def look(self) -> None:
+    def check_bounds(self) -> None:
         """Assert that no table of the node has outgrown its bound."""
         node = self.node
         state, table = node._replica.broadcaster.state, node._table.broadcaster.state

@@ -153,7 +153,7 @@ class Mutator:
             case _:
                 return rows(*(self._row() for _ in range(rng.randrange(4))), hops=rng.randrange(3))
 
-    def _confirmation(self, sender: str, told: Frame) -> Frame:
+    def _confirmation(self, sender: str, peer_root: Frame) -> Frame:
         """An exchange about copies, or of a hand-over."""
         rng = self._rng
         number, stored = rng.randrange(20), rng.random() < 0.7
@@ -164,11 +164,11 @@ class Mutator:
             case 2:
                 return exchange(sender, "kept", n=number, stored=stored)
             case 3:
-                return exchange(sender, "root", root=told, answer=True, leaving=True)
+                return exchange(sender, "root", root=peer_root, answer=True, leaving=True)
             case _:
                 return exchange(sender, "pulled", stored=stored)
 
-    def _pull(self, sender: str, told: Frame) -> Frame:
+    def _pull(self, sender: str, peer_root: Frame) -> Frame:
         """An exchange of two peers while one pulls from the other."""
         rng = self._rng
         following = packed([rng.getrandbits(64)])
@@ -177,7 +177,7 @@ class Mutator:
                 return exchange(sender, "sketch-req")
             case 1:
                 cells = packed(rng.getrandbits(64) for _ in range(rng.choice([1, PARTS])))
-                return exchange(sender, "sketch", cells=cells, root=told)
+                return exchange(sender, "sketch", cells=cells, root=peer_root)
             case 2:
                 some = parts(*rng.choices(range(PARTS), k=rng.choice([0, 1, PARTS])))
                 held = packed(rng.getrandbits(64) for _ in range(rng.randrange(4)))

@@ -111,21 +111,21 @@ def test_a_row_decodes_to_the_same_entry(record: PeerRecord, verdict: Verdict, u
 
 
 @given(records, both_roots, st.booleans())
-def test_a_join_decodes_to_what_was_encoded(record: PeerRecord, told: Roots, anew: bool) -> None:
+def test_a_join_decodes_to_what_was_encoded(record: PeerRecord, roots: Roots, anew: bool) -> None:
     row = Entry(record.node_id, 4 * record.incarnation, to_json(KEY.seal(record)), None, 5)
-    frame = encoder().join(record, row, told, Greeting(), anew=anew)
+    frame = encoder().join(record, row, roots, Greeting(), anew=anew)
     said = msgspec.structs.replace(record, node_key="", incarnation=0)
-    assert decode(frame, LIMITS).body == Join(said, encode_entry(row), told, anew, timestamp=5)
+    assert decode(frame, LIMITS).body == Join(said, encode_entry(row), roots, anew, timestamp=5)
 
 
 @given(both_roots)
-def test_a_round_decodes_to_what_was_encoded(told: Roots) -> None:
-    assert decode(framed(Round(5, *told)), LIMITS).body == Round(5, *told)
+def test_a_round_decodes_to_what_was_encoded(roots: Roots) -> None:
+    assert decode(framed(Round(5, *roots)), LIMITS).body == Round(5, *roots)
 
 
 @given(roots, st.booleans())
-def test_a_root_decodes_to_what_was_encoded(told: Root, answer: bool) -> None:
-    assert said(RootExchange(told, answer)) == RootExchange(told, answer)
+def test_a_root_decodes_to_what_was_encoded(root: Root, answer: bool) -> None:
+    assert said(RootExchange(root, answer)) == RootExchange(root, answer)
 
 
 @given(st.just("") | names, st.just("") | names)
@@ -149,8 +149,8 @@ def test_a_request_of_a_pull_decodes_to_what_was_encoded(request: PageRequest) -
 
 
 @given(st.binary(min_size=PARTS * WIDTH, max_size=PARTS * WIDTH), roots)
-def test_a_sketch_decodes_to_what_was_encoded(cells: bytes, told: Root) -> None:
-    assert said(Cells(cells, told)) == Cells(cells, told)
+def test_a_sketch_decodes_to_what_was_encoded(cells: bytes, root: Root) -> None:
+    assert said(Cells(cells, root)) == Cells(cells, root)
 
 
 @given(received)

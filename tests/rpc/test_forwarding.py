@@ -46,7 +46,7 @@ class World:
     def __init__(self) -> None:
         self.node = Listening()
         self.port = FakePort()
-        self.door = RpcServer(self.node, self.port, "secret")
+        self.rpc_server = RpcServer(self.node, self.port, "secret")
         self.place: Address | None = None
         self.client = RpcClient(self._find)
         self.hub = ForwardingHub(self.client)
@@ -56,7 +56,7 @@ class World:
 
     async def open(self, epoch: int = 1) -> Address:
         """Open the door, and publish where it is."""
-        self.place = Address(epoch, "127.0.0.1", await self.door.open("127.0.0.1"), "secret")
+        self.place = Address(epoch, "127.0.0.1", await self.rpc_server.open("127.0.0.1"), "secret")
         return self.place
 
     async def connected(self, wire: Wire, *, local: bool = False) -> tuple[OpenLink, Link]:
@@ -69,7 +69,7 @@ class World:
     async def close(self) -> None:
         await self.hub.close()
         await self.client.close()
-        await self.door.close()
+        await self.rpc_server.close()
 
 
 @pytest.fixture(autouse=True)
@@ -123,8 +123,8 @@ async def test_the_node_learns_that_a_peer_came_by_tls(world: World, local: bool
     await world.connected(Wire(), local=local)
     world.hub.opened(Wire(), remote_is_loopback=local, tls=True)
     await until(lambda: len(world.node.links) == 2)
-    told = [(link.remote_is_loopback, link.tls) for link in world.node.links]
-    assert told == [(local, False), (local, True)]
+    origins = [(link.remote_is_loopback, link.tls) for link in world.node.links]
+    assert origins == [(local, False), (local, True)]
 
 
 async def test_a_close_is_forwarded_both_ways_with_its_code(world: World) -> None:
@@ -178,7 +178,7 @@ async def test_a_peer_waits_for_the_node_for_a_limited_time(
     await sending
     await until(lambda: lonely.node.links and lonely.node.links[0].frames == ["early"])
     lonely.place = None
-    await lonely.door.close()
+    await lonely.rpc_server.close()
     await until(lambda: not lonely.client.connected)
     monkeypatch.setattr(forwarding, "WORKER_TIMEOUT", 0.1)
     refused = Wire()
@@ -195,7 +195,7 @@ async def test_peers_get_the_last_frames_of_a_node_that_stops_with_all_its_proce
     wire = Wire()
     _, far = await world.connected(wire)
     closing = asyncio.create_task(world.hub.close())
-    await world.door.close()
+    await world.rpc_server.close()
     await far.wire.send("leave")
     await far.wire.close(1000, "goodbye")
     await asyncio.wait_for(closing, 5)
@@ -212,12 +212,12 @@ async def test_another_process_gets_the_same_answers_and_refusals(world: World) 
 
 async def test_a_write_whose_answer_is_lost_may_still_happen(world: World) -> None:
     world.port.gate.clear()
-    asking = asyncio.create_task(world.client.call(*WRITE))
+    calling = asyncio.create_task(world.client.call(*WRITE))
     await until(lambda: world.port.waiting)
     world.place = None
-    await world.door.close()
+    await world.rpc_server.close()
     with pytest.raises(WriteUnanswered):
-        await asking
+        await calling
     with pytest.raises(Unavailable):
         await world.client.call(*WRITE)
     world.port.gate.set()
@@ -225,12 +225,12 @@ async def test_a_write_whose_answer_is_lost_may_still_happen(world: World) -> No
 
 async def test_a_write_under_way_gets_its_answer_while_its_process_stops(world: World) -> None:
     world.port.gate.clear()
-    asking = asyncio.create_task(world.client.call(*WRITE))
+    calling = asyncio.create_task(world.client.call(*WRITE))
     await until(lambda: world.port.waiting)
     closing = asyncio.create_task(world.client.close())
     await asyncio.sleep(0)
     world.port.gate.set()
-    assert (await asking).result == await world.port.get("k")
+    assert (await calling).result == await world.port.get("k")
     await closing
 
 
@@ -254,10 +254,10 @@ async def test_a_node_that_does_not_answer_is_lost(
 ) -> None:
     monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 0.05)
     answering = asyncio.Event()
-    monkeypatch.setattr(world.door, "_check", answering.wait)
-    asking = asyncio.create_task(world.client.call(*WRITE))
+    monkeypatch.setattr(world.rpc_server, "_check", answering.wait)
+    calling = asyncio.create_task(world.client.call(*WRITE))
     with pytest.raises(WriteUnanswered):
-        await asking
+        await calling
     assert not world.client.connected
     answering.set()
     await world.client.wait_connected(5)
@@ -277,7 +277,7 @@ async def test_a_busy_process_does_not_take_the_node_for_lost(
         if stalls:
             time.sleep(stalls.pop())  # noqa: ASYNC251
 
-    monkeypatch.setattr(world.door, "_check", stall_once)
+    monkeypatch.setattr(world.rpc_server, "_check", stall_once)
     with capture_logs() as logged:
         await until(lambda: not stalls)
         await world.client.call(*WRITE)

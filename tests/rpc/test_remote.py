@@ -155,9 +155,9 @@ async def test_the_last_state_of_a_lost_node_stays_known(
 ) -> None:
     monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
     stats = Stats(duplicates=3, refused=Counter({"size": 2}))
-    world.node.tell(stats=stats, reasons=("journal: disk full",))
+    world.node.set_overview(stats=stats, reasons=("journal: disk full",))
     world.node.know("0xpeer")
-    world.node.feel(ready=False)
+    world.node.set_vitals(ready=False)
     await until(lambda: world.remote.reasons == ("journal: disk full",))
     await until(lambda: world.remote.client.last(RemotePort.members))
     assert not world.remote.ready
@@ -269,7 +269,7 @@ async def test_a_node_is_found_before_its_first_dials_have_settled(
     alias: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = World(alias, tmp_path_factory.mktemp("node"))
-    world.node.tell(reasons=("starting",))
+    world.node.set_overview(reasons=("starting",))
     monkeypatch.setattr(world.node, "members", asyncio.Event().wait)
     await world.start()
     assert world.remote.client.connected
@@ -330,5 +330,5 @@ async def test_the_members_of_a_large_cluster_are_fetched_again_only_after_a_cha
     changed = monotonic()
     await until(lambda: client.kept_at(RemotePort.vitals) > changed + upstream.CHECK_INTERVAL)
     assert kept() == ["old"]
-    world.node.tell(members_root="another")
+    world.node.set_overview(members_root="another")
     await until(lambda: kept() == ["new"])

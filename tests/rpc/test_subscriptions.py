@@ -45,15 +45,15 @@ async def test_listeners_share_a_message_and_learn_that_the_worker_is_lost(world
 
 @pytest.mark.parametrize("skew", [0, 3_600_000])
 async def test_a_query_expires_by_the_clock_of_the_worker(world: World, skew: int) -> None:
-    def tell_time() -> int:
+    def update_last_seen() -> int:
         now = instant().wall + skew
-        world.node.tell(me=msgspec.structs.replace(me, last_seen=now))
+        world.node.set_overview(me=msgspec.structs.replace(me, last_seen=now))
         return now
 
     me = (await world.node.overview()).me
-    await until(lambda: tell_time() and abs(world.remote.client.skew - skew) < 100)
+    await until(lambda: update_last_seen() and abs(world.remote.client.skew - skew) < 100)
     listener = await world.remote.listen(Topics(), world.remote.loop)
-    now = tell_time()
+    now = update_last_seen()
     world.node.listeners.deliver(
         user_messages.DeliveredMessage("b", topic, b"1", "", "r", deadline=now + left)
         for topic, left in (("first", 60_000), ("abandoned", 300), ("wanted", 60_000))

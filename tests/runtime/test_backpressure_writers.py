@@ -36,16 +36,16 @@ async def test_a_large_batch_waits_for_a_congested_link_but_not_for_ever(
 ) -> None:
     monkeypatch.setattr(backpressure, "PAUSE", 600 if drains else 0.05)
     asked: list[WriteRequested] = []
-    looks: list[int] = []
+    polls: list[int] = []
 
     def congested() -> bool:
-        looks.append(len(asked))
-        return not drains or len(looks) < 3
+        polls.append(len(asked))
+        return not drains or len(polls) < 3
 
     writers = Writers(asked.append, lambda _: None, congested, 10)
     writing = asyncio.create_task(writers.write(LARGE))
     await until(lambda: asked)
-    assert set(looks) == {0}
+    assert set(polls) == {0}
     writers.reply(Reply(asked[0].request))
     await writing
 

@@ -30,7 +30,7 @@ def written(number: int, value: bytes | None = b"1") -> Entry:
     return Entry(f"k{number}", number + 1, value)
 
 
-def told(changes: list[Change]) -> list[tuple[ChangeKind, str]]:
+def kinds_and_subjects(changes: list[Change]) -> list[tuple[ChangeKind, str]]:
     return [(change.kind, change.subject) for change in changes]
 
 
@@ -41,7 +41,7 @@ async def test_a_watcher_gets_changes_in_their_order() -> None:
     feed.member(JOINED)
     feed.entry(written(0, None))
     changes = await watch.batch()
-    assert told(changes) == [
+    assert kinds_and_subjects(changes) == [
         (ChangeKind.DATA_SET, "k0"),
         (ChangeKind.PEER_JOINED, "0xpeer"),
         (ChangeKind.DATA_DELETED, "k0"),
@@ -80,7 +80,7 @@ async def test_an_interest_selects_kinds_and_its_prefix_selects_keys_only() -> N
     feed.entry(written(1, None))
     feed.member(JOINED)
     feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
-    assert told(await watch.batch()) == [
+    assert kinds_and_subjects(await watch.batch()) == [
         (ChangeKind.DATA_SET, "k1"),
         (ChangeKind.PEER_JOINED, "0xpeer"),
     ]
@@ -125,7 +125,7 @@ async def test_a_watcher_that_returns_gets_the_changes_it_missed() -> None:
     again = begin(feed, ChangeFilter(prefix="k2"), after=seen.id)
     assert again.resumed
     assert again.start == seen.id
-    assert told(await again.batch()) == [
+    assert kinds_and_subjects(await again.batch()) == [
         (ChangeKind.PEER_JOINED, "0xpeer"),
         (ChangeKind.DATA_SET, "k2"),
     ]

@@ -57,7 +57,7 @@ def recorder(clock: Clock) -> Recorder:
     return recorder
 
 
-def told(recorder: Recorder) -> list[tuple[str, str, str]]:
+def recorded(recorder: Recorder) -> list[tuple[str, str, str]]:
     """Return all records but the start, the oldest first."""
     records = recorder.history.page()[::-1]
     return [(each.kind, each.subject, each.detail) for each in records if each.kind != "started"]
@@ -65,13 +65,13 @@ def told(recorder: Recorder) -> list[tuple[str, str, str]]:
 
 def test_the_history_records_a_notice_with_the_name_of_the_member(recorder: Recorder) -> None:
     recorder.on_notice(JOINED)
-    assert told(recorder) == [("peer_joined", "0xa", "ws://a/ws")]
+    assert recorded(recorder) == [("peer_joined", "0xa", "ws://a/ws")]
     assert recorder.history.page(limit=1)[0].name == "node1"
 
 
 def test_the_history_leaves_out_silent_bootstrap_peers(recorder: Recorder) -> None:
     recorder.on_notice(Notice(NoticeKind.BOOTSTRAP_SILENT, "ws://a/ws", "connection refused"))
-    assert told(recorder) == []
+    assert recorded(recorder) == []
 
 
 def test_members_met_after_a_start_are_one_record_with_their_number(clock: Clock) -> None:
@@ -80,10 +80,10 @@ def test_members_met_after_a_start_are_one_record_with_their_number(clock: Clock
     for _ in range(999):
         recorder.on_notice(JOINED)
     recorder.poll(clock.wait(5.0), ())
-    assert told(recorder) == []
+    assert recorded(recorder) == []
     recorder.poll(clock.wait(5.0), ())
     recorder.poll(clock.wait(5.0), ())
-    assert told(recorder) == [("met", "", "999")]
+    assert recorded(recorder) == [("met", "", "999")]
 
 
 def test_a_start_after_a_crash_is_recorded_as_such(clock: Clock) -> None:
@@ -103,7 +103,7 @@ def test_the_history_records_when_a_health_reason_appears_and_disappears(
 ) -> None:
     for reasons in (("clock: 2 s",), ("clock: 3 s",), ("lost: node3 since …",), ()):
         recorder.poll(clock.wait(5.0), reasons)
-    assert told(recorder) == [
+    assert recorded(recorder) == [
         ("trouble", "clock", "clock: 2 s"),
         ("trouble_over", "clock", ""),
         ("trouble_over", "lost", ""),
@@ -118,12 +118,12 @@ def test_a_paused_process_or_sleeping_machine_is_recorded_as_a_pause(
 ) -> None:
     recorder.poll(clock.wait(monotonic, up=up), ())
     recorder.poll(clock.wait(5.0), ())
-    assert told(recorder) == [("paused", "", "42")]
+    assert recorded(recorder) == [("paused", "", "42")]
 
 
 def test_a_clock_that_is_set_is_no_pause(recorder: Recorder, clock: Clock) -> None:
     recorder.poll(clock.wait(5.0, wall=3_600.0), ())
-    assert told(recorder) == []
+    assert recorded(recorder) == []
 
 
 def test_a_flood_of_notices_leaves_room_for_what_else_happened(
@@ -131,17 +131,17 @@ def test_a_flood_of_notices_leaves_room_for_what_else_happened(
 ) -> None:
     for _ in range(3 * NOTICES_PER_HOUR):
         recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
-    assert len(told(recorder)) == NOTICES_PER_HOUR
+    assert len(recorded(recorder)) == NOTICES_PER_HOUR
     recorder.on_notice(JOINED)
     clock.wait(3_600.0)
     recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
-    assert len(told(recorder)) == NOTICES_PER_HOUR + 2
+    assert len(recorded(recorder)) == NOTICES_PER_HOUR + 2
 
 
 def test_tags_that_change_all_the_time_take_little_of_the_history(recorder: Recorder) -> None:
     for _ in range(TAG_CHANGES_PER_HOUR + 1):
         recorder.on_notice(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
-    assert len(told(recorder)) == TAG_CHANGES_PER_HOUR
+    assert len(recorded(recorder)) == TAG_CHANGES_PER_HOUR
 
 
 def figures(commits: Histogram, stats: Stats) -> tuple[Overview, Vitals]:
@@ -171,4 +171,4 @@ def test_refused_writes_are_one_record_a_minute_for_each_reason(
             recorder.refused(reason)
     for _ in range(2):
         recorder.sample(clock.wait(60.0), *figures(Histogram(), Stats()))
-    assert told(recorder) == [("writes_refused", "journal", "3")]
+    assert recorded(recorder) == [("writes_refused", "journal", "3")]

@@ -41,18 +41,18 @@ def meshed(cluster: Cluster) -> bool:
 
 def parts(cluster: Cluster) -> list[set[str]]:
     """Return the connected components of the graph of links."""
-    beside: dict[str, set[str]] = {host.name: set() for host in cluster.up}
+    neighbours: dict[str, set[str]] = {host.name: set() for host in cluster.up}
     for one, other in cluster.links():
-        if one in beside and other in beside:
-            beside[one].add(other)
-            beside[other].add(one)
-    found, left = [], set(beside)
+        if one in neighbours and other in neighbours:
+            neighbours[one].add(other)
+            neighbours[other].add(one)
+    found, left = [], set(neighbours)
     while left:
         part, edge = set[str](), [next(iter(left))]
         while edge:
             if (name := edge.pop()) not in part:
                 part.add(name)
-                edge += beside[name]
+                edge += neighbours[name]
         found.append(part)
         left -= part
     return found

@@ -41,8 +41,8 @@ def prove(make: Callable[[int], Scenario], seed: int, at: str) -> Run:
     try:
         cluster = scenario.run()
     except InvariantBroken as broken:
-        told = f"seed {seed}: {broken}".replace("\n", "\n# ")
-        print(f"# {told}", scenario, sep="\n", flush=True)
+        comment = f"seed {seed}: {broken}".replace("\n", "\n# ")
+        print(f"# {comment}", scenario, sep="\n", flush=True)
         return Run(
             revision=at,
             seed=seed,

@@ -11,7 +11,7 @@ from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.replica.conditions import Absent
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
-from tests.simulation.asking import denied, value, words
+from tests.simulation.observations import denied, value, words
 from tests.support.meeting import KEY, OTHER_KEY, rules
 
 
@@ -56,8 +56,8 @@ def test_the_node_that_refuses_a_newcomer_logs_its_name_and_address() -> None:
     cluster = running(2, admission=rules(Admission.REQUIRE, KEY))
     replaced(cluster, "n001", admission=rules(Admission.REQUIRE, OTHER_KEY), name="shop-2")
     cluster.run(30)
-    told = [it.notice for it in cluster.notices(NoticeKind.NOT_ADMITTED) if it.host == "n000"]
-    assert any(it.name == "shop-2" and url_of("n001") in it.detail for it in told)
+    refusals = [it.notice for it in cluster.notices(NoticeKind.NOT_ADMITTED) if it.host == "n000"]
+    assert any(it.name == "shop-2" and url_of("n001") in it.detail for it in refusals)
 
 
 def test_a_newcomer_behind_a_refused_one_does_not_found_either() -> None:

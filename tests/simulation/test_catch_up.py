@@ -13,7 +13,7 @@ from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
 from gossip.sim.cluster import Cluster, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH, Host
-from tests.simulation.asking import denied, value, words
+from tests.simulation.observations import denied, value, words
 
 KEYS = [f"key {number}" for number in range(3_000)]
 FAR = Conditions(latency=0.1)

@@ -19,10 +19,10 @@ def write(cluster: Cluster, copies: Copies) -> tuple[WriteCompleted, list[str]]:
     """Write `k` at the first node. Returns the answer, and whose disks have it at that moment."""
     disks: list[str] = []
 
-    def look() -> None:
+    def scan_disks() -> None:
         disks.extend(name for name, host in cluster.hosts.items() if "k" in host.disk.entries)
 
-    cluster.hosts["n000"].batch(KeyWrite("k", b"1"), copies=copies, then=look)
+    cluster.hosts["n000"].batch(KeyWrite("k", b"1"), copies=copies, then=scan_disks)
     cluster.wait_for(lambda: bool(disks), within=6.0)
     [answer] = [each for each in cluster.world.history.records if isinstance(each, WriteCompleted)]
     return answer, disks

@@ -289,8 +289,8 @@ def test_a_second_node_with_the_same_id_leaves_no_trace_once_it_ends(
     cluster.wait_for(lambda: known_as(cluster, "n001") == alone, within=within)
     cluster.wait_for(cluster.complete, within=5)
     # A node that lost its links reports the taken id. In larger clusters both may, but no third.
-    told = {noticed.host for noticed in cluster.notices(NoticeKind.ID_TAKEN)}
-    assert {"n001"} <= told <= {"n001", twin}
+    notified = {noticed.host for noticed in cluster.notices(NoticeKind.ID_TAKEN)}
+    assert {"n001"} <= notified <= {"n001", twin}
 
 
 @pytest.mark.full

@@ -21,18 +21,18 @@ class Program:
     frames: list[bytes] = field(default_factory=list)
     codes: list[int | None] = field(default_factory=list)
     failures: list[bool] = field(default_factory=list)
-    told: list[str] = field(default_factory=list)
+    calls: list[str] = field(default_factory=list)
 
     def opened(self, end: End, dialed: str | None) -> None:
         self.held.append(end)
-        self.told.append("opened")
+        self.calls.append("opened")
 
     def dial_failed(self, url: str, refused: bool) -> None:
         self.failures.append(refused)
 
     def received(self, end: End, frame: bytes) -> None:
         self.frames.append(frame)
-        self.told.append("received")
+        self.calls.append("received")
 
     def closed(self, end: End, code: int | None) -> None:
         self.held.remove(end)
@@ -150,15 +150,15 @@ def test_every_frame_is_lost_at_full_loss() -> None:
 def test_arrived_is_called_for_each_frame_that_reaches_an_open_end() -> None:
     wires = Wires()
     near, far = wires.connect()
-    told: list[tuple[End, bytes]] = []
-    wires.network.arrived = lambda end, frame: told.append((end, frame))
+    arrivals: list[tuple[End, bytes]] = []
+    wires.network.arrived = lambda end, frame: arrivals.append((end, frame))
     wires.send(near, [b"1"])
     wires.run()
-    assert told == [(far, b"1")]
+    assert arrivals == [(far, b"1")]
     wires.send(near, [b"2"])
     wires.network.vanish(wires.b, dark=False)
     wires.run()
-    assert told == [(far, b"1")]
+    assert arrivals == [(far, b"1")]
 
 
 def test_every_frame_arrives_twice_at_full_duplication() -> None:
@@ -185,7 +185,7 @@ def test_no_frame_arrives_before_the_dialer_knows_of_the_connection() -> None:
         wires.run(0.01)
     wires.send(wires.b.held[0], TEN)
     wires.run()
-    assert wires.a.told == ["opened", *["received"] * 10]
+    assert wires.a.calls == ["opened", *["received"] * 10]
 
 
 def test_a_close_arrives_after_earlier_frames_and_closes_both_ends() -> None:
@@ -246,7 +246,7 @@ def test_a_dialer_that_dies_during_a_dial_resets_the_connection() -> None:
     wires.network.dial(wires.a, "ws://b/ws")
     wires.network.vanish(wires.a, dark=False)
     wires.run()
-    assert wires.a.told == []
+    assert wires.a.calls == []
     assert wires.b.codes == [None]
 
 

@@ -10,7 +10,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH
-from tests.simulation.asking import denied, reasons, value, words
+from tests.simulation.observations import denied, reasons, value, words
 
 LARGE = b'"%b"' % (b"x" * 8_560)
 QUOTA = 100_000

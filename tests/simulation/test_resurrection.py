@@ -9,7 +9,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
-from tests.simulation.asking import denied, value, words
+from tests.simulation.observations import denied, value, words
 from tests.support.meeting import KEY, rules
 
 GRACE = 120.0

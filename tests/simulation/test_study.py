@@ -246,11 +246,11 @@ def test_a_curve_ends_at_the_share_of_nodes_that_ever_noticed() -> None:
 
 def test_the_report_names_failures_that_no_list_ever_showed() -> None:
     blind = Study(nodes=4, links=[1], missed=1, hosts_missed=6)
-    told = "\n".join(lines(StudyPlan(nodes=4), blind))
-    assert "end of a process seen on a list: never\n" in told
-    assert "end of a host seen on a list: never\n" in told
-    assert "stayed active: 7" in told
-    assert "not measured" in told  # off a list
+    report = "\n".join(lines(StudyPlan(nodes=4), blind))
+    assert "end of a process seen on a list: never\n" in report
+    assert "end of a host seen on a list: never\n" in report
+    assert "stayed active: 7" in report
+    assert "not measured" in report  # off a list
     root = ET.fromstring(picture(StudyPlan(nodes=4), blind))  # our own
     for curve in root.findall(f"{SVG}polyline"):
         heights = {point.split(",")[1] for point in curve.attrib["points"].split()}
@@ -258,25 +258,25 @@ def test_the_report_names_failures_that_no_list_ever_showed() -> None:
     assert len(root.findall(f"{SVG}polyline")) == 2
 
 
-@pytest.mark.parametrize(("loss", "told"), [(0.005, "0.5%"), (0.05, "5%"), (0.0, "0%")])
-def test_a_small_loss_is_not_rounded_away(loss: float, told: str) -> None:
+@pytest.mark.parametrize(("loss", "expected"), [(0.005, "0.5%"), (0.05, "5%"), (0.0, "0%")])
+def test_a_small_loss_is_not_rounded_away(loss: float, expected: str) -> None:
     plan = StudyPlan(nodes=4, conditions=Conditions(loss=loss))
     nothing = Study(nodes=4, links=[1])
-    assert f" {told} of the frames lost" in next(lines(plan, nothing))
-    assert f", {told} loss, seed 1" in picture(plan, nothing)
+    assert f" {expected} of the frames lost" in next(lines(plan, nothing))
+    assert f", {expected} loss, seed 1" in picture(plan, nothing)
 
 
 def test_the_command_prints_figures_and_writes_a_picture(tmp_path: Path) -> None:
-    told, progress, file = StringIO(), StringIO(), tmp_path / "curves.svg"
+    output, progress, file = StringIO(), StringIO(), tmp_path / "curves.svg"
     options = {"nodes": 5, "writes": 1, "kills": 1, "quiet_seconds": 5, "picture": file}
-    call_command("simulategossip", stdout=told, stderr=progress, **options)
-    assert told.getvalue().startswith("5 nodes, 0.5 to 1.5 ms")
+    call_command("simulategossip", stdout=output, stderr=progress, **options)
+    assert output.getvalue().startswith("5 nodes, 0.5 to 1.5 ms")
     assert "all list all" in progress.getvalue()
     assert file.read_text().startswith("<svg")
 
 
 @pytest.mark.parametrize(
-    ("option", "value", "told"),
+    ("option", "value", "expected"),
     [
         ("nodes", 2, "--nodes must be 3 to 20000"),
         ("loss", 1.0, "--loss must be at least 0 and less than 1"),
@@ -297,7 +297,7 @@ def test_the_command_prints_figures_and_writes_a_picture(tmp_path: Path) -> None
     ],
 )
 def test_the_command_refuses_an_impossible_option_in_one_line(
-    monkeypatch: pytest.MonkeyPatch, option: str, value: object, told: str
+    monkeypatch: pytest.MonkeyPatch, option: str, value: object, expected: str
 ) -> None:
     """The command refuses it before the simulation starts."""
     monkeypatch.delattr(simulategossip, "study")
@@ -305,7 +305,7 @@ def test_the_command_refuses_an_impossible_option_in_one_line(
     options["suspicion_timeout"] = 30_000
     with pytest.raises(CommandError) as refusal:
         call_command("simulategossip", stdout=StringIO(), stderr=StringIO(), **options)
-    assert str(refusal.value) == told
+    assert str(refusal.value) == expected
 
 
 def test_the_options_of_the_command_have_the_units_of_the_variables(
@@ -313,14 +313,14 @@ def test_the_options_of_the_command_have_the_units_of_the_variables(
 ) -> None:
     plans: list[StudyPlan] = []
 
-    def noting(plan: StudyPlan, tell: ProgressCallback) -> Study:
+    def noting(plan: StudyPlan, progress: ProgressCallback) -> Study:
         plans.append(plan)
         return Study(nodes=plan.nodes, links=[1])
 
     monkeypatch.setattr(simulategossip, "study", noting)
     options = {"interval": 250, "probe_interval": "100", "fanout": 4, "suspicion_timeout": 20_000}
-    told = {"stdout": StringIO(), "stderr": StringIO()}
-    call_command("simulategossip", **told, **options)
+    streams = {"stdout": StringIO(), "stderr": StringIO()}
+    call_command("simulategossip", **streams, **options)
     assert plans[0].settings == {
         "interval": 0.25,
         "probe_interval": 0.1,
@@ -328,7 +328,7 @@ def test_the_options_of_the_command_have_the_units_of_the_variables(
         "suspicion_timeout": 20.0,
         "suspicion_timeout_is_set": True,
     }
-    call_command("simulategossip", **told, loss=0.1, no_resend=True)
+    call_command("simulategossip", **streams, loss=0.1, no_resend=True)
     assert [plan.conditions.resend for plan in plans] == [0.2, None]
-    call_command("simulategossip", **told, nodes=3)
+    call_command("simulategossip", **streams, nodes=3)
     assert [plan.kills for plan in plans] == [6, 6, 1]

@@ -12,12 +12,12 @@ from tests.simulation.clusters import crowd
 
 pytestmark = pytest.mark.full
 
-NAMED, TELLER = "n020", "n007"
+NAMED, SENDER = "n020", "n007"
 
 
 def listing(cluster: Cluster) -> set[str]:
     """Return the nodes, except the teller, that list `NAMED` with any status."""
-    return {host.name for host in cluster.up if NAMED in cluster.statuses(host.name)} - {TELLER}
+    return {host.name for host in cluster.up if NAMED in cluster.statuses(host.name)} - {SENDER}
 
 
 def row_of(cluster: Cluster, name: str) -> Entry:
@@ -27,25 +27,25 @@ def row_of(cluster: Cluster, name: str) -> Entry:
     return row
 
 
-def tell(cluster: Cluster, row: Entry) -> None:
-    """Send this row from the teller to all its peers."""
-    (frame,) = rows([encode_entry(row)], 5, cluster.hosts[TELLER].config.limits)
+def send_row(cluster: Cluster, row: Entry) -> None:
+    """Send this row from `SENDER` to all its peers."""
+    (frame,) = rows([encode_entry(row)], 5, cluster.hosts[SENDER].config.limits)
     for host in cluster.up:
         for link in host.node._context.links.best():  # type: ignore[attr-defined]
-            if link.peer == TELLER and host.process is not None:
+            if link.peer == SENDER and host.process is not None:
                 host.process.feed(FrameReceived(link.id, frame))
 
 
 def test_a_stalled_node_with_an_old_list_revives_no_dead_member() -> None:
     cluster = crowd()
-    cluster.stall(TELLER, 130)
+    cluster.stall(SENDER, 130)
     cluster.kill(NAMED)
     cluster.wait_for(lambda: not listing(cluster), within=120, every=1.0)
-    assert cluster.statuses(TELLER)[NAMED] == "active"
+    assert cluster.statuses(SENDER)[NAMED] == "active"
     for _ in range(120):
         cluster.run(1)
         assert listing(cluster) == set()
-    assert NAMED not in cluster.statuses(TELLER)
+    assert NAMED not in cluster.statuses(SENDER)
     assert cluster.complete()
 
 
@@ -55,7 +55,7 @@ def test_an_old_record_that_is_repeated_revives_no_dead_member() -> None:
     cluster.kill(NAMED)
     cluster.wait_for(lambda: not listing(cluster), within=120, every=1.0)
     for _ in range(60):
-        tell(cluster, old)
+        send_row(cluster, old)
         cluster.run(1)
         assert listing(cluster) == set()
     cluster.restart(NAMED)
@@ -69,8 +69,8 @@ def test_a_falsely_accused_member_refutes_the_claim_and_stays() -> None:
         assert cluster.notices(NoticeKind.PEER_REMOVED) == []
         for _ in range(15):
             row = row_of(cluster, NAMED)
-            wall = cluster.hosts[TELLER].clock().wall
+            wall = cluster.hosts[SENDER].clock().wall
             version = row.version // 4 * 4 + verdict
-            tell(cluster, Entry(NAMED, version, row.value, wall + 60_000, wall, TELLER))
+            send_row(cluster, Entry(NAMED, version, row.value, wall + 60_000, wall, SENDER))
             cluster.run(2)
         cluster.wait_for(cluster.complete, within=3, every=0.1)

@@ -36,7 +36,7 @@ def main(arguments: list[str] | None = None) -> int:
         stack.enter_context(interruptible())
         directory = options.keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))
         directory.mkdir(parents=True, exist_ok=True)
-        soak = Soak(directory, seed=seed, seconds=options.seconds, tell=_tell)
+        soak = Soak(directory, seed=seed, seconds=options.seconds, log=_log)
         try:
             report = soak.run()
         except KeyboardInterrupt:
@@ -51,7 +51,7 @@ def main(arguments: list[str] | None = None) -> int:
     return 1 if report.failures else 0
 
 
-def _tell(line: str) -> None:
+def _log(line: str) -> None:
     print(f"{datetime.now(UTC):%H:%M:%S} {line}", flush=True)
 
 

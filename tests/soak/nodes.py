@@ -43,7 +43,7 @@ class SoakNode(NodeProcess):
         self.life = 0
         """The number of times that it was started or resumed."""
 
-    def tell(self, settings: Mapping[str, str]) -> None:
+    def add_settings(self, settings: Mapping[str, str]) -> None:
         """Add variables to its environment."""
         self.settings.update(settings)
 
@@ -93,7 +93,7 @@ class SoakNode(NodeProcess):
         """Let `set_clock` work from the next start on, if libfaketime is installed."""
         if LIBRARY is not None:
             self.set_clock(0)
-            self.tell(Clock(self._clock).settings)
+            self.add_settings(Clock(self._clock).settings)
 
     def set_clock(self, ahead: int) -> None:
         """Set its wall clock so many seconds ahead. That takes effect within a second."""

@@ -51,7 +51,7 @@ By then it has closed connections whose other end is silent."""
 DESCRIPTORS = 2
 """Descriptors that may be open in addition, such as the connection of a request."""
 
-Tell = Callable[[str], None]
+Log = Callable[[str], None]
 
 
 class Report(msgspec.Struct, kw_only=True):
@@ -87,11 +87,11 @@ class Soak:
     """One run. `seconds` is the duration of the faults."""
 
     def __init__(
-        self, directory: Path, *, seed: int, seconds: float, tell: Tell, lag_ms: float = LAG_MS
+        self, directory: Path, *, seed: int, seconds: float, log: Log, lag_ms: float = LAG_MS
     ) -> None:
         self._lag_ms = lag_ms
         self.report = Report(seed=seed, seconds=seconds)
-        self._tell = tell
+        self._log = log
         ports = free_ports(2 * NODES)
         self._public, own = ports[:NODES], ports[NODES:]
         self._recorder = Recorder()
@@ -107,7 +107,7 @@ class Soak:
         self._nodes[UNSTEADY].use_own_clock()
         bootstrap = ",".join(self._url(index) for index in range(NODES))
         for node in self._nodes:
-            node.tell(
+            node.add_settings(
                 {
                     # Without a fixed id, a node with an emptied disk would get a new id.
                     "NODE_ID": node.name,
@@ -169,11 +169,11 @@ class Soak:
         threads = [watch.thread for watch in watches] + [client.thread for client in self._clients]
         for thread in threads:
             thread.start()
-        torment = Torment(self._nodes, network, self._recorder, self._tell)
+        torment = Torment(self._nodes, network, self._recorder, self._log)
         plans = {node.index: mishaps(seed, node.index, seconds) for node in self._nodes}
         torment.start(plans, list(disorders(seed, NODES, seconds)))
         try:
-            self._look_on(torment, network, seconds)
+            self._monitor(torment, network, seconds)
         finally:
             torment.end()
             self._stop.set()
@@ -184,12 +184,12 @@ class Soak:
             self._fail(f"a fault could not be carried out or undone: {error!r}")
         return watches
 
-    def _look_on(self, torment: Torment, network: Network, seconds: float) -> None:
+    def _monitor(self, torment: Torment, network: Network, seconds: float) -> None:
         end = time.monotonic() + seconds
         while (left := end - time.monotonic()) > 0 and not torment.errors:
             self._stop.wait(min(10.0, left))
             up = sum(node.condition is not Condition.AWAY for node in self._nodes)
-            self._tell(
+            self._log(
                 f"{max(0, end - time.monotonic()):.0f} s left, {up} nodes up,"
                 f" {network.open_links} connections, {torment.done.total()} faults,"
                 f" {len(self._recorder.history.records)} requests and answers"
@@ -219,7 +219,7 @@ class Soak:
         for finding in findings:
             self._fail(str(finding))
         if findings:
-            self._tell("\n".join(history.about(findings[0].key)))
+            self._log("\n".join(history.about(findings[0].key)))
         for client in self._clients:
             for line in client.odd:
                 self._fail(f"an odd answer: {line}")
@@ -296,7 +296,7 @@ class Soak:
     def _fail(self, line: str) -> None:
         self.report.outcome = "failed"
         self.report.failures = [*self.report.failures, line[:1_000]]
-        self._tell(f"FAILED: {line[:1_000]}")
+        self._log(f"FAILED: {line[:1_000]}")
 
     def _end_nodes(self) -> None:
         for node in self._nodes:

@@ -17,7 +17,7 @@ SEED = 11_411
 
 def test_a_cluster_survives_a_minute_of_faults_without_losing_writes(tmp_path: Path) -> None:
     # Other tests share the processors and the disk, so only `make soak` judges the lag.
-    soak = Soak(tmp_path, seed=SEED, seconds=SECONDS, tell=print, lag_ms=math.inf)
+    soak = Soak(tmp_path, seed=SEED, seconds=SECONDS, log=print, lag_ms=math.inf)
     with interruptible():
         report = soak.run()
     assert report.failures == [], soak.tails()

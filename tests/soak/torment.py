@@ -23,20 +23,20 @@ RECOVERS_WITHIN = 30.0
 READY_WITHIN = 90.0
 """Seconds within which a node must be ready; an empty one gives up after a minute without data."""
 
-Tell = Callable[[str], None]
+Log = Callable[[str], None]
 
 
 class Torment:
     """Runs the faults of nodes and network, each in time."""
 
     def __init__(
-        self, nodes: Sequence[SoakNode], network: Network, recorder: Recorder, tell: Tell
+        self, nodes: Sequence[SoakNode], network: Network, recorder: Recorder, log: Log
     ) -> None:
         self._nodes = nodes
         self._network = network
         self._recorder = recorder
         self._seeds = tuple(node.name for node in nodes)
-        self._tell = tell
+        self._log = log
         self._began = time.monotonic()
         self._stop = threading.Event()
         self._threads: list[threading.Thread] = []
@@ -75,7 +75,7 @@ class Torment:
         for mishap in mishaps:
             if not self._wait_until(mishap.at):
                 return
-            self._tell(f"node {node.index}: {mishap.wrong.value}, {mishap.seconds:.1f} s")
+            self._log(f"node {node.index}: {mishap.wrong.value}, {mishap.seconds:.1f} s")
             self._happen(node, mishap)
 
     def _happen(self, node: SoakNode, mishap: Mishap) -> None:
@@ -154,14 +154,14 @@ class Torment:
         trouble = disorder.trouble
         self.done[trouble.value] += 1
         if disorder.node is not None:
-            self._tell(f"network: {trouble.value} before node {disorder.node}")
+            self._log(f"network: {trouble.value} before node {disorder.node}")
             return self._network.disturb_node(trouble, disorder.node, disorder.delay)
 
         def chosen(links: list[Link]) -> list[Link]:
             count = max(1, round(len(links) * disorder.share))
             return Random(disorder.seed).sample(links, min(count, len(links)))
 
-        self._tell(f"network: {trouble.value} on {disorder.share:.0%} of the connections")
+        self._log(f"network: {trouble.value} on {disorder.share:.0%} of the connections")
         return self._network.disturb_links(trouble, chosen, disorder.delay)
 
 

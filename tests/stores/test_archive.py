@@ -94,7 +94,7 @@ def test_many_entries_are_exported_in_batches(alias: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "told"),
+    ("change", "expected"),
     [
         (lambda lines: [], "it is empty"),
         (lambda lines: lines[1:], "does not begin"),
@@ -120,10 +120,10 @@ def test_many_entries_are_exported_in_batches(alias: str) -> None:
     ],
 )
 def test_a_damaged_archive_is_refused_as_a_whole(
-    other: str, archive: list[bytes], change: object, told: str
+    other: str, archive: list[bytes], change: object, expected: str
 ) -> None:
     before = stored(other)
-    with pytest.raises(ArchiveFault, match=told):
+    with pytest.raises(ArchiveFault, match=expected):
         imported(other, change(archive))  # type: ignore[operator]
     assert stored(other) == before
 

@@ -90,18 +90,18 @@ class Thread:
     """What a lookout checks of a thread, and what it reports."""
 
     def __init__(self, *, answered: bool) -> None:
-        self.looks = 0
+        self.polls = 0
         self.found: list[float] = []
         self._answered = answered
 
     def asked(self) -> float:
-        self.looks += 1
-        return self.looks if self._answered else 5.0
+        self.polls += 1
+        return self.polls if self._answered else 5.0
 
-    async def watched(self, looks: int) -> None:
+    async def watched(self, polls: int) -> None:
         """Let a lookout check the thread so many times."""
         lookout = Watchdog(self.asked, self.found.append)
-        await until(lambda: self.looks >= looks)
+        await until(lambda: self.polls >= polls)
         lookout.stop()
 
 

@@ -47,17 +47,17 @@ def test_an_unused_sqlite_file_is_reported_only_if_it_has_entries(
 ) -> None:
     file = tmp_path / "gossip.sqlite3"
 
-    def told() -> str | None:
+    def warning() -> str | None:
         with database_on(SERVER) as alias:
             return unused_state(tmp_path, alias=alias)
 
-    assert told() is None
+    assert warning() is None
     assert not file.exists()
     with django_db_blocker.unblock():
         with database_at(file):
             pass
-        assert told() is None
+        assert warning() is None
         with database_at(file) as alias:
             upsert_entries(alias, [Entry("k", 1, b"1")])
-        assert str(file) in (told() or "")
+        assert str(file) in (warning() or "")
     assert list(tmp_path.iterdir()) == [file]

@@ -242,8 +242,8 @@ async def test_a_transaction_that_waits_for_a_takeover_stores_nothing(
 
 
 def _waits_for_a_lock(url: str) -> bool:
-    with psycopg.connect(url) as asking:
-        waiting = asking.execute("SELECT count(*) FROM pg_locks WHERE NOT granted").fetchone()
+    with psycopg.connect(url) as observer:
+        waiting = observer.execute("SELECT count(*) FROM pg_locks WHERE NOT granted").fetchone()
     return waiting != (0,)
 
 

@@ -33,7 +33,7 @@ def test_sqlite_flushes_commits_to_disk_and_waits_five_seconds_for_a_lock(
 ) -> None:
     timeout = connections.databases["default"]["OPTIONS"]["timeout"]
     with django_db_blocker.unblock(), database_at(file, timeout=timeout, tables=False) as alias:
-        told = []
+        values = []
         for pragma in (
             "journal_mode",
             "synchronous",
@@ -43,8 +43,8 @@ def test_sqlite_flushes_commits_to_disk_and_waits_five_seconds_for_a_lock(
         ):
             with connections[alias].cursor() as cursor:
                 cursor.execute(f"PRAGMA {pragma}")
-                told += cursor.fetchone()
-    assert told == ["wal", 2, 1, 1, 5_000]
+                values += cursor.fetchone()
+    assert values == ["wal", 2, 1, 1, 5_000]
 
 
 def _open_files() -> list[str]:

@@ -49,5 +49,5 @@ def make_user(node: NodeProcess) -> str:
             "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
         },
     )
-    told = done.stderr.decode().splitlines(keepends=True)
-    return "".join(line for line in told if not line.startswith("gossipnode: the database is "))
+    errors = done.stderr.decode().splitlines(keepends=True)
+    return "".join(line for line in errors if not line.startswith("gossipnode: the database is "))

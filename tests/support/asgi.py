@@ -11,7 +11,7 @@ from gossip.utils.asgi import Application, Message, Scope
 
 
 class Answer(msgspec.Struct):
-    """The answer of the application."""
+    """The HTTP response of the application."""
 
     status: int
     headers: dict[str, str]

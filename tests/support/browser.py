@@ -54,7 +54,7 @@ class Visit:
         self.complaints: list[str] = []
         self.silence_expected = False
         self.confirms = ""
-        """The question that the user answers with yes."""
+        """The text of the confirmation dialog that the user accepts."""
         self.page.on("request", self._asked)
         self.page.on("console", self._said)
         self.page.on("pageerror", lambda error: self.complaints.append(str(error)))
@@ -70,7 +70,7 @@ class Visit:
         return self.page
 
     def stayed(self) -> bool:
-        """Whether the page was not reloaded since it was opened."""
+        """Whether the page has avoided a reload since `open`."""
         return bool(self.page.evaluate("window.opened === true"))
 
     def close(self) -> None:

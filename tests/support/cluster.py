@@ -11,7 +11,7 @@ from tests.support.process import Launch, NodeProcess, Startable
 from tests.support.waiting import eventually
 
 MESH = 16
-"""Up to so many others, this class expects each node to have a link to every other."""
+"""A node with at most this many peers is expected to have a link to each of them."""
 
 
 class Cluster(Startable):

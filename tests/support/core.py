@@ -231,7 +231,7 @@ class Subject:
         return found
 
     def reasons(self) -> tuple[str, ...]:
-        """The reasons in its health."""
+        """The reasons that the node gives for its health status."""
         return self.node.overview(self.now).reasons
 
     def statuses(self) -> dict[str, str]:
@@ -299,7 +299,7 @@ def pushed(effects: Iterable[Effect], link: int | None = None) -> list[str]:
 
 
 def hops(effects: Iterable[Effect], link: int) -> list[object]:
-    """The `hops` of each array on this link; "fresh" where the sender did not say."""
+    """The `hops` field of each array sent on this link; "fresh" if the field is absent."""
     arrays = [frame for frame in sent(effects, link) if isinstance(frame["data"], list)]
     return [frame.get("hops", "fresh") for frame in arrays]
 
@@ -322,7 +322,7 @@ def replies(effects: Iterable[Effect]) -> list[Reply]:
 
 
 def stored(effects: Iterable[Effect]) -> list[Entry]:
-    """The entries that the store is to write without an answer."""
+    """The entries that the node sends to the store without waiting for a commit."""
     return [effect.entry for effect in effects if isinstance(effect, StoreEntry)]
 
 

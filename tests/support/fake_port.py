@@ -141,7 +141,7 @@ class FakePort:
             raise self.refusal
         me = self._overview.me
         tags = {key: text for key, text in {**me.tags, name: value}.items() if text is not None}
-        self.tell(me=msgspec.structs.replace(me, tags=tags))
+        self.set_overview(me=msgspec.structs.replace(me, tags=tags))
 
     async def forget(self, node_id: str) -> None:
         self.views = [view for view in self.views if view.linked or view.record.node_id != node_id]
@@ -252,7 +252,7 @@ class FakePort:
         return [entry async for step in self.entries() for entry in step]
 
     async def until_waiting(self, count: int) -> None:
-        """Wait until so many writes wait for the gate."""
+        """Wait until this many writes are blocked at the gate."""
         while self.waiting < count:
             self._arrival.clear()
             await self._arrival.wait()
@@ -261,19 +261,19 @@ class FakePort:
         """Add entries as if peers had sent them."""
         for entry in entries:
             self._entries[entry.key] = entry
-            self.tell(version=self._overview.version + 1, last_updated=NOW)
+            self.set_overview(version=self._overview.version + 1, last_updated=NOW)
             if self.feed.watched:
                 self.feed.entry(entry)
 
     def fall_behind(self) -> None:
-        """Answer as a new node does that fetches the state of its cluster."""
+        """Act like a new node that is still fetching the state of its cluster."""
         self.catching_up, self.ready = True, False
-        self.tell(complete=False, reasons=("catching-up: 1 of 9 entries",))
+        self.set_overview(complete=False, reasons=("catching-up: 1 of 9 entries",))
 
     def catch_up(self) -> None:
-        """End what `fall_behind` began."""
+        """Undo `fall_behind`: the state is complete and the node is ready."""
         self.catching_up, self.ready = False, True
-        self.tell(complete=True, reasons=())
+        self.set_overview(complete=True, reasons=())
 
     def know(self, node_id: str, status: str = "active", **fields: object) -> None:
         """Add another member."""
@@ -282,10 +282,10 @@ class FakePort:
             MemberView(record=record, status=status, heartbeat_count=7, linked=status == "active")
         )
 
-    def feel(self, **fields: object) -> None:
-        """Change the answer of `vitals`."""
+    def set_vitals(self, **fields: object) -> None:
+        """Set fields of the result of `vitals`."""
         self._vitals = msgspec.structs.replace(self._vitals, **fields)
 
-    def tell(self, **fields: object) -> None:
-        """Change the answer of `overview`."""
+    def set_overview(self, **fields: object) -> None:
+        """Set fields of the result of `overview`."""
         self._overview = msgspec.structs.replace(self._overview, **fields)

@@ -33,7 +33,7 @@ class Load:
         self.wait_for_more()
 
     def wait_for_more(self, more: int = 50) -> None:
-        """Wait until so many more writes are acknowledged."""
+        """Wait until this many more writes are acknowledged."""
         wanted = self.ledger.acknowledged + more
         eventually(lambda: self.ledger.acknowledged >= wanted, within=30)
 

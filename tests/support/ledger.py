@@ -29,7 +29,7 @@ class Ledger:
         self.refused = 0
         self.unanswered = 0
         self.odd: list[str] = []
-        """Answers that no writer should get."""
+        """Unexpected responses to writes."""
 
     def promised(self, key: str, version: int, value: object) -> None:
         """Record an acknowledged write."""

@@ -132,7 +132,7 @@ class Meeting:
 
     @property
     def encryption(self) -> list[str | None]:
-        """What each node says of its link to the other, if it lists it."""
+        """The encryption that each node reports for the other, if it lists it as a member."""
         ends = self.dialer, self.acceptor
         return [view.encryption for end in ends for view in end.node.members()]
 

@@ -16,8 +16,8 @@ MINUTE = 60_000
 """Milliseconds: `cleanup_timeout`, the duration of a suspicion."""
 DAY = 24 * 60 * MINUTE
 GONE = MINUTE + 3 * DAY
-"""How long the row of a member that left stays."""
-TELLER = 1
+"""Milliseconds for which a node keeps the row of a member that left."""
+SENDER_LINK = 1
 """The link of the peer that sends rows about others."""
 
 
@@ -27,13 +27,15 @@ def quiet(**changes: Any) -> Subject:
 
 
 def listening(**changes: Any) -> Subject:
-    """A node that learns of members from one peer, `teller`."""
+    """A node with one peer, "teller", which sends it rows on `SENDER_LINK`."""
     subject = quiet(**changes)
-    subject.joined(TELLER, "teller")
+    subject.joined(SENDER_LINK, "teller")
     return subject
 
 
-def tell(subject: Subject, *members: Entry, link: int = TELLER, hops: int = 0) -> list[Effect]:
+def deliver_rows(
+    subject: Subject, *members: Entry, link: int = SENDER_LINK, hops: int = 0
+) -> list[Effect]:
     """Deliver these rows from a peer."""
     return subject.receive(link, rows(*members, hops=hops))
 
@@ -49,19 +51,19 @@ def death(said: PeerRecord | str, until: int = WALL + 1_000 * MINUTE) -> Entry:
 
 
 def later(node_id: str, by: int = 1, **changes: Any) -> PeerRecord:
-    """The record of a node in a later incarnation than that of `record`."""
+    """The record of a node, with an incarnation `by` higher than the default."""
     return record(node_id, incarnation=WALL + by, **changes)
 
 
-def table(subject: Subject, link: int = TELLER) -> dict[str, Frame]:
+def table(subject: Subject, link: int = SENDER_LINK) -> dict[str, Frame]:
     """All rows that a node serves, by id."""
     asked = exchange("", "page-req", set="members", ranges=parts())
     [page] = sent(subject.receive(link, asked), link)
     return {entry["key"]: entry for entry in page["data"]["entries"]}
 
 
-def told(effects: Iterable[Effect], link: int | None = None) -> dict[str, Frame]:
-    """The rows that a node pushed, by id; the last one of each member."""
+def pushed_rows(effects: Iterable[Effect], link: int | None = None) -> dict[str, Frame]:
+    """The last row of each member that the node pushed, by id."""
     return {
         entry["key"]: entry
         for frame in sent(effects, link)
@@ -79,7 +81,7 @@ def accuse(subject: Subject, verdict: int = SUSPECTED) -> list[Effect]:
     """Deliver a suspicion of this node itself, in its present incarnation."""
     ours = own_row(subject)
     version, until = ours["version"] + verdict, subject.wall + MINUTE
-    return tell(subject, Entry(ME, version, to_json(ours["value"]), until, subject.wall))
+    return deliver_rows(subject, Entry(ME, version, to_json(ours["value"]), until, subject.wall))
 
 
 def own_row(subject: Subject) -> Frame:

@@ -11,10 +11,10 @@ from tests.support.waiting import eventually
 
 @contextmanager
 def catching_up(newcomer: NodeProcess, source: NodeProcess) -> Iterator[None]:
-    """Start a node that gets the state of `source` only after the block. The caller ends it.
+    """Start a node that gets the state of `source` only after the block. The caller stops it.
 
-    The source is paused. The newcomer would soon give up and found a cluster, so a legacy node
-    joins it whose state it cannot read.
+    The source is paused, so the newcomer would soon give up and found its own cluster. To prevent
+    that, a legacy node joins it, and the newcomer cannot fetch that node's state.
     """
     newcomer.settings["GOSSIP_BOOTSTRAP_PEERS"] = source.url
     with ExitStack() as stack:

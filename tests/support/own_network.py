@@ -27,7 +27,7 @@ def in_own_network(work: Callable[[], T]) -> T:
 
 
 class Machine(ThreadPoolExecutor):
-    """A thread with a network of its own, joined to the switch of the caller's by a cable."""
+    """A thread in its own network namespace, connected to the caller's switch."""
 
     def __init__(self, address: str) -> None:
         super().__init__(1, initializer=_leave)

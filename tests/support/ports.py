@@ -12,7 +12,7 @@ from itertools import cycle, islice
 from pathlib import Path
 
 BLOCK = 1_000
-"""Ports of one process; a port is given again only after all others."""
+"""The number of ports in a block. A port is reused only after all the others."""
 LOWEST = 10_000
 """The start of the first block, above the ports of usual servers."""
 
@@ -35,7 +35,7 @@ class Block:
         self._turn = cycle(self.ports)
 
     def row(self, count: int) -> range:
-        """So many consecutive ports on which nobody listens now."""
+        """Return `count` consecutive free ports."""
         found = range(0)
         for port in islice(self._turn, BLOCK):
             if not _is_free(port):

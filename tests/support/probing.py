@@ -1,4 +1,4 @@
-"""Helpers for probes: a node asks silent members, and others to ask them."""
+"""Helpers for probes: a node pings a silent member, then asks other members to ping it."""
 
 from typing import Any
 
@@ -9,12 +9,12 @@ from tests.support.frames import exchange
 
 SUSPECTED = NoticeKind.PEER_SUSPECTED
 NAMES = "abcde"
-"""The members of `helped`, on links 1 to 5."""
+"""The peers of the node that `helped` returns, on links 1 to 5."""
 OTHERS = {name: link for link, name in enumerate(NAMES, 1) if name != "a"}
 """The links of all members but the silent one, `a`."""
 
 
-def asking(*names: str, **changes: Any) -> Subject:
+def probing(*names: str, **changes: Any) -> Subject:
     """A node that probes these peers, which are on links 1, 2, …"""
     subject = Subject(
         **{
@@ -32,7 +32,7 @@ def asking(*names: str, **changes: Any) -> Subject:
 
 def idle(*names: str) -> Subject:
     """A node with these peers that starts no probe by itself."""
-    subject = asking(*names)
+    subject = probing(*names)
     del subject.timers[PERIOD_TIMER]
     # Let it send each peer the rows of the others.
     subject.wait(0.05)
@@ -77,7 +77,7 @@ def helpers(effects: list[Effect]) -> set[int]:
 
 def helped(**changes: Any) -> Subject:
     """A node that has just asked helpers to ping `a`."""
-    subject = asking(*NAMES, **changes)
+    subject = probing(*NAMES, **changes)
     for _ in range(400):
         if helpers(spoken(subject, 0.1, **OTHERS)):
             return subject

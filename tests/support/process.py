@@ -115,7 +115,7 @@ def migrated() -> bytes:
 
 
 class Startable(ABC):
-    """What runs nodes: as a context manager it starts them, and kills them at the end."""
+    """A node or a group of nodes. As a context manager it starts them, and kills them on exit."""
 
     @abstractmethod
     def bring_up(self) -> None:

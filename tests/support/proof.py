@@ -59,20 +59,20 @@ class Proof:
         options = parser.parse_args(arguments)
         at = revision(*self._paths)
         if options.seed is not None:
-            return 0 if self._tell(msgspec.to_builtins(self._prove(options.seed, at))) else 1
+            return 0 if self._report(msgspec.to_builtins(self._prove(options.seed, at))) else 1
         done = {run["seed"]: run for run in read(options.record, dict) if run["revision"] == at}
         if at.endswith("+changes"):
             done = {}
         wanted = [seed for seed in range(1, options.seeds + 1) if seed not in done]
         print(f"revision {at}: {len(wanted)} of {options.seeds} seeds to run", flush=True)
-        outcomes = [self._tell(run) for run in done.values()]
+        outcomes = [self._report(run) for run in done.values()]
         for run in self._runs(wanted, at, options.jobs):
             keep(run, options.record)
-            outcomes.append(self._tell(msgspec.to_builtins(run)))
+            outcomes.append(self._report(msgspec.to_builtins(run)))
         print(f"{outcomes.count(False)} of {len(outcomes)} seeds failed", flush=True)
         return 0 if all(outcomes) else 1
 
-    def _tell(self, run: dict[str, object]) -> bool:
+    def _report(self, run: dict[str, object]) -> bool:
         """Print the result of a seed; return whether it succeeded."""
         usual = set(Run.__struct_fields__)
         figures = ", ".join(f"{name} {run[name]}" for name in run if name not in usual)

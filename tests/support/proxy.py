@@ -21,7 +21,7 @@ from typing import Any, Protocol, Self, TypeVar
 from tests.support.process import sockets
 
 CHUNK = 16_384
-"""Bytes per read. A stalled link buffers so many here; the rest waits at the sender."""
+"""Bytes per read. A stalled link buffers this many here; the rest waits at the sender."""
 _RESET = struct.pack("ii", 1, 0)
 
 T = TypeVar("T")

@@ -10,7 +10,7 @@ from tests.support.revision import ROOT
 REVISION = "f57af44"
 """The commit of version 0.1."""
 FORMAT_2 = "50b48b6"
-"""The last commit before stores knew whether they are complete."""
+"""The last commit whose stores do not record whether their state is complete."""
 UNENCRYPTED = "d9bb923b"
 """Version 0.2.0, which has cluster keys and encrypts no link."""
 WITHHOLDING = "5e61b347"

@@ -39,7 +39,7 @@ async def no_fetcher(fetch: Fetch) -> bytes:
 
 
 def overview(me: PeerRecord, **figures: Any) -> Overview:
-    """The overview of a node on which nothing has happened, but for these figures."""
+    """The overview of a new, idle node; `figures` override its fields."""
     fields: dict[str, Any] = {
         "version": 0,
         "last_updated": 0,

@@ -94,7 +94,7 @@ class ScaledNode(Startable):
         return active
 
     def wait_ready(self, within: float = 30.0) -> None:
-        """Wait until all running web processes serve and all running workers have their part."""
+        """Wait until running web processes serve and running workers are active or stand by."""
         for process in self.web:
             if process.is_running:
                 process.wait_ready(within)

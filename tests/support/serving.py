@@ -21,7 +21,7 @@ from tests.support.warm import WarmProcess
 
 ROOT = Path(__file__).parents[2]
 SERVERS = (Launch.RUNGOSSIP, Launch.DAPHNE)
-"""The two servers that a standalone node has bounds for."""
+"""The two servers on which a standalone node enforces its limits."""
 DEADLINE = 20.0
 """Seconds that a test waits for anything; more than a busy machine needs."""
 

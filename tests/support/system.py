@@ -13,9 +13,9 @@ allowed = True
 
 
 def needs(what: str, present: object) -> None:
-    """Skip the test unless this is present.
+    """Skip the test unless `present` is true.
 
-    A test of `make test` fails instead, even on a machine that has everything.
+    A test without the mark `full` fails instead, even if the machine has what it needs.
     """
     assert allowed, f"this test needs {what}: mark it with `pytest.mark.full`"
     if not present:

@@ -46,11 +46,11 @@ class WarmProcess:
         stdout: IO[bytes],
         stderr: IO[bytes],
     ) -> None:
-        """The command is one that `fits`."""
+        """Start the command, for which `fits` must be true."""
         self.args = command
         files = [_File(file.fileno()) for file in (stdin, stdout, stderr)]
-        told = (list(command[1:]), str(cwd), dict(env), files)
-        self._process = _context.Process(target=_run, args=told, daemon=True)
+        arguments = (list(command[1:]), str(cwd), dict(env), files)
+        self._process = _context.Process(target=_run, args=arguments, daemon=True)
         self._process.start()
         self.pid: int = self._process.pid
 
@@ -81,7 +81,7 @@ class WarmProcess:
 
 
 def fits(command: Sequence[str], env: Mapping[str, str]) -> bool:
-    """Whether a fork behaves like a new process: it must be Python, without a library before it."""
+    """Whether the command can run in a fork: it must be this Python, without `LD_PRELOAD`."""
     return command[0] == sys.executable and "LD_PRELOAD" not in env
 
 

@@ -17,7 +17,7 @@ def views(status: str | None) -> dict[str, MemberView]:
 
 
 @pytest.mark.parametrize(
-    ("was", "is_now", "told"),
+    ("was", "is_now", "expected"),
     [
         (None, "active", NoticeKind.PEER_JOINED),
         ("lost", "active", NoticeKind.PEER_JOINED),
@@ -32,10 +32,10 @@ def views(status: str | None) -> dict[str, MemberView]:
     ],
 )
 def test_a_changed_member_status_causes_the_notice_of_a_real_node(
-    was: str | None, is_now: str | None, told: NoticeKind | None
+    was: str | None, is_now: str | None, expected: NoticeKind | None
 ) -> None:
-    assert [notice.kind for notice in diff_members(views(was), views(is_now))] == [told] * bool(
-        told
+    assert [notice.kind for notice in diff_members(views(was), views(is_now))] == [expected] * bool(
+        expected
     )
 
 

@@ -34,14 +34,14 @@ async def test_a_look_up_returns_each_address_once() -> None:
 async def test_silent_name_servers_do_not_block_the_default_thread_pool() -> None:
     server = Server()
     look_up = Lookups(server)
-    asking = [asyncio.create_task(look_up(f"{number}.example")) for number in range(MAX_PENDING)]
+    pending = [asyncio.create_task(look_up(f"{number}.example")) for number in range(MAX_PENDING)]
     await until(lambda: len(server.asked) == MAX_PENDING)
     # The default thread pool prepares pages, logins and static files.
     assert await asyncio.wait_for(asyncio.to_thread(lambda: "served"), 5) == "served"
     with pytest.raises(TimeoutError):
         await look_up("one.too.many.example")
     server.answers.set()
-    assert await asyncio.gather(*asking) == [["192.0.2.1"]] * MAX_PENDING
+    assert await asyncio.gather(*pending) == [["192.0.2.1"]] * MAX_PENDING
     assert await look_up("one.too.many.example") == ["192.0.2.1"]
 
 

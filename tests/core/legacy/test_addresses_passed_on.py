@@ -32,9 +32,9 @@ def test_a_member_with_such_an_endpoint_stays_one_but_is_not_named() -> None:
 def test_a_member_is_named_without_such_an_api_endpoint() -> None:
     subject = Subject()
     subject.plain(1, "p")
-    told = text(subject.joined(2, "a", api_endpoint=f"http://{FATAL}"), 1)
-    assert "ws://a.example" in told
-    assert FATAL not in told
+    forwarded = text(subject.joined(2, "a", api_endpoint=f"http://{FATAL}"), 1)
+    assert "ws://a.example" in forwarded
+    assert FATAL not in forwarded
 
 
 @pytest.mark.parametrize(("url", "forwarded"), [(URL, False), ("ws://q.example/ws", True)])
@@ -51,6 +51,6 @@ def test_the_sender_of_a_forwarded_heartbeat_is_not_named_with_such_an_endpoint(
     subject.plain(1, "p")
     subject.joined(2, "a")
     subject.receive(2, names("a", ["far"], gossipEndpoint=URL))
-    told = text(subject.receive(2, heartbeat("far", ttl=1)), 1)
-    assert '"from":"far"' in told
-    assert FATAL not in told
+    forwarded = text(subject.receive(2, heartbeat("far", ttl=1)), 1)
+    assert '"from":"far"' in forwarded
+    assert FATAL not in forwarded

@@ -18,7 +18,7 @@ NEIGHBOUR = "0xother"
 """The id of a native peer, which follows ours."""
 
 
-def beside_another(*, turn: str) -> Subject:
+def with_native_peer(*, turn: str) -> Subject:
     """A node with a legacy and a native peer, at the beginning of a turn of one native node."""
     subject = Subject()
     number = WALL // (1000 * TURN) + 1
@@ -122,7 +122,7 @@ def test_a_state_is_read_although_many_entries_expire_in_each_second() -> None:
 
 @pytest.mark.parametrize("unlinked", [0, 1], ids=["alone", "beside a node that is no bridge"])
 def test_a_large_state_is_read_less_often_but_once_a_minute(unlinked: int) -> None:
-    subject = beside_another(turn=ME) if unlinked else known()
+    subject = with_native_peer(turn=ME) if unlinked else known()
     times = []
     for count in range(2, 62):
         if fetches(_both(subject, 5, count) if unlinked else alive(subject, 5, count)):
@@ -136,7 +136,7 @@ def test_a_large_state_is_read_less_often_but_once_a_minute(unlinked: int) -> No
 
 
 def test_a_state_is_merged_and_pushed_to_other_peers() -> None:
-    subject = beside_another(turn=ME)
+    subject = with_native_peer(turn=ME)
     assert fetches(_both(subject, 5)) == [STATE]
     effects = answer(subject, state(Entry("k", 5, b"1"), Entry("gone", 6, None), count=2))
     assert subject.value("k") == b"1"
@@ -150,12 +150,12 @@ def test_a_state_is_merged_and_pushed_to_other_peers() -> None:
 
 
 def test_a_node_reads_in_its_turn() -> None:
-    subject = beside_another(turn=ME)
+    subject = with_native_peer(turn=ME)
     assert fetches(_both(subject, 5)) == [STATE]
 
 
 def test_a_node_leaves_reading_to_the_one_whose_turn_it_is() -> None:
-    subject = beside_another(turn=NEIGHBOUR)
+    subject = with_native_peer(turn=NEIGHBOUR)
     assert fetches(_both(subject, TURN - 5)) == []
     assert fetches(_both(subject, 10)) == [STATE]
 

@@ -11,7 +11,7 @@ from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
 from tests.support.core import ME, Subject, pushed, sent
 from tests.support.frames import Frame, entry, heartbeat, message, names, row, sync
-from tests.support.members import later, quiet, suspicion, table, tell
+from tests.support.members import deliver_rows, later, quiet, suspicion, table
 
 P, Q, FIRST_NATIVE = 1, 2, 3
 """Links: to the legacy nodes "p" and "q", and to the first native peer."""
@@ -90,7 +90,7 @@ def test_the_next_bridge_sends_what_the_first_may_have_missed(failure: str) -> N
     if failure == "crash":
         subject.lose(FIRST_NATIVE + 1)
     news = suspicion(BEFORE) if failure == "crash" else row(later(BEFORE))
-    tell(subject, news, link=FIRST_NATIVE)
+    deliver_rows(subject, news, link=FIRST_NATIVE)
     effects = subject.wait(5.0)
     assert (pushed(effects, P), pushed(effects, Q)) == (["k"], [])
 

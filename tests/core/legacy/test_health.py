@@ -67,7 +67,7 @@ def test_a_legacy_node_does_not_get_the_state_again_on_a_second_link() -> None:
 # Fetches that fail
 
 
-def _told(effects: list[Effect]) -> int:
+def _notice_count(effects: list[Effect]) -> int:
     return len(notices(effects))
 
 
@@ -81,7 +81,7 @@ def test_a_failed_fetch_is_logged_once_per_cause_and_named_in_health() -> None:
     subject = Subject()
     subject.plain(1, "p")
     subject.wait(2.0)
-    assert _told(subject.handle(NOT_FOUND)) == 1
+    assert _notice_count(subject.handle(NOT_FOUND)) == 1
     [reason] = _reasons(subject)
     assert reason == f"fetch: p: {STATE}: status 404"
 
@@ -90,8 +90,8 @@ def test_a_failed_fetch_is_logged_once_per_cause_and_named_in_health() -> None:
             subject.receive(1, counting(5))
         return subject.handle(event)
 
-    assert _told(again(NOT_FOUND)) == 0
-    assert _told(again(Fetched(STATE, state(node_id="q")))) == 1
+    assert _notice_count(again(NOT_FOUND)) == 0
+    assert _notice_count(again(Fetched(STATE, state(node_id="q")))) == 1
     [reason] = _reasons(subject)
     assert reason == f"fetch: p: {STATE}: q answers there"
     again(Fetched(STATE, state(count=1)))

@@ -10,19 +10,19 @@ from tests.support.core import Subject, closed, dials, kinds, notices, sent
 from tests.support.frames import WALL, endpoint, heartbeat, join, message, names, row
 from tests.support.members import (
     FORGOTTEN,
-    TELLER,
+    SENDER_LINK,
     death,
+    deliver_rows,
     listening,
+    pushed_rows,
     quiet,
     suspicion,
     table,
-    tell,
-    told,
     verdict,
 )
 
 
-def beside() -> Subject:
+def with_legacy_peer() -> Subject:
     """A node with a native peer, and the legacy node `p` on link 2."""
     subject = listening()
     subject.plain(2, "p")
@@ -43,7 +43,7 @@ def named(effects: list[Effect], link: int) -> list[str]:
 
 
 def test_a_node_lists_the_legacy_nodes_that_it_is_linked_to() -> None:
-    subject = beside()
+    subject = with_legacy_peer()
     assert subject.statuses() == {"p": "active", "teller": "active"}
     assert not subject.record("p").native
     # Nobody signed a row for it.
@@ -53,7 +53,7 @@ def test_a_node_lists_the_legacy_nodes_that_it_is_linked_to() -> None:
 def test_native_nodes_announce_legacy_nodes_to_each_other() -> None:
     subject = listening()
     effects = subject.plain(2, "p")
-    assert named(effects, TELLER) == ["p"]
+    assert named(effects, SENDER_LINK) == ["p"]
     assert named(subject.joined(3, "newcomer"), 3) == ["p"]
 
 
@@ -67,13 +67,13 @@ def test_a_legacy_node_gets_our_join_before_the_state() -> None:
 def test_a_native_node_dials_an_announced_legacy_node() -> None:
     subject = listening()
     announced = {"type": "peer_announcement", "peer": {"id": "p", "gossipEndpoint": endpoint("p")}}
-    effects = subject.receive(TELLER, message("join", "teller", announced))
+    effects = subject.receive(SENDER_LINK, message("join", "teller", announced))
     assert dials(effects) == [endpoint("p")]
     assert "p" not in subject.statuses()
 
 
 def test_native_nodes_are_announced_to_a_legacy_node() -> None:
-    subject = beside()
+    subject = with_legacy_peer()
     assert named(subject.joined(3, "newcomer"), 2) == ["newcomer"]
     assert sorted(named(subject.plain(4, "q"), 4)) == ["newcomer", "p", "teller"]
 
@@ -106,12 +106,12 @@ def test_a_silent_legacy_node_is_suspected_then_lost_and_may_return() -> None:
 
 
 def test_a_suspicion_of_a_legacy_node_is_not_published() -> None:
-    subject = beside()
+    subject = with_legacy_peer()
     subject.lose(2)
     subject.wait(0.1)
     effects = subject.handle(DialFailed(endpoint("p"), refused=True)) + subject.wait(0.1)
     assert subject.statuses()["p"] == "suspected"
-    assert told(effects, TELLER) == {}
+    assert pushed_rows(effects, SENDER_LINK) == {}
 
 
 def test_a_legacy_node_that_sends_a_leave_is_inactive_for_a_minute() -> None:
@@ -147,10 +147,10 @@ def test_a_legacy_node_cannot_send_a_heartbeat_for_another() -> None:
 
 
 def test_the_list_of_a_legacy_node_gives_addresses_to_dial_but_changes_no_member() -> None:
-    subject = beside()
+    subject = with_legacy_peer()
     subject.joined(3, "x")
-    tell(subject, row("y"), row("z"))
-    tell(subject, death("z"))
+    deliver_rows(subject, row("y"), row("z"))
+    deliver_rows(subject, death("z"))
     trap = "ws://trap.example/ws"
     effects = subject.receive(2, names("p", ["x", "y", "z", "unknown"], gossipEndpoint=trap))
     assert trap in dials(effects + subject.wait(1.0))
@@ -175,7 +175,7 @@ def test_the_addresses_in_a_long_list_are_dialed_two_a_second() -> None:
 
 
 def test_an_operator_may_forget_a_lost_legacy_node() -> None:
-    subject = beside()
+    subject = with_legacy_peer()
     subject.lose(2)
     subject.wait(0.1)
     subject.handle(DialFailed(endpoint("p"), refused=True))
@@ -203,25 +203,25 @@ def test_a_native_node_that_returns_as_a_legacy_node_is_listed_as_one() -> None:
     assert subject.statuses()["x"] == "active"
     assert not subject.record("x").native
     # Others learn that the native node with this id is gone, and where the legacy one is.
-    assert verdict(told(effects, TELLER)["x"]) == (WALL, FORGOTTEN)
+    assert verdict(pushed_rows(effects, SENDER_LINK)["x"]) == (WALL, FORGOTTEN)
 
 
 def test_old_rows_do_not_make_a_legacy_node_native_again() -> None:
     subject = listening()
     subject.plain(2, "x")
     for old in (row("x"), suspicion("x"), death("x")):
-        tell(subject, old)
+        deliver_rows(subject, old)
         assert subject.statuses()["x"] == "active"
         assert not subject.record("x").native
 
 
 def test_a_legacy_node_that_returns_as_a_native_node_is_listed_as_one() -> None:
-    subject = beside()
+    subject = with_legacy_peer()
     subject.lose(2)
     effects = subject.joined(3, "p") + subject.wait(0.1)
     assert subject.statuses()["p"] == "active"
     assert subject.record("p").native
-    assert verdict(told(effects, TELLER)["p"]) == (WALL, 0)
+    assert verdict(pushed_rows(effects, SENDER_LINK)["p"]) == (WALL, 0)
 
 
 @pytest.mark.parametrize("linked", [True, False])

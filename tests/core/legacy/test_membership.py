@@ -7,7 +7,15 @@ from gossip.core.events import DialFailed, Fetched
 from gossip.core.wire.fields import to_json
 from tests.support.core import Subject, closed, dials, kinds, pushed, sent
 from tests.support.frames import MOVED, WALL, endpoint, exchange, join, row
-from tests.support.members import GONE, TELLER, later, listening, suspicion, tell, told
+from tests.support.members import (
+    GONE,
+    SENDER_LINK,
+    deliver_rows,
+    later,
+    listening,
+    pushed_rows,
+    suspicion,
+)
 
 MEMBER, CLAIMANT = 2, 3
 REFUSED = {CLAIMANT: CloseCode.NOT_ADMITTED}
@@ -31,13 +39,13 @@ def test_the_id_of_a_member_that_answers_is_refused(address: str) -> None:
     assert closed(effects) == REFUSED
     assert sent(effects, CLAIMANT) == []
     assert pushed(effects, MEMBER) == ["k"]
-    assert told(effects, TELLER) == {}
+    assert pushed_rows(effects, SENDER_LINK) == {}
     assert subject.record("x").native
 
 
 def test_a_member_without_a_link_is_dialed_and_keeps_its_id() -> None:
     subject = listening()
-    tell(subject, row("x"))
+    deliver_rows(subject, row("x"))
     assert dials(subject.plain(CLAIMANT, "x")) == [endpoint("x")]
     subject.wait(0.01)
     subject.reach(MEMBER, endpoint("x"))
@@ -64,7 +72,7 @@ def test_a_legacy_node_that_joins_before_the_failure_is_noticed_need_not_dial_ag
 
 def test_the_id_of_a_member_that_left_is_free_at_once() -> None:
     subject = linked()
-    tell(subject, row(later("x", left=WALL + GONE)))
+    deliver_rows(subject, row(later("x", left=WALL + GONE)))
     assert "join" in kinds(subject.plain(CLAIMANT, "x"), CLAIMANT)
 
 
@@ -81,7 +89,7 @@ def test_a_legacy_node_at_the_address_of_the_member_has_replaced_it() -> None:
 
 def test_a_member_that_was_only_suspected_takes_its_id_back() -> None:
     subject = listening()
-    tell(subject, suspicion("x"))
+    deliver_rows(subject, suspicion("x"))
     subject.plain(CLAIMANT, "x", gossipEndpoint=MOVED)
-    tell(subject, row(later("x")))
+    deliver_rows(subject, row(later("x")))
     assert closed(subject.wait(1.0)) == REFUSED

@@ -185,8 +185,8 @@ def test_a_native_node_that_joins_late_is_not_taken_for_a_legacy_one() -> None:
     subject.joined(9, "a")
     subject.reach(1, BOOTSTRAP)
     subject.wait(2.0)
-    told = {"nodeId": "a", "capabilities": ["gx2"], "gossipEndpoint": BOOTSTRAP}
-    effects = answer(subject, json.dumps({"peers": [told]}).encode(), url=NAMES)
+    listed = {"nodeId": "a", "capabilities": ["gx2"], "gossipEndpoint": BOOTSTRAP}
+    effects = answer(subject, json.dumps({"peers": [listed]}).encode(), url=NAMES)
     assert sent(effects, 9) == []
     subject.receive(1, join("a"))
     subject.lose(9)

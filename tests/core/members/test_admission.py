@@ -108,10 +108,10 @@ def test_a_stranger_that_sends_a_long_frame_is_disconnected() -> None:
 
 def test_refused_strangers_are_logged_only_now_and_then() -> None:
     subject = node(ACCEPTOR, rules())
-    told = []
+    reported = []
     for link in range(1, 100):
-        told += notices(subject.accept(link) + subject.receive(link, join(f"x{link}")))
-    assert told == [(NoticeKind.NOT_ADMITTED, "x1")]
+        reported += notices(subject.accept(link) + subject.receive(link, join(f"x{link}")))
+    assert reported == [(NoticeKind.NOT_ADMITTED, "x1")]
     assert subject.refused["admission"] == 99
 
 
@@ -139,11 +139,13 @@ def test_nodes_whose_keys_or_clusters_differ_stay_apart(dialing: Rules, acceptin
 
 def test_both_ends_tell_their_operators_that_they_stay_apart() -> None:
     meeting = Meeting(rules(REQUIRE, OTHER_KEY), rules())
-    told = [
+    reported = [
         *(effect for effect in meeting.effects[DIALER] if isinstance(effect, Notice)),
         *meeting.acceptor.lose(LINK, CloseCode.NOT_ADMITTED),
     ]
-    assert [(notice.subject, notice.detail) for notice in told if isinstance(notice, Notice)] == [
+    assert [
+        (notice.subject, notice.detail) for notice in reported if isinstance(notice, Notice)
+    ] == [
         (ACCEPTOR, "it has no cluster key that this node accepts"),
         (DIALER, "it does not let this node in; its log says why (ws://dialer.example:3001/ws)"),
     ]

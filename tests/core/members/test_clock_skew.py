@@ -11,7 +11,7 @@ from tests.support.members import quiet
 YEAR = 365 * 86_400_000
 
 
-def told(*skews: int | None) -> Subject:
+def with_skews(*skews: int | None) -> Subject:
     """A node with a peer for each skew; those with None do not tell their time.
 
     The first one tells it in a heartbeat, as legacy nodes do, and the others in a round.
@@ -29,8 +29,8 @@ def told(*skews: int | None) -> Subject:
 
 def reasons(subject: Subject) -> list[str]:
     """The health reasons about the clock."""
-    told = subject.node.overview(subject.now).reasons
-    return [reason for reason in told if reason.startswith("clock")]
+    all_reasons = subject.node.overview(subject.now).reasons
+    return [reason for reason in all_reasons if reason.startswith("clock")]
 
 
 def refused(subject: Subject) -> bool:
@@ -54,7 +54,7 @@ def test_health_reports_the_median_skew_of_the_peers(
     skews: tuple[int | None, ...], median: str | None
 ) -> None:
     expected = [] if median is None else [f"clock: peers are {median} s from ours in the median"]
-    assert reasons(told(*skews)) == expected
+    assert reasons(with_skews(*skews)) == expected
 
 
 @pytest.mark.parametrize(
@@ -73,14 +73,14 @@ def test_health_reports_the_median_skew_of_the_peers(
 def test_writes_are_refused_if_most_peers_disagree_with_our_clock(
     skews: tuple[int | None, ...], off: bool
 ) -> None:
-    subject = told(*skews)
+    subject = with_skews(*skews)
     assert refused(subject) == off
     assert any("local writes are refused" in reason for reason in reasons(subject)) == off
 
 
 def test_a_node_writes_again_as_soon_as_its_clock_is_corrected() -> None:
     """It needs no restart and loses no member, although its clock started a year ahead."""
-    subject = told(-YEAR, -YEAR)
+    subject = with_skews(-YEAR, -YEAR)
     assert refused(subject)
     subject.skew = -YEAR
     for link in (1, 2):
@@ -100,7 +100,7 @@ def waited(subject: Subject, seconds: int, *, on_long_frames: bool = False) -> N
 
 
 def test_a_round_that_was_delayed_blames_no_clock() -> None:
-    subject = told(0)
+    subject = with_skews(0)
     sent = subject.wall + 5_000
     waited(subject, 17)
     subject.receive(1, exchange("", "round", timestamp=sent))
@@ -123,7 +123,7 @@ def test_a_line_that_stays_full_blames_no_clock() -> None:
 def test_a_step_of_a_peers_clock_shows_at_once_or_in_a_minute_if_it_looks_like_delay(
     step: int, rounds: int
 ) -> None:
-    subject = told(0)
+    subject = with_skews(0)
     for _ in range(rounds):
         waited(subject, 5)
         subject.receive(1, exchange("", "round", timestamp=subject.wall + step))
@@ -138,25 +138,25 @@ def test_a_node_knows_the_clock_of_a_peer_from_its_join_on() -> None:
 
 
 def test_a_step_of_our_clock_is_noticed_before_any_peer_speaks_again() -> None:
-    subject = told(0, 0)
+    subject = with_skews(0, 0)
     subject.skew = YEAR
     assert refused(subject)
 
 
 def test_the_clock_of_a_member_that_is_gone_does_not_count() -> None:
-    subject = told(YEAR, YEAR)
+    subject = with_skews(YEAR, YEAR)
     subject.lose(2)
     assert not refused(subject)
 
 
 def test_a_slow_node_stamps_its_writes_with_the_time_of_most() -> None:
-    subject = told(180_000, 180_000)
+    subject = with_skews(180_000, 180_000)
     [entry] = commits(subject.begin("k", b"1", lifetime=60_000)[1])
     assert (entry.version, entry.expires_at) == (subject.wall + 180_000, subject.wall + 240_000)
 
 
 def test_a_fast_node_gives_no_lease_away_that_most_clocks_call_held() -> None:
-    subject = told(-180_000, -180_000)
+    subject = with_skews(-180_000, -180_000)
     subject.hold(Entry("leader", 1, b"1", subject.wall - 120_000))
     [reply] = replies(subject.begin("leader", b"2", Absent())[1])
     assert reply.refused == "condition"

@@ -8,15 +8,15 @@ from gossip.core.events import LinkBlocked, LinkId, LinksWanted
 from gossip.core.members.failure_detector import PERIOD_TIMER
 from tests.support.core import Subject, dials, kinds, notices, sent
 from tests.support.frames import endpoint, exchange, heartbeat, plain_join
-from tests.support.members import suspicion, tell
+from tests.support.members import deliver_rows, suspicion
 from tests.support.probing import (
     OTHERS,
     SUSPECTED,
-    asking,
     doubt,
     helped,
     helpers,
     idle,
+    probing,
     spoken,
     until,
 )
@@ -34,7 +34,7 @@ def stall(subject: Subject, times: int, seconds: float = 5.0) -> None:
 
 
 def test_any_frame_from_a_probed_member_answers_the_probe() -> None:
-    subject = asking("a")
+    subject = probing("a")
     until(subject, "ping", 1)
     subject.receive(1, heartbeat("a"))
     subject.wait(0.6)
@@ -43,20 +43,20 @@ def test_any_frame_from_a_probed_member_answers_the_probe() -> None:
 
 
 def test_a_member_that_does_not_answer_is_suspected_within_four_seconds() -> None:
-    subject = asking("a")
+    subject = probing("a")
     subject.wait(4.0)
     assert subject.statuses() == {"a": "suspected"}
     assert subject.node.stats.probes_failed == 1
 
 
 def test_a_member_heard_within_the_period_is_not_probed() -> None:
-    subject = asking("a", "b")
+    subject = probing("a", "b")
     effects = spoken(subject, 5, a=1, b=2)
     assert "ping" not in kinds(effects)
 
 
 def test_every_silent_member_is_probed_in_turn() -> None:
-    subject = asking("a", "b", "c", "d")
+    subject = probing("a", "b", "c", "d")
     asked = set[int]()
     for _ in range(5):
         effects = subject.wait(1.0)
@@ -68,7 +68,7 @@ def test_every_silent_member_is_probed_in_turn() -> None:
 
 
 def test_a_legacy_node_is_not_probed() -> None:
-    subject = asking()
+    subject = probing()
     subject.accept(1)
     subject.receive(1, plain_join("plain"))
     assert "ping" not in kinds(subject.wait(5.0))
@@ -76,7 +76,7 @@ def test_a_legacy_node_is_not_probed() -> None:
 
 
 def test_a_member_is_pinged_a_period_after_its_last_frame() -> None:
-    subject = asking("a")
+    subject = probing("a")
     until(subject, "ping", 1)
     subject.receive(1, exchange("a", "ack"))
     subject.wait(0.5)
@@ -87,7 +87,7 @@ def test_a_member_is_pinged_a_period_after_its_last_frame() -> None:
 
 @pytest.mark.parametrize("step", [-3_600_000, 3_600_000])
 def test_probes_go_on_when_the_clock_is_set(step: int) -> None:
-    subject = asking("a")
+    subject = probing("a")
     subject.skew += step
     for _ in range(4):
         until(subject, "ping", 1, within=2.1)
@@ -95,7 +95,7 @@ def test_probes_go_on_when_the_clock_is_set(step: int) -> None:
 
 
 def test_a_stall_worsens_local_health_only_by_one() -> None:
-    subject = asking("a")
+    subject = probing("a")
     until(subject, "ping", 1)
     subject.receive(1, exchange("a", "ack"))
     subject.receive(1, heartbeat("a"))
@@ -105,7 +105,7 @@ def test_a_stall_worsens_local_health_only_by_one() -> None:
 
 
 def test_a_suspected_member_that_answers_is_active_again() -> None:
-    subject = asking("a")
+    subject = probing("a")
     subject.wait(4.0)
     assert subject.statuses() == {"a": "suspected"}
     until(subject, "ping", 1)
@@ -116,7 +116,7 @@ def test_a_suspected_member_that_answers_is_active_again() -> None:
 
 def test_a_frozen_member_is_suspected_although_its_link_takes_no_ping() -> None:
     """Helpers and a new link show within the usual four seconds that it does not answer."""
-    subject = asking("a", "b")
+    subject = probing("a", "b")
     subject.handle(LinkBlocked(LinkId(1)))
     effects = spoken(subject, 4.0, b=2)
     assert "ping" not in kinds(effects, 1)
@@ -126,13 +126,13 @@ def test_a_frozen_member_is_suspected_although_its_link_takes_no_ping() -> None:
 
 
 def test_a_member_that_sends_but_reads_slowly_is_not_suspected() -> None:
-    subject = asking("a", "b")
+    subject = probing("a", "b")
     subject.handle(LinkBlocked(LinkId(1)))
     assert notices(spoken(subject, 10.0, a=1, b=2)) == []
 
 
 def test_a_closed_link_is_neither_an_answer_nor_a_failed_probe() -> None:
-    subject = asking("a")
+    subject = probing("a")
     stall(subject, 2)
     until(subject, "ping", 1)
     subject.lose(1, CloseCode.ENOUGH)
@@ -200,7 +200,7 @@ def test_after_a_late_answer_the_timeout_is_longer_for_a_minute() -> None:
 
 def test_a_linked_member_that_others_suspect_is_probed_first() -> None:
     subject = idle("a", "b")
-    effects = tell(subject, suspicion("b"))
+    effects = deliver_rows(subject, suspicion("b"))
     assert "ping" in kinds(effects, 2)
     assert subject.statuses()["b"] == "active"
     effects = subject.wait(1.1)
@@ -209,7 +209,7 @@ def test_a_linked_member_that_others_suspect_is_probed_first() -> None:
 
 def test_a_member_that_answers_is_not_suspected_on_the_word_of_others() -> None:
     subject = idle("a", "b")
-    effects = tell(subject, suspicion("b"))
+    effects = deliver_rows(subject, suspicion("b"))
     assert "ping" in kinds(effects, 2)
     subject.wait(0.1)
     subject.receive(2, exchange("b", "ack"))
@@ -224,14 +224,14 @@ def test_a_helper_agrees_at_once_if_its_own_ping_had_no_answer(answers: bool, st
     subject.wait(0.5)
     if answers:
         subject.receive(1, exchange("a", "ack", asker="b"))
-    tell(subject, suspicion("a"), link=2)
+    deliver_rows(subject, suspicion("a"), link=2)
     subject.wait(0.01)
     assert subject.statuses()["a"] == status
 
 
 def test_repeated_suspicions_cause_one_probe_at_a_time() -> None:
     subject = idle("a", "b")
-    effects = [effect for _ in range(50) for effect in tell(subject, suspicion("b"))]
+    effects = [effect for _ in range(50) for effect in deliver_rows(subject, suspicion("b"))]
     assert kinds(effects, 2).count("ping") == 1
 
 
@@ -239,7 +239,7 @@ def test_repeated_suspicions_cause_one_probe_at_a_time() -> None:
 
 
 def test_a_node_that_stood_still_probes_again_before_it_suspects() -> None:
-    subject = asking("a", "b")
+    subject = probing("a", "b")
     until(subject, "ping", 1)
     subject.monotonic += 20.0
     effects = subject.wait(0.0)
@@ -251,7 +251,7 @@ def test_a_node_that_stood_still_probes_again_before_it_suspects() -> None:
 
 
 def test_late_timers_make_probes_less_frequent() -> None:
-    subject = asking("a")
+    subject = probing("a")
     stall(subject, 3)
     assert doubt(subject) > 1
     until(subject, "ping", 1)
@@ -260,14 +260,14 @@ def test_late_timers_make_probes_less_frequent() -> None:
 
 
 def test_answers_and_quiet_periods_restore_local_health() -> None:
-    subject = asking("a")
+    subject = probing("a")
     stall(subject, 2)
     spoken(subject, 7, a=1)
     assert doubt(subject) == 0
 
 
 def test_local_health_gets_no_worse_than_eight() -> None:
-    subject = asking("a")
+    subject = probing("a")
     stall(subject, 30, seconds=30.0)
     assert doubt(subject) == 8
 

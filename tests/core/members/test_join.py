@@ -17,9 +17,9 @@ from tests.support.core import (
     sent,
 )
 from tests.support.frames import WALL, endpoint, exchange, join, root
-from tests.support.members import TELLER, later, listening, quiet, table, told
+from tests.support.members import SENDER_LINK, later, listening, pushed_rows, quiet, table
 from tests.support.pair import Pair
-from tests.support.probing import asking, until
+from tests.support.probing import probing, until
 
 ABOVE, BELOW = "z", "0"
 """An id that sorts after ours, and one that sorts before it."""
@@ -56,8 +56,8 @@ def test_two_nodes_that_joined_have_the_same_member_table() -> None:
 def test_a_newcomer_is_announced_to_the_other_members() -> None:
     subject = listening()
     effects = subject.joined(2, "x") + subject.wait(0.1)
-    assert told(effects, TELLER).keys() == {"x"}
-    assert told(effects, 2) == {}
+    assert pushed_rows(effects, SENDER_LINK).keys() == {"x"}
+    assert pushed_rows(effects, 2) == {}
 
 
 def test_a_newcomer_pulls_the_member_table_from_its_first_peer() -> None:
@@ -75,7 +75,7 @@ def _exchanges(subject: Subject, frame: dict) -> list[dict]:
 
 def test_a_second_join_on_a_link_changes_nothing() -> None:
     subject = listening()
-    effects = subject.receive(TELLER, join("x")) + subject.receive(TELLER, join(ME))
+    effects = subject.receive(SENDER_LINK, join("x")) + subject.receive(SENDER_LINK, join(ME))
     assert sent(effects) == []
     assert closed(effects) == {}
     assert subject.statuses() == {"teller": "active"}
@@ -131,7 +131,7 @@ def test_a_link_that_replaces_dead_ones_is_kept_whichever_end_dialed(peer: str) 
 
 
 def test_a_member_that_does_not_answer_gets_a_replacement_link() -> None:
-    subject = asking("a", "b")
+    subject = probing("a", "b")
     until(subject, "ping", 1)
     effects = subject.wait(0.6)
     assert endpoint("a") in dials(effects)

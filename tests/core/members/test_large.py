@@ -17,7 +17,7 @@ from gossip.core.members.record import MESH, NATIVE
 from gossip.core.replica.sync_status import NEW
 from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, sent
 from tests.support.frames import WALL, endpoint, join, record, root, row
-from tests.support.members import death, listening, quiet, suspicion, tell, told
+from tests.support.members import death, deliver_rows, listening, pushed_rows, quiet, suspicion
 
 FULL_MESH_DEGREE = Limits().full_mesh
 CURRENT = {"capabilities": (NATIVE, MESH)}
@@ -31,7 +31,7 @@ def among(count: int, *, older: int = 0) -> Subject:
     members = [record(f"n{number}", **CURRENT) for number in range(count - older)]
     members += [record(f"old{number}") for number in range(older)]
     for first in range(0, count, 100):
-        tell(subject, *map(row, members[first : first + 100]))
+        deliver_rows(subject, *map(row, members[first : first + 100]))
     return subject
 
 
@@ -96,23 +96,23 @@ def test_a_node_that_may_still_found_closes_no_link_and_keeps_dialing_its_bootst
 def test_a_node_of_a_large_cluster_founds_without_a_link_to_every_member() -> None:
     subject = Subject(started=False, bootstrap=(endpoint("n1"),), found_after=inf)
     subject.handle(Started(WALL, sync_status=NEW))
-    tell(linked(1, subject), *(row(record(f"far{n}", **CURRENT)) for n in range(80)))
+    deliver_rows(linked(1, subject), *(row(record(f"far{n}", **CURRENT)) for n in range(80)))
     subject.wait(0.5)
     assert subject.node.caught_up
 
 
-@pytest.mark.parametrize(("links", "told_of_it"), [(FULL_MESH_DEGREE - 1, 62), (200, 12)])
-def test_a_seed_pushes_the_row_of_a_newcomer_to_few_of_many_links(links, told_of_it) -> None:
+@pytest.mark.parametrize(("links", "recipients"), [(FULL_MESH_DEGREE - 1, 62), (200, 12)])
+def test_a_seed_pushes_the_row_of_a_newcomer_to_few_of_many_links(links, recipients) -> None:
     subject = linked(links)
     subject.wait(0.5)
     effects = subject.joined(999, "new", **CURRENT) + subject.wait(0.2)
-    assert sum("new" in told(effects, link) for link in range(1, links + 1)) == told_of_it
+    assert sum("new" in pushed_rows(effects, link) for link in range(1, links + 1)) == recipients
 
 
 @pytest.mark.parametrize("others", [49, 99])
 def test_a_stream_of_writes_shares_frames_although_its_client_is_slow(others: int) -> None:
     subject = linked(min(others, 49))
-    tell(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(others - 49)))
+    deliver_rows(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(others - 49)))
     subject.wait(2.0)
     for link in list(subject.open)[12:] if others > 49 else ():
         subject.lose(link, CloseCode.ENOUGH)
@@ -146,12 +146,12 @@ def test_the_work_of_a_second_a_change_and_a_health_check_does_not_grow_with_the
     def work(count: int) -> int:
         subject = among(count)
         for first in range(0, count // 2, 100):
-            tell(subject, *(death(f"lost{number}") for number in range(first, first + 100)))
+            deliver_rows(subject, *(death(f"lost{number}") for number in range(first, first + 100)))
         subject.wait(2.0)
         subject.reasons()
 
         def live(number: int) -> None:
-            tell(subject, suspicion(record(f"n{number}", **CURRENT)))
+            deliver_rows(subject, suspicion(record(f"n{number}", **CURRENT)))
             subject.handle(DialFailed(endpoint(f"lost{number}"), refused=True))
             subject.wait(1.0)
             subject.reasons()
@@ -172,9 +172,9 @@ def with_silent(*running: int, at: str = endpoint("shared"), ago: int = 5_000) -
     """
     subject = listening(suspicion_timeout=30.0)
     lost = (record(f"old{n}", gossip_endpoint=at, started=WALL - ago + n) for n in range(4))
-    tell(subject, *map(death, lost))
+    deliver_rows(subject, *map(death, lost))
     for number, started in enumerate(running):
-        tell(subject, row(record(f"new{number}", gossip_endpoint=at, started=started)))
+        deliver_rows(subject, row(record(f"new{number}", gossip_endpoint=at, started=started)))
     return subject
 
 
@@ -193,7 +193,7 @@ def test_nodes_that_shared_an_address_replace_nobody() -> None:
 
 def test_an_address_that_led_back_to_this_node_is_dialed_again_less_and_less_often() -> None:
     subject, times = listening(), []
-    tell(subject, row("x"))
+    deliver_rows(subject, row("x"))
     for second in range(200):
         if endpoint("x") in dials(subject.wait(1.0)):
             times.append(second)

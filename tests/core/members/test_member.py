@@ -15,16 +15,16 @@ from tests.support.members import (
     DEAD,
     GONE,
     MINUTE,
+    SENDER_LINK,
     SUSPECTED,
-    TELLER,
     death,
+    deliver_rows,
     later,
     listening,
+    pushed_rows,
     quiet,
     suspicion,
     table,
-    tell,
-    told,
     verdict,
 )
 
@@ -50,7 +50,7 @@ def test_a_member_is_suspected_when_its_link_broke_and_a_redial_failed() -> None
     effects = subject.handle(DialFailed(endpoint("x"), refused=True)) + subject.wait(0.1)
     assert subject.statuses()["x"] == "suspected"
     assert notices(effects) == [(NoticeKind.PEER_SUSPECTED, "x")]
-    assert verdict(told(effects, TELLER)["x"]) == (WALL, SUSPECTED)
+    assert verdict(pushed_rows(effects, SENDER_LINK)["x"]) == (WALL, SUSPECTED)
 
 
 def test_a_member_is_suspected_only_after_two_unanswered_dials() -> None:
@@ -79,10 +79,10 @@ def test_a_member_without_an_endpoint_has_five_seconds_to_reconnect() -> None:
 def test_a_linked_member_stays_active_here_although_others_suspect_it() -> None:
     subject = listening()
     subject.joined(2, "x")
-    effects = tell(subject, suspicion("x")) + subject.wait(0.1)
+    effects = deliver_rows(subject, suspicion("x")) + subject.wait(0.1)
     assert subject.statuses()["x"] == "active"
     # It is told, so that it can refute.
-    assert verdict(told(effects, 2)["x"]) == (WALL, SUSPECTED)
+    assert verdict(pushed_rows(effects, 2)["x"]) == (WALL, SUSPECTED)
     subject.lose(2)
     assert subject.statuses()["x"] == "suspected"
 
@@ -93,29 +93,29 @@ def test_of_a_linked_member_only_the_refutation_is_forwarded(said: Entry) -> Non
     subject.joined(2, "x")
     subject.joined(3, "other")
     subject.wait(1.0)
-    assert told(tell(subject, said, hops=3) + subject.wait(1.0), 3) == {}
-    effects = tell(subject, row(later("x")), link=2, hops=3) + subject.wait(1.0)
-    assert verdict(told(effects, 3)["x"]) == (WALL + 1, 0)
+    assert pushed_rows(deliver_rows(subject, said, hops=3) + subject.wait(1.0), 3) == {}
+    effects = deliver_rows(subject, row(later("x")), link=2, hops=3) + subject.wait(1.0)
+    assert verdict(pushed_rows(effects, 3)["x"]) == (WALL + 1, 0)
 
 
 def test_a_suspicion_is_forwarded_without_the_record_that_the_others_have() -> None:
     subject = listening()
     subject.joined(2, "b")
-    tell(subject, row("x"))
+    deliver_rows(subject, row("x"))
     subject.wait(1.0)
-    effects = tell(subject, suspicion("x"), hops=3) + subject.wait(0.1)
-    short = told(effects, 2)["x"]
+    effects = deliver_rows(subject, suspicion("x"), hops=3) + subject.wait(0.1)
+    short = pushed_rows(effects, 2)["x"]
     assert short["value"] == ""
     other = listening(node_id="other")
-    tell(other, row("x"))
-    other.receive(TELLER, exchange("", "rows", entries=[short]))
+    deliver_rows(other, row("x"))
+    other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
     assert other.statuses()["x"] == "suspected"
 
 
 def test_a_refutation_ends_a_suspicion() -> None:
     subject = listening()
-    tell(subject, suspicion("x"))
-    effects = tell(subject, row(later("x")))
+    deliver_rows(subject, suspicion("x"))
+    effects = deliver_rows(subject, row(later("x")))
     assert notices(effects) == [(NoticeKind.PEER_REFUTED, "x")]
     assert subject.statuses()["x"] == "active"
     subject.wait(70.0)
@@ -125,7 +125,7 @@ def test_a_refutation_ends_a_suspicion() -> None:
 def test_a_refuted_suspicion_is_not_repeated_until_both_were_linked_again() -> None:
     """Two nodes that cannot reach each other would otherwise suspect each other for ever."""
     subject = broken()
-    tell(subject, row(later("x")))
+    deliver_rows(subject, row(later("x")))
     for _ in range(5):
         while endpoint("x") not in dials(subject.wait(1.0)):
             pass
@@ -141,7 +141,7 @@ def test_a_refuted_suspicion_is_not_repeated_until_both_were_linked_again() -> N
 def test_a_member_that_refuted_a_suspicion_and_failed_later_is_found_dead() -> None:
     """All others that could reach it may have failed with it."""
     subject = broken()
-    tell(subject, row(later("x")))
+    deliver_rows(subject, row(later("x")))
     for _ in range(2_000):
         if endpoint("x") in dials(subject.wait(1.0)):
             subject.handle(DialFailed(endpoint("x"), refused=True))
@@ -175,7 +175,7 @@ def test_every_node_derives_the_same_row_for_a_lost_member() -> None:
     for node_id, late in (("0xme", 0.0), ("0xother", 7.5)):
         subject = listening(node_id=node_id)
         subject.wait(late)
-        tell(subject, suspicion("x"))
+        deliver_rows(subject, suspicion("x"))
         subject.wait(70.0)
         ends.append(table(subject)["x"] | {"origin": "whoever"})
     assert ends[0] == ends[1]
@@ -187,7 +187,7 @@ def test_every_node_derives_the_same_row_for_a_lost_member() -> None:
 
 def test_a_lost_member_is_forgotten_when_its_time_is_over() -> None:
     subject = listening(lost_for=100.0)
-    tell(subject, suspicion("x"))
+    deliver_rows(subject, suspicion("x"))
     subject.wait(158.0)
     assert subject.statuses()["x"] == "lost"
     assert forgotten(subject.wait(4.0)) == ["x"]
@@ -197,15 +197,15 @@ def test_a_lost_member_is_forgotten_when_its_time_is_over() -> None:
 
 def test_a_lost_member_returns_with_a_later_record() -> None:
     subject = listening()
-    tell(subject, death("x"))
+    deliver_rows(subject, death("x"))
     assert subject.statuses()["x"] == "lost"
-    effects = tell(subject, row(later("x")))
+    effects = deliver_rows(subject, row(later("x")))
     assert notices(effects) == [(NoticeKind.PEER_JOINED, "x")]
     assert subject.statuses()["x"] == "active"
 
 
 def test_a_member_already_gone_when_first_heard_of_causes_no_notice() -> None:
-    assert notices(tell(listening(), death("x"), row(record("y", left=WALL + GONE)))) == []
+    assert notices(deliver_rows(listening(), death("x"), row(record("y", left=WALL + GONE)))) == []
 
 
 # Health reasons
@@ -222,13 +222,13 @@ def test_health_names_a_lost_member_with_the_time_until_it_returns() -> None:
 
 def test_health_calls_a_member_by_its_name() -> None:
     subject = listening()
-    tell(subject, death(record("x", name="node3")))
+    deliver_rows(subject, death(record("x", name="node3")))
     assert subject.reasons()[0].startswith("lost: node3 since ")
 
 
 def test_health_names_three_lost_members_and_counts_the_others() -> None:
     subject = listening()
-    tell(subject, *(death(record(f"x{number}", name=f"n{number}")) for number in range(9)))
+    deliver_rows(subject, *(death(record(f"x{number}", name=f"n{number}")) for number in range(9)))
     [reason] = subject.reasons()
     assert reason.endswith(" and 6 more")
     assert reason.count("since") == 3
@@ -237,7 +237,7 @@ def test_health_names_three_lost_members_and_counts_the_others() -> None:
 def test_health_dates_no_loss_in_the_future() -> None:
     subject, said = listening(), death("x")
     ahead = Entry("x", said.version, said.value, said.expires_at, 2**53 - 1)
-    tell(subject, ahead)
+    deliver_rows(subject, ahead)
     assert "since 2026-11-22" in subject.reasons()[0]
 
 
@@ -247,7 +247,7 @@ def test_health_dates_no_loss_in_the_future() -> None:
 def test_a_member_that_left_is_inactive_for_a_minute_and_not_redialed() -> None:
     subject = listening()
     subject.joined(2, "x")
-    effects = tell(subject, row(later("x", left=WALL + GONE)), link=2)
+    effects = deliver_rows(subject, row(later("x", left=WALL + GONE)), link=2)
     effects += subject.lose(2, 1000)
     assert (NoticeKind.PEER_LEFT, "x") in notices(effects)
     assert subject.statuses()["x"] == "inactive"
@@ -261,7 +261,7 @@ def test_a_member_that_left_is_inactive_for_a_minute_and_not_redialed() -> None:
 
 def test_a_member_that_left_may_return_within_the_minute() -> None:
     subject = listening()
-    tell(subject, row(record("x", left=WALL + GONE)))
+    deliver_rows(subject, row(record("x", left=WALL + GONE)))
     subject.joined(2, "x", incarnation=WALL + 1)
     subject.wait(70.0)
     assert subject.statuses()["x"] == "active"
@@ -272,53 +272,53 @@ def test_an_older_row_cannot_bring_back_a_member_that_left(known: bool) -> None:
     """As it comes from a node that was asleep or cut off when the member left."""
     subject = listening()
     if known:
-        tell(subject, row(later("x", left=WALL + GONE)))
+        deliver_rows(subject, row(later("x", left=WALL + GONE)))
         subject.wait(62.0)
     else:
         # It left long ago: a newcomer learns of that, and never lists it.
-        tell(subject, row(later("x", left=WALL + 2 * DAY)))
+        deliver_rows(subject, row(later("x", left=WALL + 2 * DAY)))
     for older in (row("x"), suspicion("x"), death("x", WALL + 3 * DAY)):
-        tell(subject, older)
+        deliver_rows(subject, older)
         assert subject.statuses() == {"teller": "active"}
-    tell(subject, row(later("x", 2)))
+    deliver_rows(subject, row(later("x", 2)))
     assert subject.statuses()["x"] == "active"
 
 
 def test_a_forgotten_node_that_slept_is_told_so_and_may_return() -> None:
     subject = listening()
-    tell(subject, death("x", WALL + 3 * DAY))
+    deliver_rows(subject, death("x", WALL + 3 * DAY))
     subject.handle(ForgetRequested("x"))
     subject.wait(62.0)
     assert subject.statuses() == {"teller": "active"}
     effects = subject.joined(2, "x") + subject.wait(1.0)
-    assert verdict(told(effects, 2)["x"]) == (WALL, 3)
-    tell(subject, row(later("x")), link=2)
+    assert verdict(pushed_rows(effects, 2)["x"]) == (WALL, 3)
+    deliver_rows(subject, row(later("x")), link=2)
     assert subject.statuses()["x"] == "active"
 
 
 def test_a_node_remembers_a_limited_number_of_members_that_left() -> None:
     subject = listening(limits=Limits(gone=3))
     for number in range(5):
-        tell(subject, row(record(f"x{number}", left=WALL + GONE + number)))
+        deliver_rows(subject, row(record(f"x{number}", left=WALL + GONE + number)))
     subject.wait(64.0)
     assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
-    tell(subject, row(record("x1", left=WALL + GONE + 1)))
+    deliver_rows(subject, row(record("x1", left=WALL + GONE + 1)))
     assert "x1" not in table(subject)
 
 
 def test_of_members_that_left_together_all_nodes_remember_the_same() -> None:
     subject = listening(limits=Limits(gone=3))
     left = [row(record(f"x{number}", left=WALL + GONE)) for number in range(5)]
-    tell(subject, *left)
+    deliver_rows(subject, *left)
     subject.wait(64.0)
     assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
-    tell(subject, *left[:2])
+    deliver_rows(subject, *left[:2])
     assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
 
 
 def test_lost_members_make_room_for_a_living_one() -> None:
     subject = listening(limits=Limits(members=3))
-    tell(subject, death("a", WALL + 3 * DAY), death("b", WALL + 3 * DAY))
+    deliver_rows(subject, death("a", WALL + 3 * DAY), death("b", WALL + 3 * DAY))
     subject.joined(2, "x")
     assert subject.statuses()["x"] == "active"
     assert len(subject.statuses()) == 3
@@ -326,7 +326,7 @@ def test_lost_members_make_room_for_a_living_one() -> None:
 
 def test_the_row_of_a_member_that_left_expires() -> None:
     subject = listening()
-    tell(subject, row(later("x", left=WALL + GONE)))
+    deliver_rows(subject, row(later("x", left=WALL + GONE)))
     subject.wait(62.0)
     subject.skew += 3 * DAY
     subject.wait(2.0)
@@ -358,14 +358,14 @@ def test_a_restarted_node_still_knows_which_members_are_silent(seconds: float) -
 
 def test_an_operator_may_forget_a_lost_member_for_the_whole_cluster() -> None:
     subject = listening()
-    tell(subject, death("x", WALL + 3 * DAY))
+    deliver_rows(subject, death("x", WALL + 3 * DAY))
     assert subject.reasons()
     effects = subject.handle(ForgetRequested("x")) + subject.wait(0.1)
     assert (subject.statuses()["x"], subject.reasons()) == ("inactive", ())
-    assert told(effects, TELLER)["x"]["expiresAt"] == WALL + GONE
+    assert pushed_rows(effects, SENDER_LINK)["x"]["expiresAt"] == WALL + GONE
     subject.wait(62.0)
     assert subject.statuses() == {"teller": "active"}
-    tell(subject, death("x", WALL + 3 * DAY))
+    deliver_rows(subject, death("x", WALL + 3 * DAY))
     assert subject.reasons() == ()
 
 
@@ -378,10 +378,10 @@ def test_a_linked_member_cannot_be_forgotten() -> None:
 
 def test_a_forgotten_member_returns_with_a_later_record() -> None:
     subject = listening()
-    tell(subject, row("x"))
+    deliver_rows(subject, row("x"))
     subject.handle(ForgetRequested("x"))
     assert subject.statuses()["x"] == "inactive"
-    tell(subject, row(later("x")))
+    deliver_rows(subject, row(later("x")))
     assert subject.statuses()["x"] == "active"
 
 
@@ -390,21 +390,21 @@ def test_a_forgotten_member_returns_with_a_later_record() -> None:
 
 def test_a_node_without_an_endpoint_renews_its_record_every_ten_minutes() -> None:
     subject = quiet(gossip_endpoint=None)
-    subject.reach(TELLER, endpoint("teller"))
+    subject.reach(SENDER_LINK, endpoint("teller"))
     subject.joined(2, "teller")
-    assert told(subject.wait(590.0)) == {}
+    assert pushed_rows(subject.wait(590.0)) == {}
     effects = subject.wait(20.0)
-    assert verdict(told(effects)["0xme"]) == (WALL + 1, 0)
+    assert verdict(pushed_rows(effects)["0xme"]) == (WALL + 1, 0)
     assert subject.node.stats.refutations == 0
 
 
 def test_a_member_without_an_endpoint_has_half_an_hour_to_renew_its_record() -> None:
     subject = listening()
-    tell(subject, row(record("x", gossip_endpoint=None)))
+    deliver_rows(subject, row(record("x", gossip_endpoint=None)))
     for number in (1, 2, 3):
         subject.wait(1_700.0)
         assert subject.statuses()["x"] == "active"
-        tell(subject, row(later("x", number, gossip_endpoint=None)))
+        deliver_rows(subject, row(later("x", number, gossip_endpoint=None)))
     subject.wait(1_802.0)
     assert subject.statuses()["x"] == "suspected"
 
@@ -414,8 +414,8 @@ def test_a_member_without_an_endpoint_has_half_an_hour_to_renew_its_record() -> 
 
 def test_a_later_record_changes_the_address_of_a_member() -> None:
     subject = listening()
-    tell(subject, row("x"))
-    effects = tell(subject, row(later("x", gossip_endpoint=MOVED)))
+    deliver_rows(subject, row("x"))
+    effects = deliver_rows(subject, row(later("x", gossip_endpoint=MOVED)))
     assert subject.record("x").gossip_endpoint == MOVED
     assert remembered(effects) == ["x"]
 
@@ -427,11 +427,11 @@ def test_a_suspicion_from_a_fast_clock_lasts_no_longer_than_others() -> None:
     """A node that finds the member silent as well sets the end by its own clock."""
     subject = listening()
     subject.joined(2, "x")
-    tell(subject, suspicion("x", WALL + 3 * DAY))
+    deliver_rows(subject, suspicion("x", WALL + 3 * DAY))
     subject.lose(2)
     subject.wait(0.1)
     effects = subject.handle(DialFailed(endpoint("x"), refused=True))
-    [ours] = told(effects + subject.wait(0.1), TELLER).values()
+    [ours] = pushed_rows(effects + subject.wait(0.1), SENDER_LINK).values()
     assert ours["expiresAt"] - WALL <= MINUTE + 7_000
     subject.wait(66.0)
     assert subject.statuses()["x"] == "lost"

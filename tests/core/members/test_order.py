@@ -15,14 +15,14 @@ from tests.support.members import (
     FORGOTTEN,
     GONE,
     MINUTE,
+    SENDER_LINK,
     SUSPECTED,
-    TELLER,
     death,
+    deliver_rows,
     later,
     listening,
     suspicion,
     table,
-    tell,
 )
 from tests.support.pair import Pair
 
@@ -34,7 +34,7 @@ def taken(*members: Entry) -> tuple[object, object]:
     """The row and the status of `x` after these rows arrived one after the other."""
     subject = listening()
     for member in members:
-        tell(subject, member)
+        deliver_rows(subject, member)
     return table(subject).get("x"), subject.statuses().get("x")
 
 
@@ -101,7 +101,7 @@ def test_nodes_with_different_rows_end_with_the_same_table() -> None:
         node.joined(9, "teller")
         for name in "uvwxyz":
             said = later(name, rng.randrange(3))
-            tell(node, rng.choice([row, suspicion, death])(said), link=9)
+            deliver_rows(node, rng.choice([row, suspicion, death])(said), link=9)
     pair.frames.clear()
     for _ in range(3):
         pair.round()
@@ -120,5 +120,5 @@ def test_a_row_is_refused_beyond_its_greatest_length() -> None:
     most = subject.config.limits.row - len(to_json(fields | {"later": ""}))
     for length, statuses in ((most + 1, {}), (most, {"x": "active"})):
         padded = exchange("", "rows", entries=[fields | {"later": "-" * length}])
-        subject.receive(TELLER, to_json(padded))
+        subject.receive(SENDER_LINK, to_json(padded))
         assert subject.statuses() == {"teller": "active"} | statuses

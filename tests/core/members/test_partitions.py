@@ -11,17 +11,17 @@ from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, dials, notices
 from tests.support.frames import WALL, endpoint, exchange, heartbeat, row
 from tests.support.members import (
-    TELLER,
+    SENDER_LINK,
     death,
+    deliver_rows,
     later,
     listening,
+    pushed_rows,
     suspicion,
     table,
-    tell,
-    told,
     verdict,
 )
-from tests.support.probing import OTHERS, asking, helped, spoken
+from tests.support.probing import OTHERS, helped, probing, spoken
 
 FAR = [f"far{number}" for number in range(80)]
 """So many members that a node has links to few of them."""
@@ -33,7 +33,7 @@ def aged(said: Entry, seconds: float) -> Entry:
 
 def knowing_x() -> Subject:
     subject = listening()
-    tell(subject, row("x"))
+    deliver_rows(subject, row("x"))
     return subject
 
 
@@ -42,15 +42,15 @@ def knowing_x() -> Subject:
 
 def test_a_fresh_verdict_is_shown_at_once() -> None:
     subject = knowing_x()
-    tell(subject, aged(suspicion("x"), 1.9))
+    deliver_rows(subject, aged(suspicion("x"), 1.9))
     assert subject.statuses()["x"] == "suspected"
 
 
 @pytest.mark.parametrize("said", [suspicion("x"), death("x")], ids=["suspected", "dead"])
 def test_a_late_verdict_that_is_refuted_is_never_shown(said: Entry) -> None:
     subject = knowing_x()
-    effects = tell(subject, aged(said, 100)) + subject.wait(14)
-    effects += tell(subject, row(later("x"))) + subject.wait(20)
+    effects = deliver_rows(subject, aged(said, 100)) + subject.wait(14)
+    effects += deliver_rows(subject, row(later("x"))) + subject.wait(20)
     assert notices(effects) == []
 
 
@@ -59,21 +59,21 @@ def test_a_late_verdict_waits_as_long_as_it_was_under_way_up_to_a_limit(
     age: int, wait: int
 ) -> None:
     subject = knowing_x()
-    tell(subject, aged(suspicion("x"), age))
+    deliver_rows(subject, aged(suspicion("x"), age))
     assert notices(subject.wait(wait - 0.1)) == []
     assert notices(subject.wait(1.1)) == [(NoticeKind.PEER_SUSPECTED, "x")]
 
 
 def test_our_own_evidence_ends_the_wait() -> None:
     subject = knowing_x()
-    tell(subject, aged(suspicion("x"), 100))
+    deliver_rows(subject, aged(suspicion("x"), 100))
     subject.handle(DialFailed(endpoint("x"), refused=True))
     assert subject.statuses()["x"] == "suspected"
 
 
 def test_a_late_verdict_makes_no_suspected_member_active() -> None:
     subject = knowing_x()
-    tell(subject, suspicion("x"), aged(death("x"), 100))
+    deliver_rows(subject, suspicion("x"), aged(death("x"), 100))
     assert subject.statuses()["x"] == "lost"
 
 
@@ -82,7 +82,7 @@ def test_a_verdict_is_dated_back_if_a_helper_sends_no_ack(silent: str, late: boo
     subject = helped()
     for name in sorted(OTHERS.keys() - {silent}):
         subject.receive(OTHERS[name], exchange("", "ack"))
-    said = told(spoken(subject, 0.7, **OTHERS))["a"]
+    said = pushed_rows(spoken(subject, 0.7, **OTHERS))["a"]
     assert (subject.wall - said["timestamp"] >= 3_000) is late
 
 
@@ -97,9 +97,9 @@ def test_a_verdict_is_dated_back_if_dials_only_time_out(refused: bool, age: int)
 def test_a_lost_member_that_returns_is_not_called_unreachable() -> None:
     subject = knowing_x()
     subject.handle(DialFailed(endpoint("x"), refused=True))
-    subject.hear(70, teller=TELLER)
+    subject.hear(70, teller=SENDER_LINK)
     assert subject.statuses()["x"] == "lost"
-    tell(subject, row(later("x")))
+    deliver_rows(subject, row(later("x")))
     assert subject.reasons() == ()
 
 
@@ -108,8 +108,8 @@ def test_a_lost_member_that_returns_is_not_called_unreachable() -> None:
 
 def cut_off(**changes: Any) -> Subject:
     """A node in a large cluster, whose five peers send nothing from now on."""
-    subject = asking(*"abcde", **changes)
-    tell(subject, *map(row, FAR))
+    subject = probing(*"abcde", **changes)
+    deliver_rows(subject, *map(row, FAR))
     return subject
 
 
@@ -123,7 +123,7 @@ def test_a_node_that_hears_nobody_lists_nobody_as_active_and_stops_accusing() ->
     assert active(subject) > len(FAR)
     subject.wait(5)
     assert set(subject.statuses().values()) == {"suspected"}
-    assert not [each for each in told(subject.wait(20)).values() if verdict(each)[1]]
+    assert not [each for each in pushed_rows(subject.wait(20)).values() if verdict(each)[1]]
 
 
 def test_one_frame_ends_the_isolation() -> None:

@@ -22,7 +22,7 @@ from tests.support.core import (
     remembered,
 )
 from tests.support.frames import MOVED, WALL, endpoint, join, record, row
-from tests.support.members import GONE, TELLER, death, later, listening, quiet, tell
+from tests.support.members import GONE, SENDER_LINK, death, deliver_rows, later, listening, quiet
 
 STARTED = {"incarnation": WALL}
 
@@ -34,7 +34,7 @@ def names(count: int) -> list[str]:
 def among(count: int, **changes: Any) -> tuple[Subject, list[Effect]]:
     """A node that heard of `count` members from its first peer, and the effects of that."""
     subject = listening(**changes)
-    return subject, tell(subject, *map(row, names(count))) + subject.wait(1.0)
+    return subject, deliver_rows(subject, *map(row, names(count))) + subject.wait(1.0)
 
 
 def crowded(count: int, **changes: Any) -> Subject:
@@ -127,20 +127,22 @@ def test_a_silent_member_is_dialed_again_and_again() -> None:
 def test_a_member_is_redialed_at_its_latest_address() -> None:
     subject = listening()
     subject.joined(2, "x")
-    tell(subject, row(later("x", gossip_endpoint=MOVED)))
+    deliver_rows(subject, row(later("x", gossip_endpoint=MOVED)))
     assert dials(subject.lose(2) + subject.wait(0.1)) == [MOVED]
 
 
 def test_a_loopback_address_is_dialed_only_if_a_loopback_peer_named_it() -> None:
     local = record("x", gossip_endpoint="ws://localhost:3002/ws")
-    effects = tell(listening(), row(local))
+    effects = deliver_rows(listening(), row(local))
     assert dials(effects) == []
     # The next start would dial it.
     assert not any(isinstance(effect, StorePeer) for effect in effects)
     subject = quiet()
-    subject.accept(TELLER, loopback=True)
-    subject.receive(TELLER, join("teller"))
-    assert dials(tell(subject, row(local)) + subject.wait(1.0)) == ["ws://localhost:3002/ws"]
+    subject.accept(SENDER_LINK, loopback=True)
+    subject.receive(SENDER_LINK, join("teller"))
+    assert dials(deliver_rows(subject, row(local)) + subject.wait(1.0)) == [
+        "ws://localhost:3002/ws"
+    ]
 
 
 def test_an_active_but_unreachable_member_is_dialed_every_ten_seconds() -> None:
@@ -150,7 +152,7 @@ def test_an_active_but_unreachable_member_is_dialed_every_ten_seconds() -> None:
     subject.wait(0.1)
     subject.handle(DialFailed(endpoint("x"), refused=True))
     # Others reach it, so that it could refute the suspicion.
-    tell(subject, row(later("x")))
+    deliver_rows(subject, row(later("x")))
     tries = 0
     for _ in range(600):
         if endpoint("x") in dials(subject.wait(1.0)):
@@ -166,7 +168,7 @@ def test_ten_unreachable_members_are_dialed_every_ten_seconds() -> None:
         # It refutes the suspicion that follows, so others reach it.
         for url in dials(effects):
             subject.handle(DialFailed(url, refused=True))
-        effects = tell(subject, *(row(later(name, 1 + refutation)) for name in names(10)))
+        effects = deliver_rows(subject, *(row(later(name, 1 + refutation)) for name in names(10)))
         effects += subject.wait(1.5)
     tries: Counter[str] = Counter()
     for _ in range(600):
@@ -187,7 +189,7 @@ def test_health_names_the_address_of_an_active_but_unreachable_member() -> None:
     subject.handle(DialFailed(endpoint("x"), refused=True))
     assert subject.reasons() == ()
     # It refutes the suspicion, so others reach it.
-    tell(subject, row(later("x")))
+    deliver_rows(subject, row(later("x")))
     assert subject.reasons() == (f"unreachable: {endpoint('x')}: members that others see",)
 
 
@@ -197,7 +199,7 @@ def test_health_names_the_address_of_an_active_but_unreachable_member() -> None:
 def test_members_without_a_link_to_this_node_are_dialed_now_and_then() -> None:
     """So every member is watched, however large the cluster."""
     subject = crowded(SPARSE_DEGREE)
-    tell(subject, *(row(f"far{number}") for number in range(OLDER_MESH_DEGREE)), link=1)
+    deliver_rows(subject, *(row(f"far{number}") for number in range(OLDER_MESH_DEGREE)), link=1)
     subject.wait(5.0)
     dialed = dials(subject.wait(600.0))
     # One about every half minute.
@@ -206,7 +208,9 @@ def test_members_without_a_link_to_this_node_are_dialed_now_and_then() -> None:
 
 def test_a_member_that_refuses_a_random_dial_is_suspected() -> None:
     subject = crowded(SPARSE_DEGREE)
-    tell(subject, *(row(record(f"far{number}")) for number in range(OLDER_MESH_DEGREE)), link=1)
+    deliver_rows(
+        subject, *(row(record(f"far{number}")) for number in range(OLDER_MESH_DEGREE)), link=1
+    )
     effects: list[Effect] = []
     while not dials(effects):
         effects = subject.wait(1.0)
@@ -221,7 +225,7 @@ def test_a_member_that_refuses_a_random_dial_is_suspected() -> None:
 
 def test_the_whole_cluster_together_dials_a_lost_member_once_a_second() -> None:
     subject = crowded(9)
-    tell(subject, *(death(f"lost{number}") for number in range(5)), link=1)
+    deliver_rows(subject, *(death(f"lost{number}") for number in range(5)), link=1)
     effects: list[Effect] = []
     for _ in range(300):
         now = subject.wait(1.0)
@@ -235,7 +239,7 @@ def test_the_whole_cluster_together_dials_a_lost_member_once_a_second() -> None:
 
 def test_a_lost_member_that_answers_is_active_again() -> None:
     subject = listening()
-    tell(subject, death("x"))
+    deliver_rows(subject, death("x"))
     effects: list[Effect] = []
     while not dials(effects):
         effects = subject.wait(1.0)
@@ -315,7 +319,7 @@ def test_many_stored_addresses_do_not_delay_those_that_a_peer_names() -> None:
 def test_a_member_is_stored_when_it_joins_and_forgotten_after_it_left() -> None:
     subject = quiet()
     assert "x" in remembered(subject.joined(1, "x"))
-    effects = tell(subject, row(later("x", left=WALL + GONE)))
+    effects = deliver_rows(subject, row(later("x", left=WALL + GONE)))
     subject.lose(1, 1000)
     assert forgotten(effects + subject.wait(70.0)) == ["x"]
 

@@ -14,15 +14,15 @@ from tests.support.frames import MOVED, WALL, exchange, join, record, row
 from tests.support.members import (
     DEAD,
     FORGOTTEN,
+    SENDER_LINK,
     SUSPECTED,
-    TELLER,
     accuse,
     death,
+    deliver_rows,
     listening,
     own_row,
+    pushed_rows,
     suspicion,
-    tell,
-    told,
     verdict,
 )
 
@@ -38,8 +38,8 @@ def twin(subject: Subject, by: int = 1, **changes: Any) -> Entry:
 
 def reasons(subject: Subject) -> list[str]:
     """The health reasons about the id."""
-    told = subject.node.overview(subject.now).reasons
-    return [reason for reason in told if reason.startswith("identity")]
+    all_reasons = subject.node.overview(subject.now).reasons
+    return [reason for reason in all_reasons if reason.startswith("identity")]
 
 
 # Refuting
@@ -49,7 +49,7 @@ def reasons(subject: Subject) -> list[str]:
 def test_a_node_refutes_a_verdict_at_once_with_its_next_incarnation(said: int) -> None:
     subject = listening()
     effects = accuse(subject, said) + subject.wait(0.1)
-    assert verdict(told(effects, TELLER)[ME]) == (WALL + 1, 0)
+    assert verdict(pushed_rows(effects, SENDER_LINK)[ME]) == (WALL + 1, 0)
     assert subject.own().incarnation == WALL + 1
     assert subject.node.stats.refutations == 1
 
@@ -57,26 +57,28 @@ def test_a_node_refutes_a_verdict_at_once_with_its_next_incarnation(said: int) -
 def test_a_refutation_is_sent_without_the_record_that_the_others_have() -> None:
     subject, other = listening(), listening(node_id="other")
     whole = own_row(subject)
-    short = told(accuse(subject) + subject.wait(0.1), TELLER)[ME]
+    short = pushed_rows(accuse(subject) + subject.wait(0.1), SENDER_LINK)[ME]
     assert len(short["value"]) == SIGNATURE
     # A node that lacks the record drops the row.
-    other.receive(TELLER, exchange("", "rows", entries=[short]))
+    other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
     assert ME not in other.statuses()
-    other.receive(TELLER, exchange("", "rows", entries=[whole]))
-    other.receive(TELLER, exchange("", "rows", entries=[short]))
+    other.receive(SENDER_LINK, exchange("", "rows", entries=[whole]))
+    other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
     assert other.record(ME).incarnation == subject.own().incarnation
 
 
 def test_a_refutation_has_a_later_incarnation_than_the_suspicion() -> None:
     subject = listening()
-    tell(subject, suspicion(record(ME, incarnation=WALL + 1_000)))
+    deliver_rows(subject, suspicion(record(ME, incarnation=WALL + 1_000)))
     assert subject.own().incarnation == WALL + 1_001
 
 
 def test_nobody_can_use_up_the_incarnations_of_a_node() -> None:
     """Its later records would be invalid, so it could never join again."""
     subject, greatest = listening(), (2**53 - 1) // 4
-    tell(subject, twin(subject, greatest - WALL), suspicion(record("x", incarnation=greatest)))
+    deliver_rows(
+        subject, twin(subject, greatest - WALL), suspicion(record("x", incarnation=greatest))
+    )
     assert subject.own().incarnation == WALL
     assert subject.statuses() == {"teller": "active"}
 
@@ -84,7 +86,7 @@ def test_nobody_can_use_up_the_incarnations_of_a_node() -> None:
 def test_a_verdict_on_an_earlier_incarnation_is_ignored() -> None:
     subject = listening()
     accuse(subject)
-    tell(subject, suspicion(ME), death(ME), row(ME))
+    deliver_rows(subject, suspicion(ME), death(ME), row(ME))
     subject.wait(1.1)
     assert subject.own().incarnation == WALL + 1
 
@@ -102,21 +104,21 @@ def test_a_node_refutes_at_most_once_a_second() -> None:
 def test_another_node_with_our_id_that_leaves_again_and_again_costs_no_more() -> None:
     subject = listening()
     for _ in range(100):
-        tell(subject, twin(subject, left=subject.wall + 60_000))
+        deliver_rows(subject, twin(subject, left=subject.wall + 60_000))
     assert subject.node.stats.refutations == 1
 
 
 def test_a_stopping_node_refutes_nothing() -> None:
     subject = listening()
     subject.handle(StopRequested())
-    assert tell(subject, suspicion(record(ME, incarnation=WALL + 9))) == []
+    assert deliver_rows(subject, suspicion(record(ME, incarnation=WALL + 9))) == []
 
 
 def test_a_joining_member_learns_of_a_suspicion_and_can_refute_it() -> None:
     subject = listening()
-    tell(subject, suspicion("x"))
+    deliver_rows(subject, suspicion("x"))
     effects = subject.joined(2, "x") + subject.wait(0.1)
-    assert verdict(told(effects, 2)["x"]) == (WALL, 1)
+    assert verdict(pushed_rows(effects, 2)["x"]) == (WALL, 1)
     assert subject.statuses()["x"] == "active"
 
 
@@ -126,7 +128,9 @@ def test_a_joining_member_learns_of_a_suspicion_and_can_refute_it() -> None:
 def test_a_node_that_lost_its_store_continues_above_its_old_incarnation() -> None:
     """The old row names the address of this node, so no other node with its id is reported."""
     subject = listening()
-    effects = tell(subject, twin(subject, by=50, gossip_endpoint=subject.own().gossip_endpoint))
+    effects = deliver_rows(
+        subject, twin(subject, by=50, gossip_endpoint=subject.own().gossip_endpoint)
+    )
     assert subject.own().incarnation == WALL + 51
     assert notices(effects) == []
     assert reasons(subject) == []
@@ -135,7 +139,7 @@ def test_a_node_that_lost_its_store_continues_above_its_old_incarnation() -> Non
 def test_the_first_incarnation_after_a_start_comes_from_the_store() -> None:
     subject = Subject(started=False)
     subject.handle(Started(incarnation=7))
-    subject.joined(TELLER, "a")
+    subject.joined(SENDER_LINK, "a")
     assert verdict(own_row(subject)) == (7, 0)
 
 
@@ -144,8 +148,8 @@ def test_the_first_incarnation_after_a_start_comes_from_the_store() -> None:
 
 def outdone(subject: Subject) -> list[Effect]:
     """Another node uses this id, and refutes what this one says."""
-    tell(subject, twin(subject))
-    return tell(subject, twin(subject))
+    deliver_rows(subject, twin(subject))
+    return deliver_rows(subject, twin(subject))
 
 
 def test_health_and_the_log_name_another_node_with_the_same_id() -> None:
@@ -164,7 +168,7 @@ def test_two_nodes_with_one_id_refute_each_other_with_growing_delays() -> None:
         while subject.own().incarnation == before:
             subject.wait(0.5)
         moments.append(subject.monotonic)
-        tell(subject, twin(subject))
+        deliver_rows(subject, twin(subject))
     waits = [after - before for before, after in pairwise(moments)]
     assert waits == sorted(waits)
     # At most a quarter of the time after which a suspected member is lost.
@@ -175,7 +179,7 @@ def test_health_drops_the_other_node_five_minutes_after_it_left() -> None:
     subject = listening()
     outdone(subject)
     gone = twin(subject, by=5, left=subject.wall + 60_000)
-    tell(subject, gone)
+    deliver_rows(subject, gone)
     # It may refute again after a second, and does so with the next tick.
     subject.wait(2.1)
     assert subject.own().incarnation > gone.version // 4
@@ -196,7 +200,7 @@ def test_a_node_that_joins_with_our_id_is_disconnected_and_reported() -> None:
 def test_other_nodes_cannot_change_our_own_row() -> None:
     subject = listening()
     key = subject.own().node_key
-    tell(subject, twin(subject))
+    deliver_rows(subject, twin(subject))
     accuse(subject, DEAD)
     assert verdict(own_row(subject))[1] == 0
     assert subject.own().node_key == key in own_row(subject)["value"]

@@ -8,7 +8,7 @@ from gossip.core.events import LinkBlocked, LinkId
 from gossip.core.wire.fields import to_json
 from tests.support.core import Subject, closed, dials, kinds, sent
 from tests.support.frames import entry, exchange, sync
-from tests.support.members import suspicion, tell
+from tests.support.members import deliver_rows, suspicion
 
 
 def linked(*peers: str) -> Subject:
@@ -73,7 +73,7 @@ def test_nobody_is_suspected_while_all_helpers_are_stuck_behind_long_frames() ->
     subject.receive(1, exchange("a", "ack", follows=200_000))
     subject.wait(20.0)
     assert subject.statuses() == {"a": "active", "b": "active"}
-    tell(subject, suspicion("b"))
+    deliver_rows(subject, suspicion("b"))
     subject.wait(1.0)
     assert subject.statuses()["b"] == "suspected"
 

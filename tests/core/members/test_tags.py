@@ -15,7 +15,16 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core import ME, Subject
 from tests.support.frames import record, row
-from tests.support.members import accuse, later, listening, own_row, suspicion, table, tell, told
+from tests.support.members import (
+    accuse,
+    deliver_rows,
+    later,
+    listening,
+    own_row,
+    pushed_rows,
+    suspicion,
+    table,
+)
 from tests.support.pair import Pair
 
 ROOM = MOST_BYTES - len('{"a":""}')
@@ -68,7 +77,7 @@ def accuse_peer(pair: Pair) -> list[Effect]:
     theirs = table(pair.theirs)["0xpeer"]
     wall = pair.theirs.wall
     verdict = Entry("0xpeer", theirs["version"] + 1, to_json(theirs["value"]), wall + 60_000, wall)
-    return tell(pair.theirs, verdict)
+    return deliver_rows(pair.theirs, verdict)
 
 
 def test_changes_are_published_at_most_once_a_second_and_the_last_one_stays() -> None:
@@ -88,7 +97,7 @@ def test_a_change_that_is_undone_before_its_turn_is_never_sent() -> None:
     tag(subject, "a", "1")
     subject.wait(0.5)
     effects = [*tag(subject, "a", "2"), *tag(subject, "a", "1"), *subject.wait(3.0)]
-    assert (told(effects), updates(effects)) == ({}, [])
+    assert (pushed_rows(effects), updates(effects)) == ({}, [])
 
 
 def test_changing_tags_delay_no_refutation() -> None:
@@ -105,7 +114,7 @@ def test_a_renewal_sends_nothing_and_the_tag_ends_after_the_last_one() -> None:
     subject.wait(1.0)
     for _ in range(5):
         effects = [*tag(subject, "signer", "x", ttl=15), *subject.wait(14.9)]
-        assert (told(effects), updates(effects)) == ({}, [])
+        assert (pushed_rows(effects), updates(effects)) == ({}, [])
     assert updates(subject.wait(0.2)) == [(ME, "signer removed", {})]
     assert published(subject) == {}
 
@@ -165,7 +174,7 @@ def test_a_large_record_leaves_less_room_and_stays_valid_whatever_else_grows() -
     assert 0 < len(subject.own().tags["a"]) < ROOM - 1
     keys = tuple(ClusterKey(bytes([number]) * 32) for number in range(32))
     subject.handle(RulesChanged(Rules(keys=keys)))
-    last = unseal(told(subject.handle(StopRequested()))[ME]["value"])
+    last = unseal(pushed_rows(subject.handle(StopRequested()))[ME]["value"])
     assert (last.tags, len(last.cluster_keys)) == (subject.own().tags, 32)
 
 
@@ -177,14 +186,14 @@ def test_a_node_does_not_start_with_tags_that_its_record_has_no_room_for() -> No
 def test_only_other_tags_of_a_known_member_are_an_update() -> None:
     subject = listening()
     first = record("x", tags={"role": "signer", "zone": "a"})
-    [joined] = [each for each in tell(subject, row(first)) if isinstance(each, Notice)]
+    [joined] = [each for each in deliver_rows(subject, row(first)) if isinstance(each, Notice)]
     assert (joined.kind, joined.tags) == (NoticeKind.PEER_JOINED, first.tags)
-    assert updates(tell(subject, suspicion(first), row(later("x", tags=first.tags)))) == []
-    changed = tell(subject, row(later("x", 2, tags={"role": "idle"})))
+    assert updates(deliver_rows(subject, suspicion(first), row(later("x", tags=first.tags)))) == []
+    changed = deliver_rows(subject, row(later("x", 2, tags={"role": "idle"})))
     assert updates(changed) == [("x", "role=idle, zone removed", {"role": "idle"})]
 
 
 def test_a_record_whose_tags_are_no_texts_is_refused() -> None:
     subject = listening()
-    tell(subject, row(record("x", tags={"role": 1})))
+    deliver_rows(subject, row(record("x", tags={"role": 1})))
     assert ("x" in subject.statuses(), subject.refused) == (False, {"record": 1})

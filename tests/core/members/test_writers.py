@@ -19,11 +19,11 @@ from tests.support.members import (
     GONE,
     MINUTE,
     death,
+    deliver_rows,
     later,
     listening,
     suspicion,
     table,
-    tell,
 )
 
 OTHER_KEY = NodeKey(b"k" * 32)
@@ -33,7 +33,7 @@ def refused(subject: Subject, member: Entry) -> None:
     """Assert that a node refuses and counts this row, and that nothing else changes."""
     before, statuses = table(subject), subject.statuses()
     count = subject.refused["record"]
-    tell(subject, member)
+    deliver_rows(subject, member)
     assert subject.refused["record"] == count + 1
     assert (table(subject), subject.statuses()) == (before, statuses)
 
@@ -46,7 +46,7 @@ def test_a_record_is_taken_from_any_member_and_passed_on_byte_for_byte() -> None
     subject.joined(2, "other")
     subject.wait(1.0)
     member = row("x")
-    effects = tell(subject, member, hops=3) + subject.wait(0.3)
+    effects = deliver_rows(subject, member, hops=3) + subject.wait(0.3)
     assert subject.statuses()["x"] == "active"
     sealed = wire(member)["value"]
     assert to_json(sealed) in b"".join(getattr(effect, "frame", b"") for effect in effects)
@@ -79,7 +79,7 @@ def test_a_row_without_a_record_is_refused(value: bytes | None) -> None:
 
 def test_only_the_bad_rows_of_a_frame_are_dropped() -> None:
     subject = listening()
-    tell(subject, row("x"), row(record("y"), key=OTHER_KEY), row("z"))
+    deliver_rows(subject, row("x"), row(record("y"), key=OTHER_KEY), row("z"))
     assert subject.statuses() == dict.fromkeys(("teller", "x", "z"), "active")
 
 
@@ -128,9 +128,9 @@ LAST = WALL + 365_000 * DAY
 )
 def test_each_field_of_a_record_has_a_limit(fits: PeerRecord, too_much: PeerRecord) -> None:
     subject = listening()
-    tell(subject, row(too_much))
+    deliver_rows(subject, row(too_much))
     assert subject.statuses() == {"teller": "active"}
-    tell(subject, row(fits))
+    deliver_rows(subject, row(fits))
     assert subject.statuses() == {"teller": "active", fits.node_id: "active"}
 
 
@@ -144,17 +144,17 @@ def test_a_record_has_a_size_limit_that_includes_unknown_fields(
     text = said[:-1] + b',"more":"%b"}' % (b"x" * more)
     signature = b64encode(key_of("x")._key.sign(text)).decode()
     subject = listening()
-    tell(subject, Entry("x", 4 * WALL, to_json(signature + text.decode()), None, WALL))
+    deliver_rows(subject, Entry("x", 4 * WALL, to_json(signature + text.decode()), None, WALL))
     assert subject.statuses().get("x") == status
 
 
 def test_the_number_of_members_has_a_limit() -> None:
     subject = listening(limits=Limits(members=3))
-    tell(subject, row("x"), row("y"), row("z"))
+    deliver_rows(subject, row("x"), row("y"), row("z"))
     assert subject.statuses().keys() == {"teller", "x", "y"}
     assert subject.refused["members-full"] == 1
     # The members that are in the table can still change.
-    tell(subject, suspicion("x"))
+    deliver_rows(subject, suspicion("x"))
     assert subject.statuses()["x"] == "suspected"
 
 
@@ -163,7 +163,7 @@ def test_the_number_of_members_has_a_limit() -> None:
 
 def test_any_member_may_give_a_verdict_on_an_unknown_node() -> None:
     subject = listening()
-    tell(subject, suspicion("x"), death("y"), row("z", 3, WALL + GONE))
+    deliver_rows(subject, suspicion("x"), death("y"), row("z", 3, WALL + GONE))
     expected = {"teller": "active", "x": "suspected", "y": "lost", "z": "inactive"}
     assert subject.statuses() == expected
 
@@ -179,13 +179,13 @@ def test_a_leaving_node_signs_how_long_it_stays_listed() -> None:
     subject, member = listening(), row(record("x", left=WALL + GONE))
     refused(subject, Entry("x", member.version, member.value, None, WALL))
     refused(subject, Entry("x", member.version, member.value, WALL + 2 * MINUTE, WALL))
-    tell(subject, member)
+    deliver_rows(subject, member)
     assert subject.statuses()["x"] == "inactive"
 
 
 def test_an_expired_verdict_is_ignored() -> None:
     subject = listening()
-    tell(subject, suspicion("x", WALL), row(record("y", left=WALL)))
+    deliver_rows(subject, suspicion("x", WALL), row(record("y", left=WALL)))
     assert subject.statuses() == {"teller": "active"}
 
 
@@ -199,7 +199,7 @@ def with_key(node_id: str, key: NodeKey, by: int = 0) -> PeerRecord:
 def test_a_chosen_id_may_return_with_another_key() -> None:
     """The node lost its disk and with it the old key."""
     subject = listening()
-    tell(subject, row("x"), row(with_key("x", OTHER_KEY, by=1), key=OTHER_KEY))
+    deliver_rows(subject, row("x"), row(with_key("x", OTHER_KEY, by=1), key=OTHER_KEY))
     assert subject.record("x").gossip_endpoint == MOVED
 
 
@@ -207,7 +207,7 @@ def test_an_active_id_made_from_a_key_takes_no_other_key() -> None:
     owner = key_of("owner")
     bound = bound_id(bytes.fromhex(owner.public))
     subject = listening()
-    tell(subject, row(record(bound, node_key=owner.public), key=owner))
+    deliver_rows(subject, row(record(bound, node_key=owner.public), key=owner))
     refused(subject, row(with_key(bound, OTHER_KEY, by=9), key=OTHER_KEY))
 
 
@@ -219,25 +219,25 @@ def test_a_silent_id_made_from_a_key_takes_another_key(ended: str) -> None:
     subject = listening()
     match ended:
         case "suspected":
-            tell(subject, row(said, 1, WALL + MINUTE, key=owner))
+            deliver_rows(subject, row(said, 1, WALL + MINUTE, key=owner))
         case "lost":
-            tell(subject, row(said, 2, WALL + MINUTE, key=owner))
+            deliver_rows(subject, row(said, 2, WALL + MINUTE, key=owner))
         case _:
             left = msgspec.structs.replace(said, left=WALL + GONE)
-            tell(subject, row(left, key=owner))
+            deliver_rows(subject, row(left, key=owner))
     assert subject.statuses()[bound] == ended
-    tell(subject, row(with_key(bound, OTHER_KEY, by=9), key=OTHER_KEY))
+    deliver_rows(subject, row(with_key(bound, OTHER_KEY, by=9), key=OTHER_KEY))
     assert subject.statuses()[bound] == "active"
     assert subject.record(bound).gossip_endpoint == MOVED
 
 
 def test_without_proofs_a_forger_takes_an_id_by_accusing_its_owner_first() -> None:
     subject, said = listening(), record(BOUND, node_key=OWNER.public)
-    tell(subject, row(said, key=OWNER))
+    deliver_rows(subject, row(said, key=OWNER))
     forged = row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)
-    tell(subject, row(said, 1, WALL + MINUTE, key=OWNER), forged)
+    deliver_rows(subject, row(said, 1, WALL + MINUTE, key=OWNER), forged)
     assert subject.record(BOUND).node_key == OTHER_KEY.public
-    tell(subject, row(later(BOUND, 10, node_key=OWNER.public), key=OWNER))
+    deliver_rows(subject, row(later(BOUND, 10, node_key=OWNER.public), key=OWNER))
     assert subject.record(BOUND).node_key == OWNER.public
 
 

@@ -45,8 +45,8 @@ def state_of(*entries: Entry) -> StateMap:
 
 
 def root_of(*entries: Entry) -> Frame:
-    told = state_of(*entries).root
-    return root(told.n, int(told.sum, 16))
+    computed = state_of(*entries).root
+    return root(computed.n, int(computed.sum, 16))
 
 
 def sketch(peer: str, *entries: Entry, theirs: Frame | None = None) -> Frame:
@@ -68,7 +68,7 @@ def joining(peer: str, **roots: Frame) -> Frame:
     return frame
 
 
-def told(peer: str, theirs: Frame) -> Frame:
+def root_answer(peer: str, theirs: Frame) -> Frame:
     """The root of a peer that leaves the next pull to us."""
     return exchange(peer, "root", root=theirs, answer=True)
 
@@ -145,16 +145,16 @@ def test_a_node_pulls_in_its_turn_even_if_it_has_more_entries() -> None:
     subject = Subject()
     subject.hold(*ENTRIES)
     subject.joined(1, "a")
-    assert sent(subject.receive(1, told("a", root_of(*ENTRIES)))) == []
-    assert kinds(subject.receive(1, told("a", root(2)))) == ["sketch-req"]
+    assert sent(subject.receive(1, root_answer("a", root_of(*ENTRIES)))) == []
+    assert kinds(subject.receive(1, root_answer("a", root(2)))) == ["sketch-req"]
 
 
 def test_a_node_pulls_from_the_same_peer_at_most_once_an_interval() -> None:
     subject = paging()
     subject.receive(1, page("a"))
-    assert kinds(subject.receive(1, told("a", root(90))), 1) == []
+    assert kinds(subject.receive(1, root_answer("a", root(90))), 1) == []
     subject.wait(5.0)
-    assert kinds(subject.receive(1, told("a", root(90))), 1) == ["sketch-req"]
+    assert kinds(subject.receive(1, root_answer("a", root(90))), 1) == ["sketch-req"]
 
 
 def test_no_root_is_sent_to_a_peer_during_a_pull_from_it() -> None:
@@ -216,7 +216,7 @@ def test_only_the_parts_that_differ_are_requested() -> None:
     subject = Subject()
     subject.hold(*COMMON[:3])
     subject.joined(1, "a")
-    subject.receive(1, told("a", root(90)))
+    subject.receive(1, root_answer("a", root(90)))
     changed = Entry(COMMON[0].key, 2, b"1")
     [asked] = sent(subject.receive(1, sketch("a", changed, COMMON[1])), 1)
     [number] = unpack(b64decode(asked["data"]["ranges"]), RANGE)
@@ -260,7 +260,7 @@ def test_a_page_that_does_not_advance_ends_the_pull() -> None:
 def test_an_endless_pull_gives_way_to_the_next_peer() -> None:
     subject = paging(pull_longest=3.0)
     subject.joined(2, "b")
-    subject.receive(2, told("b", root(90)))
+    subject.receive(2, root_answer("b", root(90)))
     assert requests(subject.receive(1, page("a", ENTRIES[0], next=packed([1])))) == [packed([1])]
     subject.wait(2.9)
     assert requests(subject.receive(1, page("a", ENTRIES[1], next=packed([2])))) == [packed([2])]
@@ -272,7 +272,7 @@ def test_an_endless_pull_gives_way_to_the_next_peer() -> None:
 def test_a_pull_from_a_silent_peer_is_given_up() -> None:
     subject = pulling()
     subject.joined(2, "b")
-    subject.receive(2, told("b", root(80)))
+    subject.receive(2, root_answer("b", root(80)))
     assert "sketch-req" not in kinds(subject.wait(4.0), 2)
     assert "sketch-req" in kinds(subject.wait(2.0), 2)
     assert subject.refused["pull-timeout"] == 1
@@ -291,7 +291,7 @@ def test_the_next_peer_is_pulled_from_only_if_its_root_still_differs() -> None:
     subject = paging()
     for link, peer, theirs in ((2, "b", root_of(*ENTRIES)), (3, "c", root(70))):
         subject.joined(link, peer)
-        assert kinds(subject.receive(link, told(peer, theirs)), link) == []
+        assert kinds(subject.receive(link, root_answer(peer, theirs)), link) == []
     effects = subject.receive(1, page("a", *ENTRIES))
     assert "sketch-req" not in kinds(effects, 2)
     assert "sketch-req" in kinds(effects, 3)
@@ -300,7 +300,7 @@ def test_the_next_peer_is_pulled_from_only_if_its_root_still_differs() -> None:
 def test_when_a_link_closes_the_node_pulls_from_the_next_peer() -> None:
     subject = pulling()
     subject.joined(2, "b")
-    subject.receive(2, told("b", root(80)))
+    subject.receive(2, root_answer("b", root(80)))
     assert kinds(subject.lose(1), 2) == ["sketch-req"]
 
 
@@ -333,7 +333,7 @@ def test_a_page_that_comes_after_its_time_out_is_taken_and_the_next_gets_longer(
     assert subject.refused["pull-timeout"] == 1
     effects = subject.receive(1, page("a", *COMMON[:500], next=packed([1])))
     assert len(stored(effects)) == 500
-    subject.receive(1, told("a", root(3_000)))
+    subject.receive(1, root_answer("a", root(3_000)))
     assert requests(subject.receive(1, common_sketch())) == [None]
     subject.wait(12.0)
     assert subject.refused["pull-timeout"] == 1

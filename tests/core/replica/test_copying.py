@@ -32,8 +32,8 @@ def answer(pair: Pair, request: Frame) -> Frame:
 
 def begin(pair: Pair) -> Frame:
     """Begin a pull; return its first request for a page."""
-    told = exchange("0xpeer", "root", root=root(len(STATE)), answer=True)
-    [request] = sent(pair.ours.receive(LINK, told), LINK)
+    root_answer = exchange("0xpeer", "root", root=root(len(STATE)), answer=True)
+    [request] = sent(pair.ours.receive(LINK, root_answer), LINK)
     [request] = sent(pair.ours.receive(LINK, answer(pair, request)), LINK)
     return request
 

@@ -33,11 +33,11 @@ def test_the_hash_of_an_entry_matches_the_shared_vectors(vector: dict[str, Any])
 
 
 def test_timestamp_and_origin_do_not_count_in_a_comparison() -> None:
-    told = entry(timestamp=7, origin="0xa")
-    assert told == entry()
-    assert hash(told) == hash(entry())
-    assert told.hash == entry().hash
-    assert not told.supersedes(entry())
+    stamped = entry(timestamp=7, origin="0xa")
+    assert stamped == entry()
+    assert hash(stamped) == hash(entry())
+    assert stamped.hash == entry().hash
+    assert not stamped.supersedes(entry())
 
 
 @pytest.mark.parametrize(

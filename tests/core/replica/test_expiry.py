@@ -141,8 +141,8 @@ def test_a_damaged_timestamp_does_not_end_an_entry_early() -> None:
 
 def heard(effects: list[Effect]) -> list[bytes | None]:
     """The values that watchers are told."""
-    told = (each for each in effects if not getattr(each, "notified", False))
-    return [each.entry.value for each in told if isinstance(each, NotifyWatchers | StoreEntry)]
+    fresh = (each for each in effects if not getattr(each, "notified", False))
+    return [each.entry.value for each in fresh if isinstance(each, NotifyWatchers | StoreEntry)]
 
 
 def test_watchers_hear_of_an_expiry_with_the_readers_and_only_once() -> None:
@@ -157,9 +157,9 @@ def test_watchers_hear_of_an_expiry_with_the_readers_and_only_once() -> None:
 def test_watchers_hear_what_readers_see_while_the_clock_jumps() -> None:
     subject = Subject()
     subject.hold(expiring(after=HOUR))
-    for skew, told in (DAY, [None]), (2 * DAY, []), (0, [b"1"]), (DAY, [None]):
+    for skew, expected in (DAY, [None]), (2 * DAY, []), (0, [b"1"]), (DAY, [None]):
         subject.skew = skew
-        assert heard(subject.wait(2.0)) == told
+        assert heard(subject.wait(2.0)) == expected
 
 
 def test_watchers_never_hear_of_a_value_that_arrives_expired() -> None:

@@ -20,13 +20,13 @@ LEAVING = exchange("", "root", root=SAME, answer=True, leaving=True)
 WARNING, UNCONFIRMED = NoticeKind.NOT_HANDED_OVER, NoticeKind.HANDED_OVER_UNCONFIRMED
 
 
-def node(*peers: tuple[str, ...], told: Frame = SAME) -> Subject:
+def node(*peers: tuple[str, ...], peer_root: Frame = SAME) -> Subject:
     """A node with one entry, and peers p1, p2 … with these capabilities and this root."""
     subject = Subject()
     subject.hold(entry())
     for link, capabilities in enumerate(peers, 1):
         subject.joined(link, f"p{link}", capabilities=capabilities)
-        subject.receive(link, exchange("", "root", root=told))
+        subject.receive(link, exchange("", "root", root=peer_root))
     return subject
 
 
@@ -37,8 +37,8 @@ def asked(effects: list[Effect]) -> list[int]:
 
 def end(effects: list[Effect]) -> list[NoticeKind] | None:
     """What the operator is told as the hand-over ends; None if it does not end."""
-    told = [kind for kind, _ in notices(effects) if kind in (WARNING, UNCONFIRMED)]
-    return told if told or HandedOver() in effects else None
+    reported = [kind for kind, _ in notices(effects) if kind in (WARNING, UNCONFIRMED)]
+    return reported if reported or HandedOver() in effects else None
 
 
 # The node that leaves
@@ -63,14 +63,14 @@ def test_an_older_peer_with_the_same_root_causes_no_wait_and_no_warning() -> Non
 
 
 def test_the_answer_of_an_older_peer_is_not_taken_for_stored() -> None:
-    subject = node(OLDER, OLDER, told=root(0, 0))
+    subject = node(OLDER, OLDER, peer_root=root(0, 0))
     subject.handle(HandOverRequested())
     assert end(subject.receive(1, RECEIVED)) == [UNCONFIRMED]
 
 
 @pytest.mark.parametrize("confirms", [True, False])
 def test_a_peer_that_can_confirm_is_asked_first_and_waited_for(confirms: bool) -> None:
-    subject = node(OLDER, OLDER, OLDER, CURRENT, told=root(0, 0))
+    subject = node(OLDER, OLDER, OLDER, CURRENT, peer_root=root(0, 0))
     assert asked(subject.handle(HandOverRequested())) == [1, 2, 4]
     assert end(subject.receive(1, RECEIVED)) is None
     effects = subject.receive(4, STORED) if confirms else subject.wait(HANDOVER_TIMEOUT)
@@ -133,7 +133,7 @@ def test_a_peer_that_has_begun_to_stop_does_not_confirm() -> None:
 
 
 @pytest.mark.parametrize(
-    ("only_here", "told"),
+    ("only_here", "expected"),
     [
         ({}, []),
         ({"value": b'"%b"' % (b"x" * 5_000)}, [WARNING]),
@@ -142,7 +142,7 @@ def test_a_peer_that_has_begun_to_stop_does_not_confirm() -> None:
     ids=["taken", "quota", "version"],
 )
 def test_a_peer_confirms_a_pull_only_if_it_has_taken_every_entry(
-    only_here: dict[str, Any], told: list[NoticeKind]
+    only_here: dict[str, Any], expected: list[NoticeKind]
 ) -> None:
     pair = Pair(entry("common"), max_state_bytes=2_000)
     pair.differ([entry("only here", **only_here)], [])
@@ -153,5 +153,5 @@ def test_a_peer_confirms_a_pull_only_if_it_has_taken_every_entry(
         answers += [effect for flushed in flushes(answers) for effect in theirs.handle(flushed)]
         effects = [effect for frame in sent(answers, LINK) for effect in ours.receive(LINK, frame)]
         everything += effects
-    assert end(everything + ours.wait(HANDOVER_TIMEOUT)) == told
-    assert (theirs.value("only here") is None) == bool(told)
+    assert end(everything + ours.wait(HANDOVER_TIMEOUT)) == expected
+    assert (theirs.value("only here") is None) == bool(expected)

@@ -51,16 +51,16 @@ def test_a_node_cannot_write_the_key_of_another(meeting: Meeting) -> None:
 
 
 def test_a_member_cannot_forge_an_entry_of_another_node(meeting: Meeting) -> None:
-    told = write(meeting, b"1")
+    signed = write(meeting, b"1")
     other = f"{KEY}2"
     forged = [
         Entry(other, WALL, b"2"),
-        Entry(other, WALL, b"2", signature=told.signature),
-        Entry(KEY, told.version + 1, b"2", signature=told.signature),
-        Entry(KEY, told.version, b"2", signature=told.signature),
-        Entry(KEY, told.version + 1, None, signature=told.signature),
-        Entry(KEY, told.version + 1, None),
-        Entry(KEY, told.version + 1, b"2", signature=told.signature[::-1]),
+        Entry(other, WALL, b"2", signature=signed.signature),
+        Entry(KEY, signed.version + 1, b"2", signature=signed.signature),
+        Entry(KEY, signed.version, b"2", signature=signed.signature),
+        Entry(KEY, signed.version + 1, None, signature=signed.signature),
+        Entry(KEY, signed.version + 1, None),
+        Entry(KEY, signed.version + 1, b"2", signature=signed.signature[::-1]),
         Entry(KEY, WALL + 10**9, b"2"),
     ]
     for entry in forged:

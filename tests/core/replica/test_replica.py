@@ -19,7 +19,7 @@ from tests.support.frames import (
     sync,
     wire,
 )
-from tests.support.members import GONE, later, tell
+from tests.support.members import GONE, deliver_rows, later
 
 # Entries from peers
 
@@ -167,7 +167,7 @@ def test_a_node_that_lacks_a_link_to_a_member_pushes_with_hops() -> None:
 
 def test_a_member_that_left_requires_no_hops() -> None:
     subject = mesh(2)
-    tell(subject, row(later("b", left=WALL + GONE)), link=2)
+    deliver_rows(subject, row(later("b", left=WALL + GONE)), link=2)
     subject.lose(2)
     assert hops(subject.write("k", b"1"), 1) == [0]
 
@@ -184,10 +184,10 @@ def test_an_entry_without_hops_left_is_not_passed_on() -> None:
     assert pushed(subject.receive(1, sync("a", entry(), hops=0))) == []
 
 
-@pytest.mark.parametrize("told", [None, 256, -1, True, "3", 1.5])
-def test_an_entry_without_valid_hops_is_passed_on_like_a_new_write(told: object) -> None:
+@pytest.mark.parametrize("invalid", [None, 256, -1, True, "3", 1.5])
+def test_an_entry_without_valid_hops_is_passed_on_like_a_new_write(invalid: object) -> None:
     subject = mesh(3)
-    effects = subject.receive(1, sync("a", entry(), hops=told))
+    effects = subject.receive(1, sync("a", entry(), hops=invalid))
     assert pushed(effects, 1) == []
     assert hops(effects, 2) == hops(effects, 3) == [0]
 

@@ -234,8 +234,8 @@ def test_peers_that_are_no_array_are_a_fault() -> None:
 
 
 def test_a_round_has_a_timestamp_and_roots() -> None:
-    told = exchange("a", "round", root=root(1, 16), timestamp=WALL)
-    assert body(told) == Round(WALL, Root(1, "10"))
+    round_frame = exchange("a", "round", root=root(1, 16), timestamp=WALL)
+    assert body(round_frame) == Round(WALL, Root(1, "10"))
     assert body(exchange("a", "round")) == Round()
 
 
@@ -269,8 +269,8 @@ def test_each_exchange_decodes_to_its_type() -> None:
         (Raw(b'{"a":1}'), Raw(b"5")), pack([31])
     )
     assert body(exchange("a", "ping", target="b")) == Ping("b")
-    told = read(exchange("a", "rows", entries=[5]))
-    assert (told.body, told.about) == (Entries((b"5",), None), "members")
+    decoded = read(exchange("a", "rows", entries=[5]))
+    assert (decoded.body, decoded.about) == (Entries((b"5",), None), "members")
     assert body(exchange("a", "tomorrow")) == Unknown()
     assert body(message("sync", "a", {})) == Unknown()
 

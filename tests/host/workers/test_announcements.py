@@ -47,7 +47,7 @@ async def listening(url: str) -> AsyncIterator[Ears]:
         await cancel(task)
 
 
-async def tell_until_heard(layer: Any, *listeners: Ears) -> None:
+async def announce_until_heard(layer: Any, *listeners: Ears) -> None:
     before = [each.heard for each in listeners]
     async with asyncio.timeout(30):
         while any(each.heard == was for each, was in zip(listeners, before, strict=True)):
@@ -57,14 +57,14 @@ async def tell_until_heard(layer: Any, *listeners: Ears) -> None:
 
 async def test_all_processes_hear_an_announcement(layer: Any, server: Valkey) -> None:
     async with listening(server.url) as one, listening(server.url) as other:
-        await tell_until_heard(layer, one, other)
+        await announce_until_heard(layer, one, other)
 
 
 async def test_a_listener_survives_a_restart_of_redis(layer: Any, server: Valkey) -> None:
     async with listening(server.url) as ears:
-        await tell_until_heard(layer, ears)
+        await announce_until_heard(layer, ears)
         server.restart()
-        await tell_until_heard(layer, ears)
+        await announce_until_heard(layer, ears)
 
 
 async def test_a_listener_waits_for_redis_and_logs_that_once(server: Valkey) -> None:
@@ -76,7 +76,7 @@ async def test_a_listener_waits_for_redis_and_logs_that_once(server: Valkey) -> 
             await announcements.announce(layer)
             await asyncio.sleep(2 * announcements.RETRY)
             server.start()
-            await tell_until_heard(layer, ears)
+            await announce_until_heard(layer, ears)
     assert [each["event"] for each in logs] == ["layer_failing", "layer_recovered"]
 
 
@@ -95,23 +95,23 @@ async def test_a_listener_follows_sentinels_to_another_server(tmp_path: Path) ->
     with replicated(tmp_path, "secret") as (master, _, sentinel):
         url = f"redis+sentinel://:secret@127.0.0.1:{sentinel.port}/{sentinel.SERVICE}"
         async with layer_at(url) as layer, listening(url) as ears:
-            await tell_until_heard(layer, ears)
+            await announce_until_heard(layer, ears)
             master.kill()
-            await tell_until_heard(layer, ears)
+            await announce_until_heard(layer, ears)
 
 
 async def test_a_listener_survives_what_is_no_message(layer: Any, server: Valkey) -> None:
     async with listening(server.url) as ears:
-        await tell_until_heard(layer, ears)
+        await announce_until_heard(layer, ears)
         assert server.call("PUBLISH", f"gossip__group__{announcements.GROUP}", b"\xc1") == 1
-        await tell_until_heard(layer, ears)
+        await announce_until_heard(layer, ears)
 
 
 async def test_others_keep_their_groups_when_a_listener_ends(layer: Any) -> None:
     channel, ears = await layer.new_channel(), Ears()
     await layer.group_add("other", channel)
     task = asyncio.create_task(announcements.listen(layer, ears.hear))
-    await tell_until_heard(layer, ears)
+    await announce_until_heard(layer, ears)
     await cancel(task)
     await layer.group_send("other", {"type": "still"})
     assert await asyncio.wait_for(layer.receive(channel), 10) == {"type": "still"}

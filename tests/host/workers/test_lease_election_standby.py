@@ -14,25 +14,25 @@ class Standby:
 
 def test_a_standby_that_stays_away_becomes_a_health_reason() -> None:
     lease = Standby()
-    company = StandbyMonitor(lease, wall=lease.wall)
-    assert (company.since, company.reasons) == (None, ())
+    monitor = StandbyMonitor(lease, wall=lease.wall)
+    assert (monitor.since, monitor.reasons) == (None, ())
     lease.now, lease.has_standby = 2_000, True
-    assert (company.since, company.reasons) == (2_000, ())
+    assert (monitor.since, monitor.reasons) == (2_000, ())
     # Redis has restarted, and the standby has not yet written to it again.
     lease.now, lease.has_standby = 3_000, False
-    assert (company.since, company.reasons) == (2_000, ())
+    assert (monitor.since, monitor.reasons) == (2_000, ())
     lease.now = 9_000
-    assert company.since is None
-    assert company.reasons == (
+    assert monitor.since is None
+    assert monitor.reasons == (
         "standby: none since 1970-01-01T00:00:02Z, so nobody would take over",
     )
     lease.now, lease.has_standby = 10_000, True
-    assert (company.since, company.reasons) == (10_000, ())
+    assert (monitor.since, monitor.reasons) == (10_000, ())
 
 
 def test_a_standby_that_took_over_misses_a_new_standby() -> None:
     lease = Standby()
-    company = StandbyMonitor(lease, stood_by=True, wall=lease.wall)
-    assert len(company.reasons) == 1
+    monitor = StandbyMonitor(lease, stood_by=True, wall=lease.wall)
+    assert len(monitor.reasons) == 1
     lease.has_standby = True
-    assert company.reasons == ()
+    assert monitor.reasons == ()

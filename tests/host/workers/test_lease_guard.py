@@ -30,23 +30,23 @@ class World:
         self.database.set()
         self.lease = Lease(redis, "p", "active", node_id="0x1", term=term, clock=lambda: self.now)
         self.other = Lease(redis, "p", "other", node_id="0x1", term=term)
-        self.duty = LeaseGuard(
+        self.guard = LeaseGuard(
             self.lease,
             EPOCH,
             outage=Outage("lease"),
-            epoch_holds=self._look,
+            epoch_holds=self._check_epoch,
             announce=self._announce,
             clock=lambda: self.now,
         )
-        self.duty.address = b"place"
-        self.told: list[bytes | None] = []
+        self.guard.address = b"place"
+        self.announced: list[bytes | None] = []
         """What the lease said when the other processes were told to look at it."""
         self._redis = redis
 
     async def _announce(self) -> None:
-        self.told.append(await self._redis.get("{p}:place"))
+        self.announced.append(await self._redis.get("{p}:place"))
 
-    async def _look(self) -> bool:
+    async def _check_epoch(self) -> bool:
         self.asked += 1
         await self.database.wait()
         return self.epoch_holds
@@ -63,9 +63,9 @@ async def test_a_check_is_due_after_a_third_of_the_lease_term(world: World) -> N
     late = []
     for passed in (0, TERM / TRUSTED, 0.1):
         world.now += passed
-        late.append(world.duty.late)
-    await world.duty.check()
-    assert [*late, world.duty.late] == [False, False, True, False]
+        late.append(world.guard.late)
+    await world.guard.check()
+    assert [*late, world.guard.late] == [False, False, True, False]
 
 
 async def test_the_lease_answers_a_check_while_the_database_hangs(
@@ -73,7 +73,7 @@ async def test_the_lease_answers_a_check_while_the_database_hangs(
 ) -> None:
     world.database.clear()
     world.now += TERM / 2
-    await world.duty.check()
+    await world.guard.check()
     assert world.lease.age == 0
     assert await redis.get("{p}:place") == b"place"
 
@@ -83,19 +83,19 @@ async def test_the_database_answers_a_check_while_redis_hangs(world: World, serv
         for _ in range(20):
             world.now += TERM
             async with asyncio.timeout(0.5):
-                await world.duty.check()
-            assert not world.duty.late
+                await world.guard.check()
+            assert not world.guard.late
 
 
 async def test_concurrent_checks_share_their_questions(world: World) -> None:
     world.now += TERM
-    await asyncio.gather(*(world.duty.check() for _ in range(5)))
+    await asyncio.gather(*(world.guard.check() for _ in range(5)))
     assert world.asked == 1
 
 
 async def test_a_cancelled_check_does_not_stop_a_concurrent_one(world: World) -> None:
     world.now += TERM
-    impatient, patient = (asyncio.create_task(world.duty.check()) for _ in range(2))
+    impatient, patient = (asyncio.create_task(world.guard.check()) for _ in range(2))
     await asyncio.sleep(0)
     impatient.cancel()
     await patient
@@ -105,11 +105,11 @@ async def test_a_cancelled_check_does_not_stop_a_concurrent_one(world: World) ->
 async def test_an_answer_from_before_a_pause_does_not_count(world: World) -> None:
     world.database.clear()
     world.now += TERM
-    first = asyncio.create_task(world.duty.check())
+    first = asyncio.create_task(world.guard.check())
     await until(lambda: world.asked)
     world.now += TERM
-    await world.duty.check()
-    assert not world.duty.late
+    await world.guard.check()
+    assert not world.guard.late
     await first
 
 
@@ -121,34 +121,34 @@ async def test_a_worker_that_lost_the_lease_never_takes_it_again(
     assert await world.other.acquire()
     world.now += TERM
     with pytest.raises(TakenOver):
-        await world.duty.check()
+        await world.guard.check()
     # That holds even if the lease is free again.
     await redis.flushdb()
-    assert world.duty.late
+    assert world.guard.late
     with pytest.raises(TakenOver):
-        await world.duty.check()
+        await world.guard.check()
     assert await redis.keys() == []
 
 
 async def test_a_worker_with_an_old_epoch_stops(world: World, redis: Redis) -> None:
     await redis.set("{p}:epoch", EPOCH + 1)
     with pytest.raises(TakenOver):
-        await world.duty.run()
+        await world.guard.run()
 
 
 async def test_the_database_decides_while_redis_is_down(world: World, server: Valkey) -> None:
     server.kill()
     try:
         with capture_logs() as logs:
-            running = asyncio.create_task(world.duty.run())
+            running = asyncio.create_task(world.guard.run())
             await until(lambda: world.asked)
             world.now += TERM
-            await world.duty.check()
-            assert not world.duty.late
+            await world.guard.check()
+            assert not world.guard.late
             world.epoch_holds = False
             world.now += TERM
             with pytest.raises(TakenOver):
-                await world.duty.check()
+                await world.guard.check()
             running.cancel()
         assert [line["event"] for line in logs] == ["lease_failing"]
     finally:
@@ -158,15 +158,15 @@ async def test_the_database_decides_while_redis_is_down(world: World, server: Va
 async def test_the_worker_renews_the_lease_until_another_takes_over(redis: Redis) -> None:
     world = World(redis, term=0.3)
     assert await world.lease.acquire()
-    running = asyncio.create_task(world.duty.run())
-    await until(lambda: world.told)
+    running = asyncio.create_task(world.guard.run())
+    await until(lambda: world.announced)
     for _ in range(3):
         await redis.delete("{p}:place")
         async with asyncio.timeout(5):
             while not await redis.exists("{p}:place"):
                 await asyncio.sleep(0.01)
     assert not running.done()
-    assert world.told == [b"place"]
+    assert world.announced == [b"place"]
     await redis.set("{p}:lease", "another")
     with pytest.raises(TakenOver):
         await asyncio.wait_for(running, 5)

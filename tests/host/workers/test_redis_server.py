@@ -52,7 +52,7 @@ def children(data_dir: Path) -> list[int]:
     return [
         int(process)
         for process in text.split()
-        if (told := Path(f"/proc/{process}/cmdline")).exists() and socket in told.read_bytes()
+        if (cmdline := Path(f"/proc/{process}/cmdline")).exists() and socket in cmdline.read_bytes()
     ]
 
 

@@ -54,8 +54,8 @@ async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     await made.finish()
 
 
-class Looks:
-    """Counts the looks of the task that keeps the view."""
+class PollCounter:
+    """Counts the polls of the task that publishes the snapshots."""
 
     def __init__(self, *, in_doubt: bool = False) -> None:
         self.count = 0
@@ -80,11 +80,11 @@ async def test_a_change_of_a_member_is_written_before_the_next_round(engine: Eng
 async def test_an_unchanged_view_is_written_only_now_and_then(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, looks := Looks()):
-        await looks.some()
+    async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):
+        await polls.some()
         assert caches["node"].delete("view")
         await engine.port.write("key", b"1")
-        await looks.some()
+        await polls.some()
         assert caches["node"].get("view") is None
     monkeypatch.setattr(snapshot_cache, "REFRESH", 0.01)
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine):
@@ -94,9 +94,9 @@ async def test_an_unchanged_view_is_written_only_now_and_then(
 
 async def test_a_worker_that_may_have_been_replaced_writes_nothing(engine: Engine) -> None:
     async with snapshot_cache.publish_snapshots(
-        settings.GOSSIP, engine, looks := Looks(in_doubt=True)
+        settings.GOSSIP, engine, polls := PollCounter(in_doubt=True)
     ):
-        await looks.some()
+        await polls.some()
     assert caches["node"].get("view") is None
 
 

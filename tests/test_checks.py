@@ -40,7 +40,7 @@ def test_the_checks_repeat_the_warnings_of_the_settings(settings: Settings) -> N
 
 
 @pytest.mark.parametrize(
-    ("variables", "told"),
+    ("variables", "expected"),
     [
         ({}, []),
         ({"HOST": "0.0.0.0"}, ["gossip.W004"]),
@@ -48,11 +48,11 @@ def test_the_checks_repeat_the_warnings_of_the_settings(settings: Settings) -> N
     ],
 )
 def test_an_open_node_that_admits_strangers_gives_a_deployment_warning(
-    settings: Settings, variables: dict[str, str], told: list[str]
+    settings: Settings, variables: dict[str, str], expected: list[str]
 ) -> None:
     settings.GOSSIP = load(variables, Path("/"))
     messages = run_checks(tags=["gossip"], include_deployment_checks=True)
-    assert [message.id for message in messages if message.id == "gossip.W004"] == told
+    assert [message.id for message in messages if message.id == "gossip.W004"] == expected
     assert "gossip.W004" not in ids(run_checks(tags=["gossip"]))
 
 
@@ -120,7 +120,7 @@ def test_a_durable_database_gives_no_warning(
 
 
 @pytest.mark.parametrize(
-    ("version", "options", "told"),
+    ("version", "options", "expected"),
     [
         ((3, 40, 1), DURABLE, ["gossip.W003"]),
         ((3, 51, 2), DURABLE, ["gossip.W003"]),
@@ -133,8 +133,8 @@ def test_sqlite_versions_that_may_damage_the_database_give_a_warning(
     monkeypatch: pytest.MonkeyPatch,
     version: tuple[int, ...],
     options: dict[str, Any],
-    told: list[str],
+    expected: list[str],
 ) -> None:
     database = {"ENGINE": "django.db.backends.sqlite3", "OPTIONS": options}
     monkeypatch.setitem(connections.settings, "default", database)
-    assert ids(checks.sound_sqlite(version=version)) == told
+    assert ids(checks.sound_sqlite(version=version)) == expected

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from gossip.core.events import KeyWrite
 from gossip.rpc.remote import KEPT_STREAMS
 from gossip.runtime.ports import STEP
-from tests.contracts.test_port import beside, socket_path
+from tests.contracts.test_port import same_machine, socket_path
 from tests.support.runtime import until
 
 __all__ = ["socket_path"]
@@ -14,7 +14,7 @@ __all__ = ["socket_path"]
 
 async def test_listings_that_stall_keep_few_streams_and_miss_no_key(socket_path: str) -> None:
     keys = [f"{number:04}" for number in range(2 * STEP)]
-    async with beside(socket_path) as made:
+    async with same_machine(socket_path) as made:
         await made.port.batch([KeyWrite(key, b"1") for key in keys])
         stream, opened = made.port.client.stream, set[object]()
 

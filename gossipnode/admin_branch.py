@@ -11,7 +11,9 @@ from typing import Any, Final
 from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler, ASGIRequest
 
+from gossip.api.permissions import ISOLATION, is_loaded_by_other_page
 from gossip.api.requests import parse_request
+from gossip.api.responses import failure
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
@@ -111,8 +113,15 @@ class AdminHandler(ASGIHandler):
         request = parse_request(AdminRequest, scope, body_file)
         if not isinstance(request, AdminRequest):
             return None, request
+        if is_loaded_by_other_page(request):
+            return None, failure(403, "Pages of other origins may not use the admin")
         request.urlconf = URLS
         return request, None
+
+    async def send_response(self, response: Any, send: Any) -> None:
+        for name, value in ISOLATION.items():
+            response[name] = value
+        await super().send_response(response, send)
 
 
 def _load() -> Application:

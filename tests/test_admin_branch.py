@@ -25,6 +25,25 @@ async def test_a_body_that_is_too_large_is_refused() -> None:
     assert b"larger than 2621440 bytes" in answer.body
 
 
+@pytest.mark.parametrize(("destination", "status"), [("script", 403), ("document", 200)])
+async def test_another_page_may_link_to_the_admin_but_not_load_it(
+    monkeypatch: pytest.MonkeyPatch, destination: str, status: int
+) -> None:
+    async def respond(_: Any, _request: HttpRequest) -> HttpResponse:
+        return HttpResponse(b"a page")
+
+    monkeypatch.setattr(ASGIHandler, "run_get_response", respond)
+    asked = scope("GET", LOGIN)
+    asked["headers"] += [
+        (b"sec-fetch-site", b"same-site"),
+        (b"sec-fetch-mode", b"navigate" if destination == "document" else b"no-cors"),
+        (b"sec-fetch-dest", destination.encode()),
+    ]
+    answer = await ask(AdminHandler(), asked)
+    assert answer.status == status
+    assert answer.headers["cross-origin-resource-policy"] == "same-origin"
+
+
 async def test_the_admin_answers_a_bounded_number_of_requests_at_a_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -228,7 +228,7 @@ def _check_unscoped(rights: Rights) -> None:
 
 
 def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    if _is_cross_origin(request) and not (_is_link(request) or _may_use_cors(request, node)):
+    if is_loaded_by_other_page(request) and not _may_use_cors(request, node):
         raise PermissionDenied("Pages of other origins may not read: see GOSSIP_CORS_ORIGINS")
     if not node.reads_need_token:
         return UNLIMITED
@@ -305,6 +305,11 @@ def _scoped_rights(token: bytes, node: NodeSettings) -> Rights | None:
 
 def _or_file(node: NodeSettings) -> str:
     return " or GOSSIP_TOKENS_FILE" if node.tokens_file else ""
+
+
+def is_loaded_by_other_page(request: HttpRequest) -> bool:
+    """Whether a page of another origin has made this request, other than by a link."""
+    return _is_cross_origin(request) and not _is_link(request)
 
 
 def _is_cross_origin(request: HttpRequest) -> bool:

@@ -250,8 +250,8 @@ def _consul_tags(text: str) -> list[str] | None:
     try:
         return msgspec.json.decode(text, type=list[str])
     except msgspec.DecodeError:
-        # In `[blue],v2` the brackets belong to a tag.
-        return tags if tags[0].endswith("]") else None
+        # In `[blue],v2` the brackets belong to a tag. In `['a=b']` they were meant for a list.
+        return tags if re.fullmatch(r"\[[^'\"=]*\]", tags[0]) else None
 
 
 def _address(text: str | None) -> tuple[str, int] | None:

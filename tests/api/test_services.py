@@ -126,10 +126,10 @@ async def test_threads_and_other_event_loops_read_the_same_as_a_coroutine(port: 
         (services.avitals, services.vitals),
     ]
     for coroutine, call in both:
-        told = await coroutine()
-        assert told
-        assert await asyncio.to_thread(call) == told
-        assert await asyncio.to_thread(asyncio.run, coroutine()) == told
+        result = await coroutine()
+        assert result
+        assert await asyncio.to_thread(call) == result
+        assert await asyncio.to_thread(asyncio.run, coroutine()) == result
 
 
 async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(port: FakePort) -> None:

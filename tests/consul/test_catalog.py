@@ -62,6 +62,7 @@ async def test_active_is_passing_suspected_is_critical_and_others_are_gone(
         ("on, middlewares=zip,auth", ["on", "middlewares=zip", "auth"]),
         ("[blue],v1", ["[blue]", "v1"]),
         *((text, None) for text in ('["a","b=c,d"', '["a","b",]', "[a,b=c,d]", "[a[0]=b,c]")),
+        *((text, None) for text in ("['middlewares=auth']", "[middlewares=auth]", "['on']")),
         *((text, None) for text in ('["a",1]', '["a","b"],c', '["a","\\ud800"]', "[" * 900)),
     ],
     ids=lambda each: str(each)[:30],

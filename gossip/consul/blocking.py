@@ -29,6 +29,7 @@ from django.http import HttpRequest
 from gossip.api import permissions
 from gossip.api.handler import RECEIVE
 from gossip.api.permissions import rights_of
+from gossip.core.health import Mark
 from gossip.services import Change, Unavailable, Watch, WatchEnded
 from gossip.services.cluster import mark
 
@@ -42,7 +43,8 @@ OVERHEAD: Final = 32_768
 SMALL: Final = 16_384
 """Bytes of a body that is never refused, so that stalled readers keep no ordinary query out."""
 HASHES: Final = 2**32
-"""One change in so many leaves the hash as it is, and is seen only with the next one."""
+"""The number of different hashes. One change in so many leaves the hash as it is, and a client then
+sees it only with the next change."""
 COUNTS: Final = 2**21 - 1
 """After so many changes the count starts again: JavaScript and Lua are exact only below 2^53."""
 
@@ -115,8 +117,8 @@ _reads: Final = WeakValueDictionary[Hashable, _SharedRead]()
 class BlockingQuery:
     """Reads a body. Queries with an equal `identity` must have equal bodies.
 
-    `concerns` is called after each `body`, and says which changes may outdate it. So is `version`,
-    which only a query for one key has.
+    After each `body` we call `concerns`, which says which changes may outdate it. A query for one
+    key also has `version`, which we call then too.
     """
 
     def __init__(
@@ -208,5 +210,5 @@ def require_complete() -> None:
     Consul's clients do not know `Gossip-Stale`, and a proxy would drop its routes. A node in the
     minority goes on: it has the state, and its catalog keeps the services of the silent members.
     """
-    if (stale := mark()) not in {None, "minority"}:
+    if (stale := mark()) not in {None, Mark.MINORITY}:
         raise Unavailable(f"this node may lack keys or members ({stale}): ask another one")

@@ -20,6 +20,7 @@ from rest_framework.exceptions import ParseError
 from gossip import services
 from gossip.consul.base import DATACENTER, QueryView, UnsupportedFeature
 from gossip.consul.blocking import Concerns
+from gossip.core.health import Mark
 from gossip.services import Change, ChangeKind, MemberView
 from gossip.services.cluster import MemberFilter, find_members, mark
 
@@ -27,7 +28,8 @@ _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DE
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}
 _SILENT: Final = ("suspected", "lost")
 _SAME_FAILURE_WINDOW: Final = 60_000
-"""Milliseconds within which members fall silent for one cause. Earlier ones had failed before."""
+"""Members that fell silent within this many milliseconds of the last one count as cut off together.
+Earlier ones had failed for another cause."""
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
 
@@ -91,7 +93,7 @@ class CatalogView(QueryView):
         return await services.amembers("all")
 
     async def body(self) -> AsyncIterator[bytes]:
-        self.others, self.in_minority = await self.read_others(), mark() == "minority"
+        self.others, self.in_minority = await self.read_others(), mark() == Mark.MINORITY
         self.silent = await find_members(MemberFilter(statuses=_SILENT)) if self.in_minority else []
         record = (await services.aoverview()).me
         self.me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)
@@ -213,7 +215,7 @@ class SelfView(ThisNodeView):
 
 
 class LeaderView(ThisNodeView):
-    """There is none. Tools wait until one is named, so a node that can serve names itself."""
+    """A cluster has no leader. Tools wait for one, so a node that can serve names itself."""
 
     def render(self) -> object:
         return urlsplit(self.me.record.api_endpoint or "").netloc or self.me.record.called
@@ -248,8 +250,8 @@ def _consul_tags(text: str) -> list[str] | None:
     try:
         return msgspec.json.decode(text, type=list[str])
     except msgspec.DecodeError:
-        # In `[blue],v2` the brackets belong to a tag.
-        return tags if tags[0].endswith("]") else None
+        # In `[blue],v2` the brackets belong to a tag. In `['a=b']` they were meant for a list.
+        return tags if re.fullmatch(r"\[[^'\"=]*\]", tags[0]) else None
 
 
 def _address(text: str | None) -> tuple[str, int] | None:

@@ -31,6 +31,7 @@ from websockets.exceptions import ConnectionClosed
 from websockets.protocol import State
 
 from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.core.health import Mark
 from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.change_counters import Location
 from gossip.runtime.listeners import Gap, Message, Topics
@@ -44,10 +45,10 @@ TAGS: Final = "/tags"
 """See `gossip.rpc.tag_follower`."""
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
-"""For a peer that runs on the same machine as the process that forwards it."""
+"""The path for a peer that runs on the same machine as the process that forwards it."""
 BY_TLS: Final = "/tls"
-"""Follows the path for a peer that came by TLS."""
-WORKER: Final = "worker"
+"""Appended to the path if the peer came by TLS."""
+WORKER: Final = Mark.WORKER
 """The value of `NodePort.stale` in a process that responds without the one that runs the node."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
 """The methods that may have changed something if their response is lost."""
@@ -63,7 +64,7 @@ class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
     """Changes for a watcher. The first batch has none: it says that the watch has begun."""
 
     start: str
-    """See `Watch`, as for `resumed`."""
+    """This and `resumed` have the meaning that they have in `Watch`."""
     resumed: bool
     changes: list[Change]
 
@@ -111,7 +112,7 @@ class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
     result: msgspec.Raw
     fault: RpcFault | None = None
     stale: str | None = None
-    """`NodePort.stale` at the time of this response, so that nobody needs a call for it."""
+    """`NodePort.stale` at the time of this response, which saves the caller another call."""
     partial: bool = False
     """`NodePort.partial`, in the responses of a listing."""
 

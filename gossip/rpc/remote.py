@@ -1,7 +1,7 @@
 """Proxy for a node that runs in another process."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing, suppress
 from math import inf
 from time import monotonic, monotonic_ns
@@ -9,6 +9,7 @@ from time import monotonic, monotonic_ns
 import msgspec
 
 from gossip.core.events import Copies, KeyWrite
+from gossip.core.health import Problem
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
@@ -24,7 +25,7 @@ from gossip.rpc.subscriptions import RemoteListeners, RemoteWatches
 from gossip.runtime.backpressure import Written
 from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.history import Record
-from gossip.runtime.in_process import CATCH_UP_WITHIN
+from gossip.runtime.in_process import CATCH_UP_WITHIN, STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import Hub, NodePort, Unavailable, Unsure
@@ -32,21 +33,28 @@ from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 
+KEPT_STREAMS = 16
+"""Listings that keep a stream open. Each takes about a megabyte, here and at the worker."""
+
 
 class RemoteNode:
     """Implements `gossip.runtime.registry.NodeHandle` and `gossip.runtime.ports.NodePort`.
 
-    Create it in the event loop that uses it. `find` is that of `RpcClient`; `alias` names the
-    node's database, which has every acknowledged write. While the node does not respond, entries
-    come from there. Other reads return this process's last response or the worker's snapshot from
-    the cache, whichever is newer.
+    Create it in the event loop that uses it. `find` and `name` are those of `RpcClient`; `alias`
+    names the node's database, which has every acknowledged write. While the node does not respond,
+    entries come from there. Other reads return this process's last response or the worker's
+    snapshot from the cache, whichever is newer.
     """
 
-    def __init__(self, find: Callable[[], Awaitable[Address | None]], alias: str | None) -> None:
+    def __init__(
+        self, find: Callable[[], Awaitable[Address | None]], alias: str | None, name: str = "worker"
+    ) -> None:
         self.held = AsyncExitStack()
         """What `close` releases at the end."""
-        self.client = RpcClient(find, self._end_streams)
+        self.client = RpcClient(find, self._end_streams, name)
         self._stored = StoredEntries(alias)
+        self._kept_streams = asyncio.Semaphore(KEPT_STREAMS)
+        self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
         self._hub = ForwardingHub(self.client)
         self._loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
@@ -65,11 +73,6 @@ class RemoteNode:
             snapshot,
             now.monotonic - max(0, now.wall - snapshot.at) / 1000,
         )
-
-    @property
-    def away_for(self) -> float:
-        """Seconds since the node responded or left a snapshot; infinity if it has done neither."""
-        return monotonic() - max(self._snapshot_at, self.client.kept_at(RemotePort.vitals))
 
     async def close(self) -> None:
         """Close all connections."""
@@ -98,7 +101,7 @@ class RemoteNode:
     @property
     def reasons(self) -> tuple[str, ...]:
         if not self.client.connected:
-            return (f"worker: {self.client.last_error}",)
+            return (Problem.WORKER.reason(self.client.last_error),)
         if self.client.last(RemotePort.vitals).ready:
             return ()
         return self.client.last(RemotePort.overview).reasons or ("not serving",)
@@ -185,7 +188,7 @@ class RemoteNode:
         try:
             self._require_connection()
             within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
-            listing = self.client.stream(within, RemotePort.entries, prefix, after)
+            listing = self._listing(within, prefix, after)
             async with aclosing(listing):
                 async for step in listing:
                     yield step
@@ -197,6 +200,25 @@ class RemoteNode:
                 self._mark_stale()
                 yield stored
             self._mark_stale()
+
+    async def _listing(
+        self, within: float, prefix: str, after: str
+    ) -> AsyncGenerator[list[Entry], None]:
+        """Yield the steps. Beyond `KEPT_STREAMS`, listings take turns to fetch one step each."""
+        while True:
+            async with AsyncExitStack() as held:
+                keeps_stream = not self._kept_streams.locked()
+                await held.enter_async_context(self._kept_streams if keeps_stream else self._turns)
+                stream = self.client.stream(within, RemotePort.entries, prefix, after)
+                await held.enter_async_context(aclosing(stream))
+                if keeps_stream:
+                    async for step in stream:
+                        yield step
+                    return
+                if not (step := await anext(stream, [])):
+                    return
+            yield step
+            after = step[-1].key
 
     async def members(self) -> list[MemberView]:
         return await self._latest(RemotePort.members)

@@ -15,6 +15,7 @@ import msgspec
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.events import Instant
+from gossip.core.health import Problem, by_kind
 from gossip.core.stats import Overview
 from gossip.runtime.history import SAMPLE, History, Sample
 from gossip.runtime.instruments import Distribution, Vitals
@@ -27,9 +28,11 @@ POLL_INTERVAL: Final = 5.0
 SAMPLE_EVERY: Final = 60.0
 """Seconds that a sample sums up."""
 PAUSED: Final = 5.0
-"""Seconds by which a poll is late if the process was paused; no load delays it so much."""
+"""A poll that is this many seconds late shows that the process was paused. No load delays it so
+much."""
 JOIN_WINDOW: Final = 10.0
-"""Seconds after a start in which members that join are only counted: a thousand are one record."""
+"""Seconds after a start in which members that join get no record of their own. One record counts
+them all."""
 NOTICES_PER_HOUR: Final = 500
 """Notices of one kind that are recorded in an hour, so that a flood of strangers does not push out
 what else happened. The log has all.
@@ -119,10 +122,10 @@ class Recorder:
         if self._early_joins and not self._in_join_window(now.monotonic):
             self.history.add(now.wall, "met", detail=str(self._early_joins))
             self._early_joins = 0
-        named = {reason.partition(":")[0]: reason for reason in reasons}
-        problems = named.keys() - {"offline", "stopping"}
+        named = by_kind(reasons)
+        problems = named.keys() - {Problem.OFFLINE, Problem.STOPPING}
         # The history names each lost member as it is lost.
-        for word in sorted(problems - self._problems - {"lost"}):
+        for word in sorted(problems - self._problems - {Problem.LOST}):
             self.history.add(now.wall, "trouble", word, detail=named[word])
         for word in sorted(self._problems - problems):
             self.history.add(now.wall, "trouble_over", word)

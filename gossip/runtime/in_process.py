@@ -103,7 +103,7 @@ class InProcessPort:
         raise Incomplete("behind", why)
 
     def _is_sure(self, key: str) -> bool:
-        """Whether this key is absent in the cluster if it is absent here."""
+        """Whether a key that is absent here can be reported as absent in the cluster."""
         return self._node.caught_up and not self._node.unsure(key)
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
@@ -188,8 +188,7 @@ class InProcessPort:
     async def overview(self) -> Overview:
         overview = self._node.overview(instant())
         # If both report a reason, the core's text has more detail.
-        words = {reason.partition(":")[0] for reason in overview.reasons}
-        others = (reason for reason in self._owner.reasons if reason not in words)
+        others = (reason for reason in self._owner.reasons if reason not in overview.problems)
         reasons = dict.fromkeys((*overview.reasons, *others))
         return msgspec.structs.replace(overview, reasons=tuple(reasons))
 

@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 
 from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.core.health import Mark, Problem, by_kind
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberFilter as MemberFilter  # noqa: PLC0414  # for the interfaces
@@ -15,7 +16,16 @@ from gossip.runtime.config_reload import process_problems
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.ports import NodePort
-from gossip.services.dispatch import ForgetRefused, UnknownMember, read, serving_port, wait, write
+from gossip.services.dispatch import (
+    ForgetRefused,
+    NoEngine,
+    UnknownMember,
+    read,
+    reading_port,
+    serving_port,
+    wait,
+    write,
+)
 from gossip.services.validation import lifetime
 
 _STATUSES: Final = (*Status, "all", "absent")
@@ -228,7 +238,7 @@ def ready() -> Readiness:
     if found is None:
         return Readiness(ready=False, reasons=("no node runs in this process",))
     if registry.draining():
-        return Readiness(ready=False, reasons=("stopping",))
+        return Readiness(ready=False, reasons=(Problem.STOPPING.reason(),))
     if found.port.ready:
         return Readiness(ready=True)
     return Readiness(ready=False, reasons=found.reasons or ("not serving",))
@@ -248,9 +258,11 @@ def mark(*, listing: bool = False) -> str | None:
 
     `listing`: whether that result lists keys. Does not ask the node, and never raises.
     """
-    if (found := registry.running()) is None:
+    try:
+        port = reading_port()
+    except NoEngine:
         return None
-    return found.port.stale or ("partial" if listing and found.port.partial else None)
+    return port.stale or (Mark.PARTIAL if listing and port.partial else None)
 
 
 async def _members(
@@ -306,7 +318,7 @@ async def _health(port: NodePort) -> Health:
 
 def _status(peers: PeerCounts, reasons: tuple[str, ...]) -> str:
     # Without a worker, nobody knows whether the node has peers.
-    if any(reason.startswith("worker:") for reason in reasons):
+    if Problem.WORKER in by_kind(reasons):
         return "degraded"
     if peers.active == 0:
         return "isolated"

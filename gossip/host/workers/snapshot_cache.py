@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from django.core.cache import BaseCache
 
 from gossip.conf import NodeSettings
+from gossip.core.health import Problem
 from gossip.core.stats import Overview
 from gossip.host.workers.redis_backends import node_cache
 from gossip.rpc import snapshot
@@ -23,7 +24,8 @@ from gossip.runtime.tasks import cancel, in_thread, report_failure
 from gossip.utils.log import Outage
 
 KEY: Final = "view"
-"""One key, so that a reader never gets the parts of two snapshots."""
+"""The cache key of the snapshot. It is a single one, so that a reader never gets parts of two
+snapshots."""
 LIFETIME: Final = 86_400
 """Seconds after which the snapshot of a node that is gone leaves the cache."""
 POLL_INTERVAL: Final = 1.0
@@ -73,7 +75,7 @@ async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]
         await asyncio.sleep(pause)
         pause = POLL_INTERVAL
         # The last snapshot shows the node as it ran, not as it closed its links.
-        if registry.running() is not engine or "stopping" in engine.reasons or in_doubt():
+        if registry.running() is not engine or Problem.STOPPING in engine.reasons or in_doubt():
             continue
         began, used = monotonic(), thread_time()
         fingerprint = _fingerprint(now := await engine.port.overview())

@@ -54,66 +54,67 @@ class NodeSettings:
     public_url: str = variable(
         "PUBLIC_URL",
         parsers.base_url(),
-        "URL of the HTTP interface for others, with the path if a proxy serves it below one.",
+        "URL at which others reach the HTTP interface. Include the path if a proxy adds one.",
         default="http://localhost:<PORT>",
     )
     """Without a final slash."""
     gossip_public_url: str | None = variable(
         "GOSSIP_PUBLIC_URL",
         parsers.either("none", parsers.endpoint()),
-        "URL at which peers dial this node; `none` if nobody can.",
+        "URL at which other nodes connect to this one, or `none` if they cannot reach it.",
         default="ws://localhost:<PORT>/ws",
     )
     """None behind NAT."""
     bootstrap_peers: tuple[str, ...] = variable(
         "GOSSIP_BOOTSTRAP_PEERS",
         parsers.list_of(parsers.endpoint()),
-        "URLs of the peers to join through, separated by commas.",
-        unset="none: others dial this node",
+        "URLs of nodes through which this node joins its cluster, separated by commas.",
+        unset="none: others connect to this node",
     )
     """Without this node's own URL."""
     found_after: int | None = variable(
         "GOSSIP_FOUND_AFTER",
         # The lower bound refuses a number that was meant as seconds.
         parsers.either("never", parsers.integer(1_000, 7 * _DAY)),
-        "Time after which a new node founds a cluster although a bootstrap peer is silent, or"
-        " `never`.",
+        "How long a new node waits for a silent bootstrap peer before it founds a cluster of its"
+        " own, or `never`.",
         default="60000",
         unit="ms",
     )
     interval: int = variable(
         "GOSSIP_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two rounds of repair.",
+        "Time between two rounds in which the node compares its state with peers.",
         default="5000",
         unit="ms",
     )
     fanout: int = variable(
         "GOSSIP_FANOUT",
         parsers.integer(1, 64),
-        "Peers that one round asks.",
+        "Number of peers that the node compares its state with in one round.",
         default="3",
         unit="peers",
     )
     max_ttl: int = variable(
         "GOSSIP_MAX_TTL",
         parsers.integer(1, 255),
-        "The most hops that a message travels. Not set, nodes use as many as their cluster needs.",
+        "The most hops that a write or message travels. If it is not set, nodes use as many as"
+        " their cluster needs.",
         default="5",
         unit="hops",
     )
     heartbeat_interval: int = variable(
         "GOSSIP_HEARTBEAT_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two heartbeats to all peers. Not set, only legacy nodes get them.",
+        "Time between two heartbeats to all peers. If it is not set, only legacy nodes get them.",
         default="10000",
         unit="ms",
     )
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
         parsers.integer(_SHORTEST_TIME, _DAY),
-        "Silence before a member is suspected. Not set, probes suspect it within seconds, and only"
-        " its connection is kept that long.",
+        "How long a member must be silent before it is suspected. If it is not set, that takes"
+        " only seconds, and the default says how long a silent connection stays open.",
         default="30000",
         unit="ms",
     )
@@ -127,29 +128,31 @@ class NodeSettings:
     probe_interval: int = variable(
         "GOSSIP_PROBE_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two probes of silent members; longer than four round trips.",
+        "Time between two pings that check whether silent members are alive. Keep it longer than"
+        " four round trips.",
         default="1000",
         unit="ms",
     )
     max_message_history: int = variable(
         "GOSSIP_MAX_MESSAGE_HISTORY",
         parsers.integer(1, 1_000_000),
-        "Message ids that are remembered to drop duplicates.",
+        "How many ids of the protocol's messages the node remembers, to drop duplicates.",
         default="1000",
         unit="messages",
     )
     max_clock_skew: int = variable(
         "GOSSIP_MAX_CLOCK_SKEW",
         parsers.integer(1_000, 365 * _DAY),
-        "A node refuses writes while its clock differs from most peers' by more than this; health"
-        " names versions that are further ahead.",
+        "A node refuses writes while its clock differs from most peers' by more than this. Health"
+        " names keys whose versions are further in the future.",
         default="86400000",
         unit="ms",
     )
     tombstone_grace: int = variable(
         "GOSSIP_TOMBSTONE_GRACE",
         parsers.integer(60_000, 3_650 * _DAY),
-        "Time for which all deletes are remembered; of older ones, the latest 90,000 to 100,000.",
+        "How long nodes keep the record of every delete. Of older records they keep the latest"
+        " 90,000 to 100,000.",
         default="86400000",
         unit="ms",
     )
@@ -157,7 +160,8 @@ class NodeSettings:
         "GOSSIP_MAX_STATE_BYTES",
         # The lower bound refuses a number that was meant as megabytes.
         parsers.optional(parsers.integer(10_000, 2**50)),
-        "Estimated memory of the keys and values beyond which writes that grow the state get 507.",
+        "The quota: how much memory the keys and values may take. Beyond it, writes that grow the"
+        " state get 507.",
         unset="2 GiB, or half of the memory if that is less",
     )
     """None: see `default_quota`."""
@@ -171,14 +175,14 @@ class NodeSettings:
     copies: Copies = variable(
         "GOSSIP_COPIES",
         parsers.copies(),
-        "Nodes that must store a write or an import before it is acknowledged, this one included,"
-        " or `all`; a request may name its own `copies`.",
+        "How many nodes, this one included, must store a write or an import before it is"
+        " acknowledged, or `all`. A request may name its own `copies`.",
         default="1",
     )
     region: str = variable(
         "GOSSIP_REGION",
         parsers.line(Limits().text),
-        "Location of the node, as pages show it.",
+        "Location of the node, which the status page shows.",
         default="local",
     )
     node_name: str = variable(
@@ -190,7 +194,7 @@ class NodeSettings:
     tags: Mapping[str, str] = variable(
         "GOSSIP_TAGS",
         tags_parser(),
-        "Tags by which others find this node, such as `role=signer,zone=a`.",
+        "Tags by which others find this node, such as `role=web,zone=a`.",
     )
     node_id: str | None = variable(
         "NODE_ID",
@@ -223,21 +227,21 @@ class NodeSettings:
     members_file: Path | None = variable(
         "GOSSIP_MEMBERS_FILE",
         parsers.optional(parsers.path()),
-        "File with the only nodes that may take part; the node reads it again when it changes.",
-        unset="every node with a key",
+        "File that lists the only nodes that may join; the node reads it again when it changes.",
+        unset="every node with a cluster key",
     )
     admission: Admission = variable(
         "GOSSIP_ADMISSION",
         parsers.optional(parsers.mapping({word: word for word in Admission}), Admission.OFF),
-        "`require`: only nodes that prove membership take part; `accept`: others do too; `off`:"
-        " nobody proves anything.",
+        "`require` admits only nodes that prove that they belong to the cluster. `accept` admits"
+        " others too. With `off`, no node gives or asks for a proof.",
         unset="`require` with a file of keys or members, else `off`",
     )
     redis_url: str | None = variable(
         "GOSSIP_REDIS_URL",
         parsers.optional(parsers.redis_url()),
         "Redis that connects the processes of this node.",
-        unset="none: processes meet in the data directory",
+        unset="none: processes find each other in the data directory",
         secret=True,
     )
     redis_prefix: str = variable(
@@ -249,7 +253,7 @@ class NodeSettings:
     lease_term: int = variable(
         "GOSSIP_LEASE_TERM",
         parsers.integer(1_000, 60_000),
-        "Silence of the active worker after which the standby takes over.",
+        "How long the active worker may be silent before the standby takes over.",
         default="3000",
         unit="ms",
     )
@@ -268,7 +272,8 @@ class NodeSettings:
     drain_time: int = variable(
         "GOSSIP_DRAIN_TIME",
         parsers.integer(0, 60_000),
-        "Time to serve on after a stop signal, with `/readyz` at 503 for the balancer.",
+        "How long a process keeps serving after a stop signal. `/readyz` answers 503 meanwhile,"
+        " so that a load balancer takes it out.",
         default="0",
         unit="ms",
     )
@@ -297,7 +302,8 @@ class NodeSettings:
     local_http: bool = variable(
         "GOSSIP_HTTP_ACCESS",
         parsers.mapping({"open": False, "local": True}),
-        "`local`: other machines get only `/ws` and the probes of liveness and readiness.",
+        "With `local`, other machines can reach only `/ws` and the probes of liveness and"
+        " readiness.",
         default="open",
     )
     api_tokens: frozenset[str] = variable(
@@ -310,7 +316,8 @@ class NodeSettings:
     read_tokens: frozenset[str] = variable(
         "GOSSIP_READ_TOKENS",
         parsers.set_of(parsers.token()),
-        "Tokens that can only read, separated by commas; for `GOSSIP_READ_ACCESS=token`.",
+        "Tokens that can only read, separated by commas. Use them with"
+        " `GOSSIP_READ_ACCESS=token`.",
         secret=True,
     )
     tokens_file: Path | None = variable(
@@ -321,7 +328,7 @@ class NodeSettings:
     reads_need_token: bool = variable(
         "GOSSIP_READ_ACCESS",
         parsers.mapping({"open": False, "token": True}),
-        "`token`: reading needs a token too.",
+        "With `token`, reading needs a token too.",
         default="open",
     )
     cors_origins: frozenset[str] = variable(
@@ -375,14 +382,14 @@ class NodeSettings:
     compat_missing_200: bool = variable(
         "GOSSIP_COMPAT_MISSING_200",
         parsers.flag(),
-        "`true`: answer a missing key with 200, as legacy nodes do, instead of 404.",
+        "With `true`, a missing key gets 200 instead of 404, as at legacy nodes.",
         default="false",
     )
     compat_no_public_key: bool = variable(
         "GOSSIP_COMPAT_NO_PUBLIC_KEY",
         parsers.flag(),
-        "`true`: announce an empty `publicKey`, so that clients of legacy nodes do not take this"
-        " node for a signer.",
+        "With `true`, the node announces an empty `publicKey`, so that clients of legacy nodes do"
+        " not ask it for signatures.",
         default="false",
     )
     log_level: str = variable(

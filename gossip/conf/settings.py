@@ -316,8 +316,7 @@ class NodeSettings:
     read_tokens: frozenset[str] = variable(
         "GOSSIP_READ_TOKENS",
         parsers.set_of(parsers.token()),
-        "Tokens that can only read, separated by commas. Use them with"
-        " `GOSSIP_READ_ACCESS=token`.",
+        "Tokens that can only read, separated by commas. Use them with `GOSSIP_READ_ACCESS=token`.",
         secret=True,
     )
     tokens_file: Path | None = variable(

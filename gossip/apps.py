@@ -45,6 +45,9 @@ def _connect_to_running() -> registry.NodeHandle | None:
 
 
 def _offline_port() -> NodePort | None:
+    # A standalone node ends if it fails. A site goes on, and tries its node again.
+    if registry.has_own_node() and not settings.GOSSIP.embedded:
+        return None
     if is_tested():
         from gossip.testing.empty import EmptyState
 

@@ -87,7 +87,7 @@ def reading_port() -> NodePort:
     """Like `serving_port`, but without a node the port reads its database; in a test, nothing."""
     if (found := registry.running()) is not None:
         return found.port
-    if registry.has_own_node() or (port := registry.offline_port()) is None:
+    if (port := registry.offline_port()) is None:
         raise NoEngine(ours=registry.has_own_node())
     return port
 

@@ -275,3 +275,22 @@ def test_a_node_that_starts_while_its_server_stops_leaves_too(tmp_path: Path) ->
             eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
         finally:
             site.kill()
+
+
+def test_a_site_whose_own_node_cannot_start_reads_its_database(tmp_path: Path) -> None:
+    site = Site("daphne", "", tmp_path)
+    try:
+        site.start()
+        site.server.wait_ready()
+        with NodeProcess(
+            free_port(), tmp_path / "peer", settings={"GOSSIP_BOOTSTRAP_PEERS": site.node.url}
+        ) as peer:
+            replicate("sale", peer, site)
+        site.server.stop(WITHIN)
+        site.server.settings["GOSSIP_CLUSTER_KEYS_FILE"] = str(tmp_path / "missing.keys")
+        site.start()
+        eventually(lambda: site.is_on("sale") is not None)
+        assert site.node.client.get("/cluster/readyz").status == 503
+        assert site.is_on("sale")
+    finally:
+        site.kill()

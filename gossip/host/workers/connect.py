@@ -195,7 +195,8 @@ def database_port() -> NodePort | None:
     settings = django_settings.GOSSIP
     # Workers on other machines leave no lock here.
     elsewhere = settings.redis_url and connections[settings.database_alias].vendor != "sqlite"
-    if not (elsewhere or EngineLock(settings.data_dir).path.exists()):
+    # `Path.exists` would raise for the directory of another user.
+    if not (elsewhere or os.path.exists(EngineLock(settings.data_dir).path)):  # noqa: PTH110
         return None
     if not is_green():
         if _warning_is_due():

@@ -25,7 +25,7 @@ T = TypeVar("T")
 READ_WITHIN: Final = 2.5
 """Seconds for one read of the database."""
 KEYS: Final = 32
-"""Keys in one step of `get_many`: few queries, and 2 MiB with the largest values."""
+"""Keys in one step of `get_many`: few queries, and 4 MiB with the largest values."""
 
 
 class StoredEntries:

@@ -124,6 +124,11 @@ def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -
 
 
 @pytest.mark.full
+def test_a_member_that_returns_while_a_dial_to_it_times_out_is_not_called_unreachable() -> None:
+    assert prove(55, "", fault="replacements").outcome == RIGHT
+
+
+@pytest.mark.full
 def test_a_node_of_a_large_full_mesh_notices_soon_that_it_hears_nobody() -> None:
     """It has more peers than a probe has helpers."""
     assert prove(1, "", fault="one-for-minutes", nodes=40).outcome == RIGHT

@@ -29,9 +29,8 @@ from django.http import HttpRequest
 from gossip.api import permissions
 from gossip.api.handler import RECEIVE
 from gossip.api.permissions import rights_of
-from gossip.core.health import Mark
 from gossip.services import Change, Unavailable, Watch, WatchEnded
-from gossip.services.cluster import mark
+from gossip.services.cluster import Mark, mark
 
 PAUSE: Final = 0.05
 """Seconds before each read of a blocking query. They gather equal queries and bursts of changes,

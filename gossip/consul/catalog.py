@@ -20,9 +20,8 @@ from rest_framework.exceptions import ParseError
 from gossip import services
 from gossip.consul.base import DATACENTER, QueryView, UnsupportedFeature
 from gossip.consul.blocking import Concerns
-from gossip.core.health import Mark
 from gossip.services import Change, ChangeKind, MemberView
-from gossip.services.cluster import MemberFilter, find_members, mark
+from gossip.services.cluster import Mark, MemberFilter, find_members, mark
 
 _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}

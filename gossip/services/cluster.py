@@ -6,7 +6,8 @@ from typing import Final
 import msgspec
 
 from gossip.core.errors import EntryFault, WriteUnanswered
-from gossip.core.health import Mark, Problem, by_kind
+from gossip.core.health import Mark as Mark
+from gossip.core.health import Problem, by_kind
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberFilter as MemberFilter  # noqa: PLC0414  # for the interfaces

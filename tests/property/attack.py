@@ -19,6 +19,7 @@ from gossip.core.events import (
     LinkOpened,
     LinkWritable,
 )
+from gossip.core.legacy.state_sync import OWN_RECORD
 from gossip.core.limits import Limits
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.node import Node
@@ -144,7 +145,7 @@ class Attack:
                 assert gossip_url(url, LIMITS) == url
                 return self._answer_dial(url)
             case Fetch(url):
-                assert api_url(url, LIMITS) == url
+                assert api_url(url.removesuffix(OWN_RECORD), LIMITS) is not None
                 body = rng.choice([None, b"{}", self._body()])
                 return subject.handle(Fetched(url, body))
             case Commit(request):

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from gossip.core.errors import EntryFault, WriteUnanswered
-from gossip.core.health import Mark as Mark
+from gossip.core.health import Mark as Mark  # noqa: PLC0414  # for the interfaces
 from gossip.core.health import Problem, by_kind
 from gossip.core.members.member import Status
 from gossip.core.members.tags import checked_name, checked_value

@@ -118,7 +118,7 @@ def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", [17, 24])
+@pytest.mark.parametrize("seed", [17, 24, 101])
 def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -> None:
     assert prove(seed, "", fault="half-for-seconds").outcome == RIGHT
 

@@ -349,9 +349,9 @@ class FailureDetector:
                 link.doubted = probe.indirect_at
         if member.status is Status.ACTIVE and not member.doubt:
             self._context.stats.probes_failed += 1
-            # Only acks count: other frames may have come after a partition healed.
+            # Only acks count: other frames may have come after a partition healed. So a peer that
+            # we did not ask is a doubt too.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
-            peers = set(helpers) if len(helpers) == MAX_HELPERS else peers
             doubtful = bool(peers - probe.acked - {member.record.node_id})
             self._table.suspect(member, "it does not answer", doubtful=doubtful)
 

@@ -8,7 +8,7 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from gossip.sim.judge.members import MemberJudge, MemberReport
 from tests.simulation.clusters import crowd
-from tests.simulation.member_faults import FAULTS, RIGHT, prove
+from tests.simulation.member_faults import FAULTS, RIGHT, Trial, prove
 
 NAMES = "abc"
 
@@ -126,6 +126,17 @@ def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -
 @pytest.mark.full
 def test_a_member_that_returns_while_a_dial_to_it_times_out_is_not_called_unreachable() -> None:
     assert prove(55, "", fault="replacements").outcome == RIGHT
+
+
+@pytest.mark.full
+def test_a_node_whose_peers_are_all_on_the_other_side_finds_its_own() -> None:
+    trial = Trial(1, 72)
+    trial.form()
+    trial.cluster.run(10)
+    peers = [name for pair in trial.cluster.links() if "n007" in pair for name in pair]
+    trial.cluster.partition(set(peers) - {"n007"}, reset=True)
+    trial.cluster.run(15)
+    assert trial.judge.findings == {}
 
 
 @pytest.mark.full

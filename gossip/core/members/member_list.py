@@ -63,6 +63,8 @@ class MemberList:
         self._lost_order = SortedList()
         """The negative `silent_since` and the id of each lost member: the latest come first."""
         self._followers: list[dict[str, None]] = []
+        self.heard_at = -inf
+        """Monotonic seconds of the last frame of any member."""
 
     def __iter__(self) -> Iterator[Member]:
         return iter(list(self._members.values()))

@@ -110,8 +110,6 @@ class MemberTable(MemberList):
         """When `tick` must look at a member or an unlisted row again, by the wall clock."""
         self._restored = Instant(-inf, 0)
         """When this node listed the members of an earlier run."""
-        self._heard_at = -inf
-        """Monotonic seconds of the last frame of any member."""
         self.isolated = False
         self._verdicts = Verdicts(context)
         self.clocks = Clocks(context, self)
@@ -286,7 +284,7 @@ class MemberTable(MemberList):
         self._changed(member, "")
 
     def _seen(self, member: Member) -> None:
-        self._heard_at = self._context.now.monotonic
+        self.heard_at = self._context.now.monotonic
         before, member.last_seen = member.last_seen, self._context.now.wall
         if before // _HOUR != member.last_seen // _HOUR and not member.record.native:
             # It has no row, so only this time tells the next start how long it has been lost.
@@ -347,7 +345,7 @@ class MemberTable(MemberList):
         patience = _ISOLATION_PERIODS * config.probe_interval
         if config.suspicion_timeout_is_set:
             patience = config.suspicion_timeout
-        return self._context.now.monotonic - self._heard_at >= patience and all(
+        return self._context.now.monotonic - self.heard_at >= patience and all(
             link.doubted > link.received for link in self._context.links.best()
         )
 

@@ -32,6 +32,8 @@ SLACK = 6
 """Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
 _DIALS = 2
 """Dials at a time with which a node completes a large full mesh, once it has a dozen links."""
+_SILENT_PERIODS = 1.5
+"""Probe periods without any frame after which we seek other peers. Isolation takes three."""
 _SAMPLE = 100
 """Members among which a node seeks some to dial: more than a full mesh has."""
 SHUFFLE_INTERVAL = 30.0
@@ -60,6 +62,7 @@ class Overlay:
         """Open and close links. Called once a second."""
         self._grow()
         self._prune()
+        self._seek_other_peers()
         self._dial_lost()
         if self._context.rng.random() < max(
             1 / SHUFFLE_INTERVAL, self._deficit() / UNREACHABLE_INTERVAL
@@ -94,6 +97,19 @@ class Overlay:
         members = [each for each in self._candidates(self._table.native()) if not each.failures]
         for member in self._context.rng.sample(members, min(deficit, len(members))):
             self._dials.dial_member(member)
+
+    def _seek_other_peers(self) -> None:
+        """Dial a dozen other members once, when all our peers have just fallen silent.
+
+        A split may have put all of them on the other side. We would soon call ourselves isolated,
+        although half of the cluster is within reach.
+        """
+        silence = self._context.now.monotonic - self._table.heard_at
+        overdue = silence - _SILENT_PERIODS * self._context.config.probe_interval
+        if self._table.sparse and 0 <= overdue < 1:
+            members = self._candidates(self._table.native())
+            for member in self._context.rng.sample(members, min(SPARSE_DEGREE, len(members))):
+                self._dials.dial_member(member)
 
     def _dial_lost(self) -> None:
         """Dial a lost member now and then: the whole cluster dials about one a second."""

@@ -15,6 +15,7 @@ from gossip.utils.streams import IN_REQUEST, STREAMS
 
 SERVICE_RESTART: Final = 1012
 TRY_AGAIN_LATER: Final = 1013
+"""Close codes from the registry of RFC 6455."""
 
 _NO_CLOSE_FRAME: Final = (None, 1005, 1006)
 """What servers report for a connection that broke. They do not agree."""

@@ -10,7 +10,7 @@ from typing import Final
 from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import ConnectionClosed
 
-from gossip.consumers import TRY_AGAIN_LATER
+from gossip.consumers import SERVICE_RESTART, TRY_AGAIN_LATER
 from gossip.rpc import protocol
 from gossip.rpc.client import RpcClient
 from gossip.runtime.ports import OpenLink, Unavailable, Wire
@@ -21,8 +21,6 @@ WORKER_TIMEOUT: Final = 10.0
 LINGER: Final = 1.0
 """Seconds that peers may stay when this process stops. Often the node stops at the same time, and
 peers that miss its `leave` take it for lost."""
-_SERVICE_RESTART: Final = 1012
-"""Close code (RFC 6455 registry): the service restarts."""
 _SENDABLE: Final = {*range(1000, 1004), *range(1007, 1015), *range(3000, 5000)}
 """Close codes that may be sent in a frame (RFC 6455, 7.4)."""
 
@@ -107,7 +105,7 @@ class ForwardedLink:
             return
         finally:
             self._tried.set()
-        code, reason = _SERVICE_RESTART, "the node restarts"
+        code, reason = SERVICE_RESTART, "the node restarts"
         try:
             while True:
                 await self._wire.send(await connection.recv())

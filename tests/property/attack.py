@@ -145,7 +145,8 @@ class Attack:
                 assert gossip_url(url, LIMITS) == url
                 return self._answer_dial(url)
             case Fetch(url):
-                assert api_url(url.removesuffix(OWN_RECORD), LIMITS) is not None
+                base = url.removesuffix(OWN_RECORD)
+                assert api_url(base, LIMITS) == base
                 body = rng.choice([None, b"{}", self._body()])
                 return subject.handle(Fetched(url, body))
             case Commit(request):

@@ -92,6 +92,11 @@ class Context:
         self._tasks: deque[Iterator[None]] = deque()
         """Long work that waits for its next slice."""
 
+    @property
+    def lossy(self) -> bool:
+        """Whether a late ack has lately shown that the network loses many packets."""
+        return self.now.monotonic < self.lossy_until
+
     def emit(self, effect: Effect) -> None:
         """Append an effect."""
         self._effects.append(effect)

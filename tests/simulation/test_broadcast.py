@@ -3,7 +3,8 @@
 import pytest
 
 from gossip.sim.cluster import Cluster
-from tests.simulation.clusters import formed
+from gossip.sim.conditions import Conditions
+from tests.simulation.clusters import formed, meshed
 
 
 @pytest.mark.parametrize("size", [2, 5, 17])
@@ -12,6 +13,20 @@ def test_a_write_reaches_all_nodes_within_100_ms(size: int) -> None:
     cluster.write("n001", "key", b'"value"')
     assert cluster.wait_for(lambda: cluster.visible("key", b'"value"'), within=0.1) <= 0.1
     cluster.verify()
+
+
+@pytest.mark.parametrize("loss", [0.02, 0.15], ids=["too rare to notice", "heavy"])
+def test_lost_packets_do_not_delay_the_writes_of_a_large_full_mesh(loss: float) -> None:
+    cluster = Cluster(1, 33)
+    cluster.start(apart=0.02)
+    cluster.wait_for(lambda: cluster.complete() and meshed(cluster), within=20, every=0.5)
+    cluster.world.network.conditions = Conditions(loss=loss, resend=0.2)
+    cluster.run(15)
+    for number in range(20):
+        cluster.write(f"n{number:03}", "key", b"%d" % number)
+        cluster.run(0.02)
+        assert cluster.visible("key", b"%d" % number)
+        cluster.run(0.2)
 
 
 def test_a_delete_reaches_all_nodes_within_100_ms() -> None:

@@ -183,8 +183,8 @@ class FailureDetector:
     @property
     def timeout(self) -> float:
         """Seconds that a response may take now: at least half a period."""
-        lossy = self._context.now.monotonic < self._context.lossy_until
-        return self._interval / 2 * (self.self_doubt + 1) * (LOSSY_FACTOR if lossy else 1)
+        factor = LOSSY_FACTOR if self._context.lossy else 1
+        return self._interval / 2 * (self.self_doubt + 1) * factor
 
     def _timeout_of(self, node_id: str) -> float:
         """Seconds that a response of this member may take now."""

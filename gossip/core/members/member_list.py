@@ -23,7 +23,7 @@ OLDER_MESH_DEGREE = 30
 """`Limits.full_mesh` while a member of an earlier release is active: it would close more links."""
 LARGE = 30
 """The number of other members from which a cluster counts as large. Dials are then paced, and
-writes share more frames."""
+writes share more frames and are always forwarded."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
 _FEW = 6
@@ -175,20 +175,26 @@ class MemberList:
         """Whether the cluster is too large for a full mesh."""
         return len(self._native) > self.mesh_degree
 
+    @property
+    def large(self) -> bool:
+        """Whether more than `LARGE` other members are active."""
+        return len(self.active()) > LARGE
+
     def linked_to_all(self) -> bool:
         """Whether we have a link to every member that seems to be alive."""
         linked = self._context.links.linked
         return all(map(linked, self._of_status[Status.ACTIVE]))
 
     def full_hops(self) -> int:
-        """The hops of an update that starts at this node: 0 while we are linked to every member.
+        """The hops of an update that starts at this node: 0 if our own links are enough.
 
-        If the network loses many packets, one of our links is always slow, so others forward it
-        nevertheless.
+        They are not if we lack a link to some member. And a lost packet stalls its link, so a write
+        also needs other paths if the network loses many packets, or if the cluster has so many
+        links that even a rare loss often hits one of them.
         """
-        if self.linked_to_all() and self._context.now.monotonic >= self._context.lossy_until:
-            return 0
-        return self._most_hops()
+        if self.large or self._context.lossy or not self.linked_to_all():
+            return self._most_hops()
+        return 0
 
     def _most_hops(self) -> int:
         config = self._config

@@ -22,7 +22,7 @@ from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
 from gossip.core.limits import Limits
 from gossip.core.links import Link
-from gossip.core.members.member_list import LARGE, MemberList
+from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow_links import send_announced
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
@@ -60,6 +60,9 @@ missed."""
 FOLLOWERS_OF_WRITES = 12
 """The same for writes if we are not linked to all members: clients may wait until the last node
 has them."""
+FOLLOWERS_IN_LARGE_MESH = 2
+"""The same for writes in a large full mesh. The writer reaches everybody itself, so these copies
+only bypass a link that has lost a packet. Under heavy loss a node takes `FOLLOWERS_OF_WRITES`."""
 
 MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
 """Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
@@ -246,12 +249,15 @@ class Broadcaster:
         missed. An entry of a legacy node enters the gossip here, so all peers get it, like a write.
         """
         links, me = self._context.links, self._context.config.node_id
-        partial = self.name == "data" and not self._members.linked_to_all()
         native = [other for other in links.native() if other.peer != sender.peer]
         native.sort(key=lambda other: ((other.peer or "") < me, other.peer or ""))
-        if partial:
+        if self.name == "data" and not self._members.linked_to_all():
             return native[:FOLLOWERS_OF_WRITES]
-        return native[:FOLLOWERS] if sender.native else native
+        if not sender.native:
+            return native
+        if self.name == "data" and self._members.large:
+            return native[: FOLLOWERS_OF_WRITES if self._context.lossy else FOLLOWERS_IN_LARGE_MESH]
+        return native[:FOLLOWERS]
 
     def push(
         self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None
@@ -300,7 +306,7 @@ class Broadcaster:
         for batch in self._queue.take(writable):
             self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
             frames += len(batch.links)
-            own = own or (self._is_large and batch.hops == self._members.full_hops())
+            own = own or (self._members.large and batch.hops == self._members.full_hops())
         if not self._forward_delay:
             self._charge(_LARGE_FLUSH_COST if own else min(frames * _FRAME_COST, _MAX_FLUSH_COST))
 
@@ -311,12 +317,8 @@ class Broadcaster:
         self._paid_at = now + min(max(self._paid_at - now, 0.0), self._burst) + cost
 
     @property
-    def _is_large(self) -> bool:
-        return len(self._members.active()) > LARGE
-
-    @property
     def _burst(self) -> float:
-        return _BURST * (_LARGE_FLUSH_COST if self._is_large else _MAX_FLUSH_COST)
+        return _BURST * (_LARGE_FLUSH_COST if self._members.large else _MAX_FLUSH_COST)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""

@@ -95,8 +95,15 @@ class DialScheduler:
         """Monotonic seconds from which we may forget them."""
 
     def __len__(self) -> int:
-        """The number of dials under way."""
-        return len(self._in_flight)
+        """The number of dials under way, with those whose link still waits for a `join`."""
+        return len(self._in_flight.keys() | self._joining())
+
+    def _joining(self) -> set[str]:
+        """The URLs at which we have reached somebody who has not joined yet.
+
+        A node that is slow to join is overloaded, and further dials would slow it down more.
+        """
+        return {link.dialed for link in self._links if link.dialed and not link.joined}
 
     # Now
 
@@ -124,6 +131,7 @@ class DialScheduler:
             and not self._is_paused(url)
             and member.record.node_id not in self._members
             and not self._links.known(member.record.node_id)
+            and url not in self._joining()
         )
 
     def _is_paused(self, url: str) -> bool:

@@ -67,6 +67,18 @@ def test_the_full_mesh_is_smaller_beside_an_earlier_release(others, older, links
     assert most_at_once <= (OLDER_MESH_DEGREE if older else SPARSE_DEGREE + 1)
 
 
+@pytest.mark.parametrize("others", [3, 50, 500])
+def test_members_that_are_slow_to_join_cause_no_further_dials(others: int) -> None:
+    subject, urls, seconds = among(others), [], 8
+    for _ in range(seconds):
+        for url in dials(subject.wait(1.0)):
+            subject.reach(max(subject.open) + 1, url)
+            urls.append(url)
+    assert len(set(urls)) == len(urls)
+    # The overlay also dials a random member, at most once a second.
+    assert min(others, SPARSE_DEGREE - 1) <= len(urls) <= SPARSE_DEGREE + seconds
+
+
 def test_a_probe_has_few_helpers_in_a_large_mesh() -> None:
     subject = linked(FULL_MESH_DEGREE, quiet(probe_interval=1.0))
     pings = [frame["data"] for frame in sent(subject.wait(2.9)) if frame["data"].get("target")]

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import Final
-from urllib.parse import SplitResult, urlsplit
+from urllib.parse import SplitResult, urlsplit, urlunsplit
 
 # Only a parser: our own streams connect to the checked address, and end when cancelled. A whole
 # client (httpx) also reads proxies from the environment, follows redirects and unpacks responses
@@ -135,7 +135,8 @@ def _request(url: SplitResult) -> h11.Request:
         ("Accept-Encoding", "identity"),
         ("Connection", "close"),
     ]
-    return h11.Request(method="GET", target=url.path or "/", headers=headers)
+    target = urlunsplit(("", "", url.path or "/", url.query, ""))
+    return h11.Request(method="GET", target=target, headers=headers)
 
 
 async def _next_event(http: h11.Connection, reader: asyncio.StreamReader) -> object:

@@ -66,6 +66,12 @@ async def test_a_fetch_closes_a_connection_that_the_peer_keeps_open() -> None:
         await asyncio.wait_for(peer.gone.wait(), 5)
 
 
+async def test_a_fetch_sends_the_query_of_its_url() -> None:
+    async with http_peer(sized(BODY)) as peer:
+        await HttpFetcher(Resolver())(Fetch(f"http://127.0.0.1:{peer.port}/a?b=c", True, MOST))
+    assert peer.requests[0].startswith(b"GET /a?b=c HTTP/1.1\r\n")
+
+
 async def test_a_fetch_sends_no_headers_beyond_those_it_needs() -> None:
     async with http_peer(sized(BODY)) as peer:
         await HttpFetcher(Resolver())(fetch(peer.port, "localhost"))

@@ -176,6 +176,8 @@ def _search_context(
 ) -> dict[str, Any]:
     """Return the template's context: one page of the items that match search and filter."""
     wanted, only = request.GET.get("q", "").strip(), request.GET.get("only", "")
+    # Bookmarks of earlier releases have the other name.
+    only = "left" if only == "inactive" else only
     chosen = filter(filters[only], items) if only in filters else items
     found = [item for item in chosen if contains(texts(item), wanted)]
     return {

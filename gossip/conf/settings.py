@@ -114,7 +114,7 @@ class NodeSettings:
         "GOSSIP_SUSPICION_TIMEOUT",
         parsers.integer(_SHORTEST_TIME, _DAY),
         "How long a member must be silent before it is suspected. If it is not set, that takes"
-        " only seconds, and the default says how long a silent connection stays open.",
+        " only seconds, and a silent connection is closed after 30 seconds.",
         default="30000",
         unit="ms",
     )

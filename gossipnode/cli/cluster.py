@@ -10,7 +10,7 @@ from gossip.utils.escaping import in_line
 from gossipnode.cli.connection import node
 from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import Json, Token, Url
-from gossipnode.cli.output import as_json, print_line, print_value, show, tag_list
+from gossipnode.cli.output import as_json, print_line, print_stderr, print_value, show, tag_list
 
 if TYPE_CHECKING:
     from gossipnode.client import Member
@@ -165,6 +165,8 @@ def forget(
             listed += client.members(StatusChoice.ABSENT)
         # Look all up first, so that a typing error changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
+        if not chosen:
+            print_stderr("Forgot nobody: this node lists no member as lost")
         for node_id in dict.fromkeys(member.node_id for member in chosen):
             client.forget(node_id)
             print_line(f"forgot {in_line(node_id)}")

@@ -49,7 +49,7 @@ class Stage:
     """Three nodes on free ports. Traefik asks the first, and the shop runs beside the second."""
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
-        self.directory, self.stack = directory, stack
+        self.directory, self.stack, self.jobs = directory, stack, {}
         self.cluster = stack.enter_context(Cluster(directory, 3))
         own, shop_node, _ = self.cluster
         self.ports = dict(zip(("8000", "8080"), free_ports(2), strict=True)) | {"3001": own.port}
@@ -81,7 +81,8 @@ class Stage:
             return
         if command.text.endswith("&"):
             line = ["sh", "-c", f"exec {command.text.removesuffix('&')}"]
-            self.stack.enter_context(running(self.directory, line, **self.variables))
+            job = self.jobs[command.text.split()[0]] = self.stack.enter_context(ExitStack())
+            job.enter_context(running(self.directory, line, **self.variables))
             return
 
         def shows() -> bool:
@@ -135,6 +136,11 @@ def test_the_shop_returns_with_its_password_after_its_node_restarts(stage: Stage
     node.bring_up()
     eventually(lambda: stage.greetings() == {FIRST}, within=30)
     assert Client(stage.ports["8000"]).get("/").status == 401
+
+
+def test_a_shop_that_stops_is_taken_out_before_its_tag_would_expire(stage: Stage) -> None:
+    stage.jobs["python3"].close()
+    eventually(lambda: stage.greetings() == {"404 page not found"}, within=20)
 
 
 def test_a_new_instance_gets_requests_until_its_node_is_killed(stage: Stage) -> None:

@@ -67,7 +67,12 @@ def test_the_members_begin_with_this_node_which_cannot_be_forgotten(
         ("a", "active", "not encrypted", "3 s ago"),
         ("b", "left Forget…", "none", "9 s ago"),
     ]
-    for query, found in {"q=own=yes": "me", "only=left": "b", "only=inactive": "b", "q=left": "b"}.items():
+    for query, found in {
+        "q=own=yes": "me",
+        "only=left": "b",
+        "only=inactive": "b",
+        "q=left": "b",
+    }.items():
         [row] = table(client.get(f"/admin/now/members/?{query}").text)
         assert row["Member"] == found
 

@@ -6,6 +6,7 @@ Those of the API have headers that are cheap to look up: Django's take a tenth o
 from collections.abc import Iterator, Mapping
 from typing import IO, Any, TypeVar
 
+from django.core.exceptions import BadRequest
 from django.core.handlers.asgi import ASGIRequest
 from django.http import HttpResponse
 from django.utils.functional import cached_property
@@ -28,7 +29,7 @@ def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpRespo
         request = kind(scope, body)
         # Django decodes forms with any codec that Python has by this name, even `hex`.
         b"\xff".decode(request.encoding or "utf-8", errors="replace")
-    except (LookupError, TypeError, ValueError):
+    except (BadRequest, LookupError, TypeError, ValueError):
         # It parses no other header so early. Which error it raises depends on its version.
         return failure(400, "The header Content-Type is malformed")
     return request

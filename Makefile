@@ -69,7 +69,7 @@ test-lowest: venv-uv ## Run make test with the lowest versions that the requirem
 		--output-file $(OLD)/lowest.txt $(RANGES)
 	@$(MAKE) test VENV=$(OLD) CONSTRAINTS=$(OLD)/lowest.txt
 
-NEWEST_PYTHON ?= python3.14
+NEWEST_PYTHON ?= python3.15
 test-newest: ## Run make test with the newest Python and Django that we support
 	@$(MAKE) test PYTHON=$(NEWEST_PYTHON) VENV=.venv-newest
 

@@ -33,6 +33,8 @@ def members(
     status: Annotated[
         StatusChoice | None,
         typer.Option(
+            # Without the name, older versions of Typer call the option `--STATUS`.
+            "--status",
             metavar="STATUS",
             help=f"List only members with this status: {', '.join(StatusChoice)}. The default is"
             " all, or active with --tag.",

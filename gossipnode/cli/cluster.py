@@ -33,7 +33,7 @@ def members(
     status: Annotated[
         StatusChoice | None,
         typer.Option(
-            # Without the name, older versions of Typer call the option `--STATUS`.
+            # Typer 0.27.2 does not find this option unless we name it here.
             "--status",
             metavar="STATUS",
             help=f"List only members with this status: {', '.join(StatusChoice)}. The default is"

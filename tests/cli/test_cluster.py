@@ -54,7 +54,7 @@ def test_a_lost_member_degrades_health_until_one_node_forgets_it(tmp_path: Path)
         assert script("forget", ids[0]).code == script("forget", ids[1]).code == 4
         assert first.client.statuses()[ids[2]] == "lost"
         assert script("forget", "--lost") == Ended(0, f"forgot {ids[2]}\n")
-        nobody = "Forgot nobody: this node lists no member as lost\n"
+        nobody = "gossipnode: Forgot nobody: this node lists no member as lost\n"
         assert script("forget", "--lost") == Ended(0, "", nobody)
         assert script("health").code == 0
         eventually(lambda: Script(url(second), tmp_path)("health").code == 0)

@@ -178,7 +178,10 @@ def _search_context(
     wanted, only = request.GET.get("q", "").strip(), request.GET.get("only", "")
     # Bookmarks of earlier releases have the other name.
     only = "left" if only == "inactive" else only
-    chosen = filter(filters[only], items) if only in filters else items
+    if only and only not in filters:
+        messages.warning(request, "The address names a filter that this page does not have.")
+        only = ""
+    chosen = filter(filters[only], items) if only else items
     found = [item for item in chosen if contains(texts(item), wanted)]
     return {
         "page": Paginator(found, PER_PAGE).get_page(request.GET.get("page")),

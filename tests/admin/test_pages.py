@@ -160,6 +160,14 @@ def test_members_are_found_in_any_case_and_by_status(client: Client, port: FakeP
     assert ("0xa" in page, "0xb" in page) == (False, True)
 
 
+def test_a_page_says_that_it_does_not_know_a_filter(client: Client, port: FakePort) -> None:
+    port.know("0xa")
+    warning = "a filter that this page does not have"
+    page = client.get("/admin/now/members/?only=dead").text
+    assert ("0xa" in page, warning in page) == (True, True)
+    assert warning not in client.get("/admin/now/members/?only=").text
+
+
 def test_the_history_can_show_only_trouble(client: Client, port: FakePort) -> None:
     port.past.add(1, "peer_removed", "0xa", "node3")
     port.past.add(2, "peer_joined", "0xa", "node3")

@@ -16,10 +16,10 @@ def get(path: str) -> bytes:
     return f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
 
 
-def post(body: bytes, path: str = "/gossip/data") -> bytes:
-    """The bytes of a `POST` request."""
+def post(body: bytes) -> bytes:
+    """The bytes of a `POST` to `/gossip/data`."""
     head = (
-        f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
+        "POST /gossip/data HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
         f"Content-Length: {len(body)}\r\n\r\n"
     )
     return head.encode() + body

@@ -14,7 +14,7 @@ import msgspec
 
 from gossip.core.members.failure_detector import LOSSY_FOR
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection, post
+from tests.benchmarks.http import Connection
 from tests.benchmarks.nodes import PATIENCE, cpu
 from tests.benchmarks.spreading import write_once
 from tests.benchmarks.streams import following
@@ -67,7 +67,7 @@ class Watchers:
         return max(times.values())
 
 
-def many(size: int, at_once: int, checkout: Path | None = None, *, batch: bool = False) -> Values:
+def many(size: int, at_once: int, checkout: Path | None = None) -> Values:
     """Start the nodes of this checkout or of another, write, and let some of them fail."""
     with tempfile.TemporaryDirectory() as directory:
         nodes = Cluster(Path(directory), size)
@@ -86,41 +86,33 @@ def many(size: int, at_once: int, checkout: Path | None = None, *, batch: bool =
             nodes.wait_whole(PATIENCE * 2)
             started = time.perf_counter() - began
             time.sleep(REST)
-            return {"start": started} | asyncio.run(_measure(nodes, batch))
+            return {"start": started} | asyncio.run(_measure(nodes))
         finally:
             nodes.kill()
 
 
-async def _measure(cluster: Cluster, batch: bool) -> Values:
+async def _measure(cluster: Cluster) -> Values:
     watchers, nodes = Watchers(), cluster.nodes
     for node in nodes:
         await watchers.watch(node)
     values = {"write": median([await _write(watchers, nodes, turn) for turn in range(WRITES)])}
     before = sum(map(cpu, nodes))
-    values["row"] = await _write(watchers, nodes, WRITES, IN_A_ROW, batch)
+    values["row"] = await _write(watchers, nodes, WRITES, IN_A_ROW)
     values["cpu"] = sum(map(cpu, nodes)) - before
-    await asyncio.to_thread(cluster.wait_whole, PATIENCE)
     values["false"] = await _restart(watchers, cluster)
     for name, fail in ("frozen", NodeProcess.pause), ("killed", NodeProcess.kill):
         values[name] = median([await _fail(watchers, cluster, fail) for _ in range(VICTIMS)])
     return values
 
 
-async def _write(
-    watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1, batch: bool = False
-) -> float:
+async def _write(watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1) -> float:
     """Seconds from the first of so many writes at one node until all watchers have them all."""
     await asyncio.sleep(PAUSE)
     keys = [f"{turn}/{number}" for number in range(count)]
     writer = await Connection.open(nodes[turn].port)
     began = time.perf_counter()
-    if batch:
-        body = msgspec.json.encode({"writes": [{"key": key, "value": 1} for key in keys]})
-        answer = await writer.ask(post(body, "/gossip/batch"))
-        assert answer.status < 300, answer
-    else:
-        for key in keys:
-            await write_once(writer, key, 1)
+    for key in keys:
+        await write_once(writer, key, 1)
     writer.close()
     return max([await watchers.all_heard("data_set", key, nodes) for key in keys]) - began
 
@@ -151,13 +143,13 @@ async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess]
         victim.kill()
 
 
-def _case(size: int, at_once: int, words: str, links: str, *, batch: bool = False) -> Case:
+def _case(size: int, at_once: int, words: str, links: str) -> Case:
     launched = "all others at once" if at_once == size else f"the others, {at_once} at a time,"
     return Case(
         f"{words} nodes",
         f"They share the cores, and {links}. Each has a watcher, and a time ends when the last"
         " watcher has the event. The writes begin a minute after the start.",
-        partial(many, size, at_once, batch=batch),
+        partial(many, size, at_once),
         {
             "start": Figure(
                 "all start through one seed",
@@ -166,9 +158,9 @@ def _case(size: int, at_once: int, words: str, links: str, *, batch: bool = Fals
             ),
             "write": Figure("a write is on all", Unit.MILLISECONDS, f"median of {WRITES}"),
             "row": Figure(
-                f"{IN_A_ROW} writes {'in one batch' if batch else 'in a row'} are on all",
+                f"{IN_A_ROW} writes in a row are on all",
                 Unit.SECONDS,
-                "once" if batch else "one client awaits each response; once",
+                "one client awaits each response; once",
             ),
             "cpu": Figure("their processor time", Unit.SECONDS, "of all nodes together"),
             "killed": Figure("all suspect a crashed node", Unit.SECONDS, f"median of {VICTIMS}"),
@@ -183,6 +175,5 @@ def _case(size: int, at_once: int, words: str, links: str, *, batch: bool = Fals
 
 
 FIFTY = _case(50, 50, "Fifty", "all are linked to all")
-# Two cores can barely carry a hundred nodes. If all start at once, or take a write after another,
-# they become so slow that they suspect each other for minutes.
-HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more", batch=True)
+# All at once, they overload two cores and suspect each other for ten minutes.
+HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more")

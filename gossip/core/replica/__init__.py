@@ -3,6 +3,7 @@
     entries, canonical_json    an entry, its value, and which of two entries wins
     state, digests             a set of entries, and the hashes by which two sets are compared
     broadcast, anti_entropy    pushing new entries, and pulling missing ones
+    pacing                     how long the writes of a stream wait to share frames
     replica                    the data, and how entries from peers are merged
     local_writes, conditions   the writes of clients, and compare-and-set
     copies                     writes that wait until peers have stored them

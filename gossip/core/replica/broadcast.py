@@ -4,7 +4,7 @@ Theory of operation. Both sets are maps of entries. So the same code receives en
 ones, and finds and repairs differences (`anti_entropy`). The owner of a set validates and merges
 each entry (`MergeEntry`). A new entry is forwarded at once, or waits a moment so that several
 travel together. A peer that sends the same entry in that time is left out. During a burst of writes
-a rate limit on frames makes that moment longer.
+a rate limit (`pacing`) makes that moment longer.
 
 Members are a set of their own, not keys of the data, so that a suspicion does not start a repair of
 the data. New entries do not travel along spanning trees (Plumtree). Trees send fewer copies, but
@@ -25,6 +25,7 @@ from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
 from gossip.core.members.slow_links import send_announced
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.pacing import Pacer
 from gossip.core.replica.state import StateMap
 from gossip.core.wire.encoding import encode_entry, framed, rows
 from gossip.core.wire.messages import Entries, Exchange
@@ -32,20 +33,6 @@ from gossip.core.wire.messages import Entries, Exchange
 _Item = tuple[Entry, int, bytes]
 """An entry, its hops and its text."""
 
-_COALESCE = 0.003
-"""Seconds within which writes are sent as one array: shorter than a commit."""
-_FRAME_COST = 0.003
-"""Seconds that a frame to one peer costs in the rate limit of pushes. A receiver spends more on a
-frame than on its entries, so during a burst a node with many peers sends fewer and longer ones."""
-_MAX_FLUSH_COST = 0.05
-"""The most that the frames of one flush cost, and so the longest that a write waits."""
-_LARGE_FLUSH_COST = 0.2
-"""The cost of a flush of our own writes in a large cluster, where it wakes every member. It is
-high, because members that share their cores with us slow our client down, and a lower cost would
-then never reach the limit."""
-_BURST = 5
-"""How many of the costliest flushes may follow each other at once, so that a few writes do not
-wait."""
 _BYTES_PER_COST = 512
 """Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
 guess."""
@@ -176,13 +163,11 @@ class Broadcaster:
         self._forward_delay = forward_delay
         self._slice = slice_entries
         self._queue = BroadcastQueue(context.config.limits)
-        self._flushed_at = float("-inf")
-        self._paid_at = float("-inf")
-        """When the flushes so far are paid for, as in a leaky bucket; monotonic seconds."""
+        self.pacer = Pacer()
         self._flush_set = False
-        self._unflushed = False
-        """Whether entries were queued since the last flush. Those that wait for blocked links do
-        not count."""
+        self._unflushed = 0
+        """Bytes of the entries that were queued since the last flush. Older ones that wait for
+        blocked links do not count."""
         self.on_new_entry: Callable[[Entry, Link], None] = lambda _entry, _link: None
         """Called with each new entry of a peer, and its link."""
         self.grant: Callable[[Entry, Link], bool] = lambda _entry, _link: True
@@ -264,8 +249,9 @@ class Broadcaster:
     ) -> None:
         """Queue an entry for these links."""
         if chosen := [link.id for link in links if self.grant(entry, link)]:
+            text = text or encode_entry(entry)
             self._queue.add(entry, hops, chosen, text)
-            self._unflushed = True
+            self._unflushed += len(text)
 
     def unqueue(self, link: Link, entries: Iterable[Entry]) -> None:
         """Do not push these entries on this link: they travel another way."""
@@ -280,9 +266,9 @@ class Broadcaster:
         """Send what was queued now, or a little later if flushes follow each other closely."""
         if not self._unflushed:
             return
-        due = max(self._flushed_at + _COALESCE, self._paid_at - self._burst)
-        wait = due - self._context.now.monotonic
-        if wait <= 0:
+        wait = self.pacer.due - self._context.now.monotonic
+        # Once a frame is full, waiting saves no frames, and a later flush could overflow the links.
+        if wait <= 0 or self._unflushed >= self._context.config.limits.frame_sent:
             self.flush()
         else:
             self._flush_in(wait)
@@ -294,8 +280,7 @@ class Broadcaster:
 
     def flush(self) -> None:
         """Send the queued entries on writable links. Close blocked links whose queues overflow."""
-        self._flush_set = self._unflushed = False
-        self._flushed_at = self._context.now.monotonic
+        self._flush_set, self._unflushed = False, 0
         writable: dict[LinkId, Link] = {}
         for link in self._context.links:
             if link.blocked_since is None:
@@ -307,18 +292,10 @@ class Broadcaster:
             self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
             frames += len(batch.links)
             own = own or (self._members.large and batch.hops == self._members.full_hops())
-        if not self._forward_delay:
-            self._charge(_LARGE_FLUSH_COST if own else min(frames * _FRAME_COST, _MAX_FLUSH_COST))
-
-    def _charge(self, cost: float) -> None:
-        """Count a flush in the rate limit."""
-        now = self._flushed_at
-        # A link that drains causes a flush before its time. That must not add up to a long wait.
-        self._paid_at = now + min(max(self._paid_at - now, 0.0), self._burst) + cost
-
-    @property
-    def _burst(self) -> float:
-        return _BURST * (_LARGE_FLUSH_COST if self._members.large else _MAX_FLUSH_COST)
+        if self._forward_delay:
+            # The delay already lets these entries share frames, so they cost nothing.
+            frames, own = 0, False
+        self.pacer.flushed(self._context.now.monotonic, frames, large=self._members.large, own=own)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""

@@ -11,6 +11,7 @@ is ever changed because of a clock. An imported entry keeps its version instead.
 """
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from gossip.core.context import Context
 from gossip.core.effects import Commit, Reply
@@ -28,6 +29,16 @@ _NEW_ONLY = (Absent(), All((Absent(),)))
 """The conditions of a write that must not replace a value."""
 
 
+class _Batch(NamedTuple):
+    """Writes that wait for their commit."""
+
+    entries: tuple[Entry, ...]
+    growth: int
+    """The bytes by which they grow the state."""
+    began: float
+    """Monotonic seconds."""
+
+
 class LocalWrites:
     """Validates local writes, and keeps them until their commit ends."""
 
@@ -39,8 +50,7 @@ class LocalWrites:
         self._state = replica.broadcaster.state
         self._clocks = clocks
         self._copies = copies
-        self._pending: dict[RequestId, tuple[tuple[Entry, ...], int]] = {}
-        """Batches that wait for their commit, each with the bytes by which it grows the state."""
+        self._pending: dict[RequestId, _Batch] = {}
         self._pending_keys: dict[str, Entry] = {}
         """The greatest waiting entry of each key."""
         self._pending_entries = 0
@@ -58,7 +68,7 @@ class LocalWrites:
         if plain and not entries:
             self._context.emit(Reply(request))
             return
-        self._pending[request] = entries, growth
+        self._pending[request] = _Batch(entries, growth, self._context.now.monotonic)
         self._pending_entries += len(entries)
         self._pending_growth += growth
         for entry in entries:
@@ -84,7 +94,8 @@ class LocalWrites:
                 self._refuse(request, WriteRefused("journal", detail))
 
     def _settle(self, request: RequestId) -> tuple[Entry, ...]:
-        entries, growth = self._pending.pop(request)
+        entries, growth, began = self._pending.pop(request)
+        self._replica.broadcaster.pacer.committed(self._context.now.monotonic - began)
         self._pending_entries -= len(entries)
         self._pending_growth -= growth
         for entry in entries:

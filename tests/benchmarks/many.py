@@ -99,6 +99,7 @@ async def _measure(cluster: Cluster) -> Values:
     before = sum(map(cpu, nodes))
     values["row"] = await _write(watchers, nodes, WRITES, IN_A_ROW)
     values["cpu"] = sum(map(cpu, nodes)) - before
+    await asyncio.to_thread(cluster.wait_whole, PATIENCE)
     values["false"] = await _restart(watchers, cluster)
     for name, fail in ("frozen", NodeProcess.pause), ("killed", NodeProcess.kill):
         values[name] = median([await _fail(watchers, cluster, fail) for _ in range(VICTIMS)])

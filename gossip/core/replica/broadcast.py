@@ -291,7 +291,7 @@ class Broadcaster:
         for batch in self._queue.take(writable):
             self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
             frames += len(batch.links)
-            own = own or (self._members.large and batch.hops == self._members.full_hops())
+            own = own or batch.hops == self._members.full_hops()
         if self._forward_delay:
             # The delay already lets these entries share frames, so they cost nothing.
             frames, own = 0, False

@@ -2,7 +2,7 @@
 
 Theory of operation. A receiver spends more on a frame than on its entries. So a leaky bucket limits
 the flushes: a few may follow each other at once, and after them one in each *period*. A flush to a
-few peers counts as a part of one.
+few peers counts as a fraction of a flush.
 
 In a large cluster, a flush of our own writes wakes every member. Members that share cores or a disk
 with us then slow our commits down, and with them a client that awaits each response. That client
@@ -37,8 +37,7 @@ class Pacer:
         """Flushes in the bucket at that instant. One leaks out in each period."""
         self._period = _PERIOD
         self._slowest_commit = 0.0
-        """Seconds of the slowest recent commit. Each flush halves it, because even on a busy
-        machine some commits are fast."""
+        """Seconds of the slowest commit since we last sent frames."""
 
     @property
     def due(self) -> float:
@@ -50,12 +49,17 @@ class Pacer:
         self._slowest_commit = max(self._slowest_commit, seconds)
 
     def flushed(self, now: float, frames: int, *, large: bool, own: bool) -> None:
-        """Count a flush. `own`: it has writes of our own, and the cluster is large."""
+        """Count a flush. `large`: the cluster is large. `own`: the flush has our own writes."""
         left = max(self._level - (now - self._flushed_at) / self._period, 0.0)
-        stretched = min(_COMMITS_PER_PERIOD * self._slowest_commit, _LONGEST_PERIOD)
-        self._period = max(_LARGE_PERIOD, stretched) if large else _PERIOD
-        cost = 1.0 if own else min(frames * _FRAME_COST, _PERIOD) / self._period
+        if frames:
+            self._period = self._large_period() if large else _PERIOD
+            self._slowest_commit = 0.0
+        cost = 1.0 if large and own else min(frames * _FRAME_COST, _PERIOD) / self._period
         # A full frame or a link that drains causes an early flush. These must not add up.
         self._level = min(left + cost, _BURST + 1)
         self._flushed_at = now
-        self._slowest_commit /= 2
+
+    def _large_period(self) -> float:
+        """The next period. It at most doubles or halves, so that no single commit decides it."""
+        wanted = _COMMITS_PER_PERIOD * self._slowest_commit
+        return max(_LARGE_PERIOD, self._period / 2, min(wanted, 2 * self._period, _LONGEST_PERIOD))

@@ -28,12 +28,12 @@ def frames(effects: list[Effect]) -> int:
     return sum(isinstance(frame["data"], list) for frame in sent(effects, 1))
 
 
-@pytest.mark.parametrize("commits", [[0.1] * 60, [0.1, 0.002, 0.002] * 20])
+@pytest.mark.parametrize("commits", [[0.1] * 60, [0.1, 0.1, 0.002] * 20])
 def test_slow_commits_make_even_a_slow_stream_share_frames(commits: list[float]) -> None:
     subject = linked(LARGE)
     effects = stream(subject, commits, pause=0.2) + subject.wait(2.0)
     assert len(pushed(effects, 1)) == 60
-    assert frames(effects) <= 18
+    assert frames(effects) <= 20
 
 
 @pytest.mark.parametrize(("peers", "commit"), [(LARGE, 0.005), (SMALL, 0.1)])
@@ -53,6 +53,16 @@ def test_the_wait_has_a_bound_even_after_early_flushes(commit: float, longest: f
         subject.handle(LinkWritable(LinkId(2)))
     assert pushed(subject.write("last", b"1"), 1) == []
     assert pushed(subject.wait(longest + 0.001), 1) == ["last"]
+
+
+@pytest.mark.parametrize(("rest", "longest"), [(0.0, 0.4), (5.0, 0.2)])
+def test_one_slow_commit_delays_a_stream_little(rest: float, longest: float) -> None:
+    subject = linked(LARGE)
+    stream(subject, [0.002] * 20 + [0.15])
+    subject.wait(rest)
+    for number in range(10):
+        effects = stream(subject, [0.002] * 10) + write(subject, f"last{number}", 0.002)
+        assert f"last{number}" in pushed(effects + subject.wait(longest + 0.001), 1)
 
 
 def test_a_flush_of_nothing_does_not_lift_the_limit() -> None:

@@ -6,6 +6,7 @@ import pytest
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
+from gossip.sim.host import Host
 from gossip.sim.judge.members import MemberJudge, MemberReport
 from tests.simulation.clusters import crowd
 from tests.simulation.member_faults import FAULTS, RIGHT, Trial, prove
@@ -137,6 +138,25 @@ def test_a_node_whose_peers_are_all_on_the_other_side_finds_its_own() -> None:
     trial.cluster.partition(set(peers) - {"n007"}, reset=True)
     trial.cluster.run(15)
     assert trial.judge.findings == {}
+
+
+@pytest.mark.full
+def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion() -> None:
+    """All helpers of its probe respond, and the split heals while its verdict is fresh."""
+    trial = Trial(1, 72)
+    trial.form()
+    cluster = trial.cluster
+    cluster.run(15)
+    side = {name for pair in cluster.links() if "n007" in pair for name in pair}
+    cluster.partition(side - {max(side)}, reset=False)
+    cluster.wait_for(lambda: failed_probes(cluster.hosts["n007"]) > 0, within=20, every=0.005)
+    cluster.heal()
+    cluster.run(5)
+    assert trial.judge.findings == {}
+
+
+def failed_probes(host: Host) -> int:
+    return host.node.overview(host.clock()).stats.probes_failed
 
 
 @pytest.mark.full

@@ -352,7 +352,10 @@ class FailureDetector:
             # Only acks count: other frames may have come after a partition healed. So a peer that
             # we did not ask is a doubt too.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
-            doubtful = bool(peers - probe.acked - {member.record.node_id})
+            silent = peers - probe.acked - {member.record.node_id}
+            # In a sparse cluster, our peers are too few to rule a partition out, and often none of
+            # them has a link to the member.
+            doubtful = bool(silent) or self._table.sparse
             self._table.suspect(member, "it does not answer", doubtful=doubtful)
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:

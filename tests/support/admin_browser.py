@@ -16,7 +16,10 @@ class Browser:
     """Keeps cookies, follows redirects and sends forms with their CSRF token."""
 
     def __init__(self, node: NodeProcess) -> None:
-        self._http = httpx.Client(base_url=f"http://localhost:{node.port}", follow_redirects=True)
+        # A login hashes its password, which takes many seconds on a busy machine.
+        self._http = httpx.Client(
+            base_url=f"http://localhost:{node.port}", follow_redirects=True, timeout=60
+        )
 
     def close(self) -> None:
         self._http.close()

@@ -216,12 +216,14 @@ async def test_an_expiry_is_logged_once_and_reported_until_the_renewal(tmp_path:
     tls = PeerTls(certificate=certified("client", tmp_path, age=100))
     with capture_logs() as logs:
         async with following(tls):
-            await until(process_problems)
+            # Health changes before the log has its line, so each step waits for both.
+            await until(lambda: len(logs) == 1 and process_problems())
             certified("client", tmp_path)
-            await until(lambda: not process_problems())
+            await until(lambda: len(logs) == 2 and not process_problems())
             certified("client", tmp_path, age=100)
-            await until(process_problems)
-    assert [each["event"] for each in logs[:3]] == ["tls_problem", "tls_reloaded", "tls_reloaded"]
+            await until(lambda: len(logs) == 4 and process_problems())
+    events = [each["event"] for each in logs]
+    assert events == ["tls_problem", "tls_reloaded", "tls_reloaded", "tls_problem"]
     assert process_problems() == ()
 
 

@@ -11,7 +11,7 @@ import msgspec
 
 from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
-from gossip.core.members.member import incarnation_of
+from gossip.core.members.member import Verdict, incarnation_of, verdict_of
 from gossip.core.members.record import SIGNATURE
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
@@ -43,7 +43,10 @@ def to_delta(row: Entry, before: Entry | None) -> bytes | None:
         return encode_entry(msgspec.structs.replace(row, value=b'""'))
     if _renewed(known, row) != sealed[SIGNATURE:]:
         return None
-    return encode_entry(Entry(row.key, row.version, to_json(sealed[:SIGNATURE]), row.expires_at))
+    # The receiver of a verdict needs its time, to see whether it is late.
+    timestamp = 0 if verdict_of(row) is Verdict.ALIVE else row.timestamp
+    signature = to_json(sealed[:SIGNATURE])
+    return encode_entry(Entry(row.key, row.version, signature, row.expires_at, timestamp))
 
 
 def _renewed(sealed: str, row: Entry) -> str:

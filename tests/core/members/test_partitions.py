@@ -64,6 +64,17 @@ def test_a_late_verdict_waits_as_long_as_it_was_under_way_up_to_a_limit(
     assert notices(subject.wait(1.1)) == [(NoticeKind.PEER_SUSPECTED, "x")]
 
 
+@pytest.mark.parametrize("refutations", [0, 1])
+def test_a_late_verdict_stays_late_when_it_is_forwarded(refutations: int) -> None:
+    forwarder, subject = knowing_x(), knowing_x()
+    forwarder.joined(2, "next")
+    said = aged(suspicion(later("x", refutations)), 3)
+    forwarded = pushed_rows(deliver_rows(forwarder, said, hops=1) + forwarder.wait(0.2), 2)["x"]
+    frame = exchange("", "rows", entries=[forwarded]) | {"hops": 0}
+    assert notices(subject.receive(SENDER_LINK, frame) + subject.wait(2.9)) == []
+    assert notices(subject.wait(1.1)) == [(NoticeKind.PEER_SUSPECTED, "x")]
+
+
 def test_our_own_evidence_ends_the_wait() -> None:
     subject = knowing_x()
     deliver_rows(subject, aged(suspicion("x"), 100))

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from gossip.core.effects import NoticeKind
+from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, dials, notices
+from tests.support.core import Subject, dials, notices, sent
 from tests.support.frames import WALL, endpoint, exchange, heartbeat, row
 from tests.support.members import (
     SENDER_LINK,
@@ -142,6 +142,22 @@ def test_one_frame_ends_the_isolation() -> None:
     subject.wait(8)
     effects = subject.receive(1, heartbeat("a"))
     assert {(NoticeKind.PEER_REFUTED, name) for name in FAR} <= set(notices(effects))
+
+
+def rounds(effects: list[Effect], link: int | None = None) -> int:
+    return sum(frame["data"].get("x") == "round" for frame in sent(effects, link))
+
+
+def test_rounds_go_to_the_peers_that_respond() -> None:
+    subject = cut_off(interval=1.0, fanout=1)
+    spoken(subject, 20, a=1)
+    assert rounds(spoken(subject, 10, a=1), 1) == 10
+
+
+def test_rounds_go_on_if_no_peer_responds() -> None:
+    subject = cut_off(interval=1.0, fanout=1)
+    subject.wait(120)
+    assert rounds(subject.wait(10)) == 10
 
 
 def test_a_node_that_hears_one_peer_is_not_isolated() -> None:

@@ -172,7 +172,9 @@ def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage(
     cluster.run(120)
     assert cluster.complete()
     assert min(cluster.links_of_each().values()) >= 4
-    assert max(cluster.links_of_each().values()) <= SPARSE_DEGREE + SLACK + 2
+    # A node accepts every link, and closes the surplus with its next ticks.
+    most = SPARSE_DEGREE + SLACK
+    cluster.wait_for(lambda: max(cluster.links_of_each().values()) <= most, within=5, every=0.5)
     for name in list(cluster.hosts)[:2]:
         cluster.kill(name)
     cluster.run(30)

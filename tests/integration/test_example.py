@@ -68,8 +68,7 @@ def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Insta
             each.wait_ready()
         yield started
     finally:
-        for each in started:
-            each.signal_stop()
+        # Each gets only one signal: a second can keep Django's reloader from ending its child.
         for each in started:
             each.stop()
 

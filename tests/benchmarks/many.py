@@ -176,5 +176,5 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
 
 
 FIFTY = _case(50, 50, "Fifty", "all are linked to all")
-# All at once, they overload two cores and suspect each other for ten minutes.
+# If a hundred nodes start at once, they overload two cores and suspect each other for minutes.
 HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more")

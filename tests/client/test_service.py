@@ -46,12 +46,10 @@ class Service:
         for thread in self.threads:
             thread.start()
 
-    def check_end(self) -> None:
-        """Wait for its end, and check that it has heard no message twice."""
+    def wait_for_end(self) -> None:
         for thread in self.threads:
             thread.join(30)
             assert not thread.is_alive()
-        assert len(set(self.heard)) == len(self.heard)
 
     def _watch(self) -> None:
         with Client(self._urls) as client:
@@ -156,7 +154,8 @@ class Site:
         own.client.set(LAST, 1)
         self.send(own, LAST)
         for service in self.services:
-            service.check_end()
+            service.wait_for_end()
+            assert len(set(service.heard)) == len(service.heard)
 
 
 @pytest.fixture
@@ -283,5 +282,6 @@ def test_a_service_returns_to_a_restarted_node_of_the_last_release(tmp_path: Pat
         eventually(partial(listens_at, own))
         sender.set(LAST, 1)
         sender.send(LAST, next(numbers))
-        service.check_end()
+        # It may have heard a message twice, because that release does not send their positions.
+        service.wait_for_end()
         assert service.state == {LAST: 1}

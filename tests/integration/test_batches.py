@@ -21,7 +21,10 @@ def writes(prefix, value):
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with Cluster(tmp_path_factory.mktemp("batches"), 2) as nodes:
+    nodes = Cluster(tmp_path_factory.mktemp("batches"), 2)
+    # If both dialed, a second link could open and close during a test.
+    del nodes.nodes[0].settings["GOSSIP_BOOTSTRAP_PEERS"]
+    with nodes:
         yield nodes
 
 

@@ -141,13 +141,24 @@ def test_a_node_whose_peers_are_all_on_the_other_side_finds_its_own() -> None:
 
 
 @pytest.mark.full
-def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion() -> None:
+@pytest.mark.parametrize(("size", "crashes"), [(72, 0), (66, 2)], ids=["sparse", "mesh-fills"])
+def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion(
+    size: int, crashes: int
+) -> None:
     """All helpers of its probe respond, and the split heals while its verdict is fresh."""
-    trial = Trial(1, 72)
+    trial = Trial(1, size)
     trial.form()
     cluster = trial.cluster
-    cluster.run(15)
-    side = {name for pair in cluster.links() if "n007" in pair for name in pair}
+    cluster.run(5)
+
+    def with_its_peers() -> set[str]:
+        return {name for pair in cluster.links() if "n007" in pair for name in pair}
+
+    others = sorted(set(trial.names) - with_its_peers())
+    for name in others[len(others) - crashes :]:
+        cluster.kill(name)
+    cluster.run(0.2)
+    side = with_its_peers()
     cluster.partition(side - {max(side)}, reset=False)
     cluster.wait_for(lambda: failed_probes(cluster.hosts["n007"]) > 0, within=20, every=0.005)
     cluster.heal()

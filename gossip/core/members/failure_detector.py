@@ -353,9 +353,8 @@ class FailureDetector:
             # we did not ask is a doubt too.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
             silent = peers - probe.acked - {member.record.node_id}
-            # In a sparse cluster, our peers are too few to rule a partition out, and often none of
-            # them has a link to the member.
-            doubtful = bool(silent) or self._table.sparse
+            # Members without a link to us may be on the other side of a partition as well.
+            doubtful = bool(silent) or not self._table.linked_to_all()
             self._table.suspect(member, "it does not answer", doubtful=doubtful)
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:

@@ -56,7 +56,7 @@ from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.members.row_delta import from_delta, to_delta
 from gossip.core.members.tags import OwnTags
 from gossip.core.members.unlisted import UnlistedRows
-from gossip.core.replica.broadcast import FOLLOWERS_OF_WRITES, Broadcaster
+from gossip.core.replica.broadcast import MOST_FOLLOWERS, Broadcaster
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
 
@@ -465,7 +465,7 @@ class MemberTable(MemberList):
     def _push(self, row: Entry, text: bytes | None = None, but: str | None = None) -> None:
         links = [link for link in self._context.links.native() if link.peer != but]
         if len(links) > _MOST_PUSHES:
-            links = self._context.rng.sample(links, FOLLOWERS_OF_WRITES)
+            links = self._context.rng.sample(links, MOST_FOLLOWERS)
         # Always forwarded: the members that it is about may not be linked to all, as after a split.
         self.broadcaster.push(row, links, self._most_hops(), text)
 

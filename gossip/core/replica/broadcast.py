@@ -44,12 +44,12 @@ _SIGNATURE_COST = 10
 FOLLOWERS = 5
 """Native peers to which a node forwards a new entry. Anti-entropy delivers it to a node that is
 missed."""
-FOLLOWERS_OF_WRITES = 12
-"""The same for writes if we are not linked to all members: clients may wait until the last node
-has them."""
+MOST_FOLLOWERS = 12
+"""The same if we are not linked to all members. With five, about one node in 250 would be nobody's
+follower, and would get writes and refutations only by anti-entropy."""
 FOLLOWERS_IN_LARGE_MESH = 2
 """The same for writes in a large full mesh. The writer reaches everybody itself, so these copies
-only bypass a link that has lost a packet. Under heavy loss a node takes `FOLLOWERS_OF_WRITES`."""
+only bypass a link that has lost a packet. Under heavy loss a node takes `MOST_FOLLOWERS`."""
 
 MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
 """Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
@@ -236,12 +236,12 @@ class Broadcaster:
         links, me = self._context.links, self._context.config.node_id
         native = [other for other in links.native() if other.peer != sender.peer]
         native.sort(key=lambda other: ((other.peer or "") < me, other.peer or ""))
-        if self.name == "data" and not self._members.linked_to_all():
-            return native[:FOLLOWERS_OF_WRITES]
+        if not self._members.linked_to_all():
+            return native[:MOST_FOLLOWERS]
         if not sender.native:
             return native
         if self.name == "data" and self._members.large:
-            return native[: FOLLOWERS_OF_WRITES if self._context.lossy else FOLLOWERS_IN_LARGE_MESH]
+            return native[: MOST_FOLLOWERS if self._context.lossy else FOLLOWERS_IN_LARGE_MESH]
         return native[:FOLLOWERS]
 
     def push(

@@ -176,7 +176,8 @@ def test_a_thousand_waits_cost_what_a_thousand_watchers_do(tmp_path: Path) -> No
 @pytest.mark.full
 def test_a_thousand_different_listings_stay_near_their_bound(tmp_path: Path) -> None:
     def is_full() -> bool:
-        return node.client.get("/v1/kv/?recurse").status == 503
+        # The request may wait until the node has built the listings of the others.
+        return Client(node.port, timeout=120).get("/v1/kv/?recurse").status == 503
 
     raise_limit()
     with NodeProcess(free_port(), tmp_path / "node") as node, ExitStack() as crowd:

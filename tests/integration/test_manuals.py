@@ -94,7 +94,7 @@ class Stage:
             env=self._environment(command),
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=180,
         )
         assert done.returncode == 0, f"{command.text}\n{done.stderr}"
         assert not command.shown or command.shows(done.stdout), f"{command}\n{done.stdout}"

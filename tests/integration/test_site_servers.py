@@ -177,12 +177,14 @@ class Site:
 def answering(site: Site) -> Iterator[None]:
     """Visit the site during the block: it shows no error, and is never silent for long."""
     over = threading.Event()
+    # `runserver` may crash so soon after its reload that no visit falls between the two starts.
+    longest = 2 * WITHIN if site.name == "runserver" else WITHIN
 
     def visit() -> None:
         answered = time.monotonic()
         while not over.wait(0.25):
             answer = site.is_on("x")
-            assert time.monotonic() - answered < WITHIN
+            assert time.monotonic() - answered < longest
             if answer is not None:
                 answered = time.monotonic()
 

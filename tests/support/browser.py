@@ -48,7 +48,8 @@ class Visit:
     def __init__(self, browser: Browser, port: int, **options: Any) -> None:
         self.port = port
         self._context = browser.new_context(**{"viewport": DESKTOP, **options})
-        self._context.set_default_timeout(20_000)
+        # A login hashes its password, which takes many seconds on a busy machine.
+        self._context.set_default_timeout(60_000)
         self.page: Page = self._context.new_page()
         self.foreign: list[str] = []
         self.complaints: list[str] = []

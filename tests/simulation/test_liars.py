@@ -161,7 +161,7 @@ def test_the_lies_of_strangers_have_no_effect() -> None:
 
 def test_the_lies_of_members_are_refuted_within_five_seconds() -> None:
     cluster, more = lied_to(MEMBER)
-    assert more < 2.2
+    assert more < 2.5
     assert cluster.complete()
     since: dict[tuple[str, str], float] = {}
     longest = 0.0

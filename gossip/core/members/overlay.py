@@ -64,6 +64,7 @@ class Overlay:
         self._prune()
         self._seek_other_peers()
         self._dial_lost()
+        self._dial_unreachable()
         if self._context.rng.random() < max(
             1 / SHUFFLE_INTERVAL, self._deficit() / UNREACHABLE_INTERVAL
         ):
@@ -117,6 +118,18 @@ class Overlay:
         due = lost and rng.random() * (len(self._table.active()) + 1) < 1
         if due and (members := self._candidates(lost)):
             self._dials.dial_member(rng.choice(members))
+
+    def _dial_unreachable(self) -> None:
+        """Schedule a dial of each unreachable member: health names it until one succeeds.
+
+        In a full mesh, `_shuffle` chooses those members often enough.
+        """
+        if not self._table.sparse:
+            return
+        members = self._table.unreachable()
+        wait = max(UNREACHABLE_INTERVAL, len(members))
+        for member in self._candidates(members):
+            self._dials.again(member.record.node_id, self._context.rng.uniform(0.5, 1) * wait)
 
     def _shuffle(self) -> None:
         """Dial a random member without a link, and close a random link if we have too many."""

@@ -109,10 +109,6 @@ class Reconnector:
                 config = self._config
                 wait = backoff(config.dial_backoff, member.failures, config.dial_backoff_max)
                 self._dials.again(node_id, self._context.rng.uniform(0, wait))
-            elif member.unreachable and self._table.sparse:
-                # The overlay would seldom choose it, and health names it until a dial succeeds.
-                wait = max(UNREACHABLE_INTERVAL, len(self._table.unreachable()))
-                self._dials.again(node_id, self._context.rng.uniform(0.5, 1) * wait)
 
     def _is_between_keys(self, member: Member) -> bool:
         """Whether we share no cluster key with a member, but a third one shares one with both.

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.entries import Entry
@@ -122,6 +123,21 @@ def test_a_lost_member_that_returns_is_not_called_unreachable() -> None:
     assert subject.statuses()["x"] == "lost"
     deliver_rows(subject, row(later("x")))
     assert subject.reasons() == ()
+
+
+def test_an_unreachable_member_is_dialed_although_its_link_was_closed_as_surplus() -> None:
+    subject = helped()
+    # With enough links, the node seldom dials a random member.
+    peers = OTHERS | {f"peer{link}": link for link in range(20, 32)}
+    for name in sorted(peers.keys() - OTHERS.keys()):
+        subject.joined(peers[name], name)
+    deliver_rows(subject, *map(row, FAR), link=OTHERS["b"])
+    spoken(subject, 1, **peers)
+    subject.handle(DialFailed(endpoint("a"), refused=False))
+    subject.lose(1, CloseCode.ENOUGH)
+    deliver_rows(subject, row(later("a")), link=OTHERS["b"])
+    assert f"unreachable: {endpoint('a')}: members that others see" in subject.reasons()
+    assert endpoint("a") in dials(spoken(subject, 11, **peers))
 
 
 # A node that hears nobody

@@ -123,7 +123,9 @@ class NodeMachine(RuleBasedStateMachine):
         link = LinkId(self.last_link)
         self.links[link] = peer
         self.done(self.subject.accept(link))
-        self.done(self.subject.receive(link, PEERS[peer](peer) | {"timestamp": self.subject.wall}))
+        # The id decides between duplicate links, so it must be the same in each replay.
+        frame = PEERS[peer](peer) | {"messageId": f"join-{link}", "timestamp": self.subject.wall}
+        self.done(self.subject.receive(link, frame))
         assert self.subject.statuses()[peer] == "active"
 
     @rule()

@@ -68,9 +68,15 @@ def test_a_node_with_a_broken_store_refuses_writes_and_recovers(
     node, other = pair.nodes
     acknowledged = {"before"}
     node.client.set("before", 1)
-    with broken(node):
-        refused = _write_until_refused(node, acknowledged)
+
+    def refuses_and_reports() -> str:
+        key = _write_until_refused(node, acknowledged)
         _reports_journal_failure(node)
+        return key
+
+    with broken(node):
+        # A small commit may still fit on the full disk, and end the report before we have read it.
+        refused = eventually(refuses_and_reports, within=30)
         assert node.client.read("before").status == 200
         other.client.set("from-peer", 2)
         eventually(lambda: node.client.read("from-peer").status == 200)
@@ -90,8 +96,8 @@ def test_a_node_with_a_broken_store_refuses_writes_and_recovers(
 
 
 def _write_until_refused(node: NodeProcess, acknowledged: set[str]) -> str:
-    for number in range(100):
-        key = f"write-{number}"
+    for _ in range(100):
+        key = f"write-{len(acknowledged)}"
         answer = node.client.post(key, LARGE)
         if answer.status != 201:
             assert answer.status == 503

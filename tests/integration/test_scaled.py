@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.client import dialed
+from tests.support.client import Client, dialed
 from tests.support.scaled import Mixed
 from tests.support.waiting import eventually
 
@@ -35,7 +35,8 @@ def test_a_delete_reaches_every_process_and_the_other_nodes(mixed: Mixed) -> Non
 
 
 def test_a_scaled_node_answers_500_reads_at_once(mixed: Mixed) -> None:
-    client = mixed.scaled.clients[0]
+    # The last request waits for all others.
+    client = Client(mixed.scaled.clients[0].port, timeout=60)
     client.set("k", 1)
     paths = ["/gossip/stats", "/gossip/health", "/gossip/data", "/gossip/data/k", "/gossip/peers"]
     with ThreadPoolExecutor(500) as pool:

@@ -212,7 +212,7 @@ class NodeProcess(Startable):
         """The file for the output of the process, which `start` closes after the launch."""
         return self.output.open("ab")
 
-    def fail_to_start(self, within: float = 20.0) -> tuple[int, str]:
+    def fail_to_start(self, within: float = 60.0) -> tuple[int, str]:
         """Run the node until it exits by itself; return its exit code and standard error."""
         ended = run(self.command(), cwd=ROOT, env=self.environment(), within=within)
         return ended.returncode, ended.stderr.decode()

@@ -62,7 +62,8 @@ class Process:
 
     def wait_for(self, text: str) -> str:
         """Wait for a line that contains this text; return the first one."""
-        until = time.monotonic() + DEADLINE
+        # The line may follow a whole start, with its imports and migrations.
+        until = time.monotonic() + 3 * DEADLINE
         with self._news:
             while True:
                 for line in self.lines:

@@ -12,10 +12,9 @@ from statistics import median
 
 import msgspec
 
-from gossip.core.members.failure_detector import LOSSY_FOR
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import Connection
-from tests.benchmarks.nodes import PATIENCE, cpu
+from tests.benchmarks.nodes import PATIENCE, REST, cpu
 from tests.benchmarks.spreading import write_once
 from tests.benchmarks.streams import following
 from tests.support.cluster import Cluster
@@ -25,8 +24,6 @@ WRITES = 20
 IN_A_ROW = 500
 VICTIMS = 3
 RESTARTS = 10
-REST = LOSSY_FOR + 5
-"""Seconds after the start. It overloads the cores, which nodes take for a loss of packets."""
 PAUSE = 0.5
 """Seconds between single writes, so that the copies of one do not delay the next."""
 

@@ -345,6 +345,21 @@ async def test_stalled_readers_hold_a_bounded_sum_until_they_leave(
     assert len((await client.get("/v1/kv/a/?recurse")).json()) == 5
 
 
+@pytest.mark.parametrize(("spare", "status"), [(32_767, 503), (32_768, 200)])
+async def test_a_response_counts_as_its_size_plus_32_kib(
+    client: httpx.AsyncClient,
+    port: FakePort,
+    monkeypatch: pytest.MonkeyPatch,
+    spare: int,
+    status: int,
+) -> None:
+    port.hold(Entry("a", 5, b'"%b"' % (b"x" * 100_000)))
+    size = len((await client.get("/v1/kv/?recurse")).content)
+    await until(lambda: blocking.Result.held == 0)
+    monkeypatch.setattr(blocking, "HELD", size + spare)
+    assert (await client.get("/v1/kv/?recurse")).status_code == status
+
+
 async def test_listings_between_two_steps_hold_little_more_than_they_count(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from gossip.consul import blocking
 from gossip.host.process import raise_limit
-from tests.host.test_crowds import connect, peak
+from tests.host.test_crowds import connect, peak, wait_until_idle
 from tests.support.client import Client
 from tests.support.cluster import Cluster
 from tests.support.ports import free_port, free_ports
@@ -190,4 +190,7 @@ def test_a_thousand_different_listings_stay_near_their_bound(tmp_path: Path) -> 
             request = get(f"/v1/kv/?recurse&separator={number}".encode())
             crowd.enter_context(connect(node.port, request))
         eventually(is_full, within=120)
-        assert peak(node) - before < 1.4 * blocking.HELD
+        # The first refusal may come before the node has accepted the last connection.
+        wait_until_idle(node)
+        # A client that was refused counts no longer, but its connection takes memory too.
+        assert peak(node) - before < blocking.HELD + 1_000 * 45_000

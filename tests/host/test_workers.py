@@ -232,13 +232,21 @@ def test_the_local_redis_runs_until_the_worker_that_started_it_stops(directory: 
 
 def test_a_program_that_attaches_again_and_again_keeps_nothing_open(server: Valkey) -> None:
     node = dataclasses.replace(settings.GOSSIP, redis_url=server.url)
-    used = []
-    for _ in range(3):
+
+    def attach() -> None:
         with pytest.raises(Unavailable), attached(node, within=0):
             pass
-        used.append((threading.active_count(), len(list(Path("/proc/self/fd").iterdir()))))
-    # A thread of an earlier test may end meanwhile.
-    assert all(last <= first for first, last in zip(used[0], used[-1], strict=True)), used
+
+    def open_files() -> int:
+        return len(list(Path("/proc/self/fd").iterdir()))
+
+    attach()
+    threads, files = threading.active_count(), open_files()
+    for _ in range(5):
+        attach()
+    # Nobody waits for the thread that reads the cache, so it may end a moment later.
+    eventually(lambda: threading.active_count() <= threads)
+    eventually(lambda: open_files() <= files)
 
 
 def test_a_local_redis_beside_a_redis_url_is_refused(directory: Path, redis: Valkey) -> None:

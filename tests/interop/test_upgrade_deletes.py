@@ -116,7 +116,7 @@ def write(node: NodeProcess, values: Values) -> None:
 
 
 def tombstones(node: NodeProcess) -> set[str]:
-    return {key for key, entry in node.client.state().items() if entry.get("deleted")}
+    return {key for key, entry in node.client.state().items() if "value" not in entry}
 
 
 def logged(node: NodeProcess, event: str) -> str:
@@ -249,6 +249,7 @@ def test_the_way_back_after_days_loses_no_value_and_no_hash(site: Site) -> None:
     eventually(lambda: absent.client.data() == CONFIG | REVOKED)
     stop(absent)
     assert {hub.client.delete(key).status for key in REVOKED} == {200}
+    eventually(lambda: tombstones(hub) == tombstones(edge) == REVOKED.keys())
     site.days_ago(0)
     site.start("present", edge, joining=hub)
     site.forget_deletes("present", hub)

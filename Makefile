@@ -44,10 +44,10 @@ test: venv-dev ## Run the tests that need Python alone, in a few minutes; ARGS a
 	@mkdir -p $(TEMPORARY)
 	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" $(ARGS)
 
-test-full: venv-dev $(PROGRAMS) $(FETCHED) ## Run all tests; as root, install the Debian packages that they need
+test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests; as root, install the Debian packages that they need
 	@$(PYTEST) $(ARGS)
 
-test-rest: venv-dev $(PROGRAMS) $(FETCHED) ## As test-full, but only the tests that make test leaves out
+test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## As test-full, but only the tests that make test leaves out
 	@$(PYTEST) -m full $(ARGS)
 
 QUICK := tests/core tests/api tests/dashboard tests/admin tests/transport \
@@ -160,6 +160,12 @@ $(FETCHED):
 		micromamba create --quiet --yes --prefix "$$PWD/$(FETCHED_TO)/$@" -c conda-forge $@ > /dev/null; \
 	fi; \
 	found > /dev/null || echo "NOT TESTED with $@, which is missing: put it or micromamba on PATH"
+
+# It has no wheels, so it is not in requirements-dev.txt: `make test` needs no compiler.
+.PHONY: uwsgi
+uwsgi: venv-dev cc
+	@test -x $(BIN)/uwsgi || { echo "compiling uWSGI into $(VENV)"; $(PIP) uwsgi==2.0.31; } || \
+		echo "NOT TESTED with uWSGI, which needs a C compiler and the headers of Python"
 
 # A copy of what was installed last, kept in the environment, tells whether to install again. The
 # environment keeps the Python that made it, whichever comes first in PATH by now.

@@ -5,6 +5,7 @@
 | `gossip.E002` | the `Host` header is not checked |
 | `gossip.E003` | sessions are kept in the replicated state |
 | `gossip.E004` | pages or their fragments are cached in the replicated state |
+| `gossip.E005` | django-constance is too old for our backend |
 | `gossip.I001` | the node ignores a variable of the host project; only with `check --deploy` |
 | `gossip.W001` | a variable has a value that probably does not do what was intended |
 | `gossip.W002` | SQLite may lose acknowledged writes, or fail beside another writer |
@@ -20,6 +21,7 @@ import re
 import sqlite3
 import sys
 from collections.abc import Sequence
+from importlib import metadata
 from typing import Any
 
 from django.apps import apps
@@ -43,6 +45,8 @@ _CACHED_PAGES = (
     "django.middleware.cache.FetchFromCacheMiddleware",
 )
 _CONSTANCE_DATABASE = "constance.backends.database.DatabaseBackend"
+_OUR_BACKEND = "gossip.constance.GossipBackend"
+_OLDEST_CONSTANCE = (4, 1, 3)
 _WAL = re.compile(r"journal_mode\s*[=(]\s*'?wal", re.IGNORECASE)
 _FULL = re.compile(r"synchronous\s*[=(]\s*'?(full|extra|2|3)\b", re.IGNORECASE)
 # The first version of each release line without https://sqlite.org/wal.html#walresetbug.
@@ -191,6 +195,21 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
     ]
 
 
+def old_constance(**_: Any) -> list[CheckMessage]:
+    """Return E005 if our backend is to serve a django-constance that fails with it."""
+    try:
+        installed = metadata.version("django-constance")
+    except metadata.PackageNotFoundError:
+        return []
+    too_old = tuple(map(int, re.findall(r"\d+", installed)[:3])) < _OLDEST_CONSTANCE
+    # By its name, because the backend cannot be imported with the oldest versions.
+    if not too_old or getattr(settings, "CONSTANCE_BACKEND", "") != _OUR_BACKEND:
+        return []
+    text = f"django-constance {installed} is too old for {_OUR_BACKEND}: it fails, or loses values."
+    hint = f"Install django-constance {'.'.join(map(str, _OLDEST_CONSTANCE))} or newer."
+    return [Error(text, hint=hint, id="gossip.E005")]
+
+
 def layer_timeouts(**_: Any) -> list[CheckMessage]:
     """Return W008 for each host of a `RedisChannelLayer` whose sockets time out while it blocks.
 
@@ -260,4 +279,5 @@ def register_all() -> None:
     register(cached_pages, "gossip", Tags.caches, Tags.security)
     register(default_cache, "gossip", Tags.caches)
     register(cached_objects, "gossip", Tags.caches)
+    register(old_constance, "gossip")
     register(layer_timeouts, "gossip")

@@ -4,8 +4,6 @@ Only constance imports this module. A value has the key `constance/<NAME>`. The 
 text in constance's own encoding, which keeps types such as `Decimal`, and reads plain JSON too.
 """
 
-import inspect
-import sys
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -14,30 +12,28 @@ from constance import codecs, config, signals
 from constance.backends import Backend
 from django.conf import settings
 from django.core.cache import BaseCache, caches
-from django.core.management import BaseCommand, ManagementUtility
+from django.db import OperationalError
 from django.utils.functional import Promise
 
 from gossip import services
 from gossip.cache import GossipCache
+from gossip.utils.circumstances import command_is_loading, site_is_preparing
 from gossip.utils.log import get_logger
 
 PREFIX: Final = "constance/"
 _ALIAS: Final = "gossip"
 _ENCODED: Final = '{"__type__"'
 """How each text of `codecs.dumps` begins."""
-_LOADING: Final = frozenset(
-    step.__code__
-    for step in (ManagementUtility.execute, BaseCommand.create_parser, BaseCommand.check)
-)
-"""What loads a command: Django's setup, the command's module and options, and the system checks,
-which import the URLs."""
-_MIGRATORS: Final = {
-    "migrate": "django.core.management.commands.migrate",
-    "rungossip": "gossip.stores.migrating",
-}
-"""These commands import the migrations of all apps only once they run, through these modules."""
 
 _log = get_logger()
+
+
+class NoEngineWhilePreparing(services.NoEngine, OperationalError):
+    """Sites guard their imports and migrations against a missing table with `OperationalError`."""
+
+
+class UnavailableWhilePreparing(services.Unavailable, OperationalError):
+    """Likewise. A request or a task gets neither: the same guard would give it a default."""
 
 
 class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
@@ -54,10 +50,13 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
             found = _cache().get_many(names)
         except (services.NoEngine, services.Unavailable) as error:
             # Otherwise a read at import would stop the very commands that bring the node up.
-            if not _command_is_loading():
+            loading = command_is_loading()
+            if not (loading or site_is_preparing()):
                 raise
             _log.warning("constance_default", keys=",".join(names.values()), detail=str(error))
-            return {}
+            if loading:
+                return {}
+            raise _for_the_sites_guard(error) from error
         values = {names[name]: self._decoded(names[name], data) for name, data in found.items()}
         return {key: value for key, value in values.items() if value is not None}
 
@@ -103,6 +102,13 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
             return None
 
 
+def _for_the_sites_guard(error: services.GossipError) -> OperationalError:
+    missing = isinstance(error, services.NoEngine)
+    guarded = NoEngineWhilePreparing() if missing else UnavailableWhilePreparing()
+    guarded.args = error.args
+    return guarded
+
+
 def _default(key: str) -> Any:
     return settings.CONSTANCE_CONFIG[key][0]  # type: ignore[misc]  # a setting of the site
 
@@ -110,19 +116,3 @@ def _default(key: str) -> Any:
 def _cache() -> BaseCache:
     """Return the site's cache of the state if it has one: its options decide on keys and copies."""
     return caches[_ALIAS] if _ALIAS in settings.CACHES else GossipCache("", {})
-
-
-def _command_is_loading() -> bool:
-    """Whether the caller is a management command that has not begun its work.
-
-    Django has no signal for that beginning, so the innermost step on the stack decides. A request
-    or a task has no such step, or runs within the work of a command.
-    """
-    importing, migrator = False, _MIGRATORS.get("".join(sys.argv[1:2]), "")
-    frame = inspect.currentframe()
-    while frame is not None and frame.f_code.co_name != "run_from_argv":
-        importing = importing or frame.f_code.co_name == "<module>"
-        if frame.f_code in _LOADING or (importing and frame.f_globals.get("__name__") == migrator):
-            return True
-        frame = frame.f_back
-    return False

@@ -13,6 +13,7 @@ from pytest_django import DjangoDbBlocker
 from redis.asyncio import Redis
 
 from gossip.host.workers.redis_client import open_redis
+from gossip.lookup import Lookup
 from gossip.runtime import registry
 from tests.support import system
 from tests.support.postgres import Postgres, postgres
@@ -65,13 +66,20 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     system.allowed = item.get_closest_marker("full") is not None
 
 
-@pytest.fixture(autouse=True)
-def _no_empty_state() -> None:
-    """The tests of a site read an empty state without a node. Ours want to see that it is missing.
+class _NoNodeInMemory(Lookup):
+    def reader(self) -> None:
+        return None
 
-    tests/testing/test_empty.py runs those of a site.
+    writer = reader
+
+
+@pytest.fixture(autouse=True)
+def _no_node_in_memory() -> None:
+    """The tests of a site get a node without asking. Ours want to see that it is missing.
+
+    tests/testing/test_runners.py runs those of a site.
     """
-    registry.set_offline_reader(lambda: None)
+    registry.set_fallback(_NoNodeInMemory())
 
 
 @pytest.fixture(scope="session")

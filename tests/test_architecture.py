@@ -39,17 +39,19 @@ MAY_IMPORT: dict[str, set[str]] = {
     "testing": {"core", "runtime", "services"},
     "testing_plugin": {"testing"},
     "api": {"conf", "core", "formats", "services", "utils"},
-    "dashboard": {"api", "core", "services", "utils"},
+    "templatetags": set(),
+    "dashboard": {"api", "core", "services", "templatetags", "utils"},
     "admin": {"columns", "core", "dashboard", "models", "services", "stores", "utils"},
     "consul": {"api", "conf", "services"},
     "urls": {"api", "consul", "dashboard"},
     # The composition root, and what starts it.
     "host": {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
-        *("layer", "signals", "transport", "utils"),
+        *("layer", "signals", "templatetags", "transport", "utils"),
     },
     "checks": {"cache", "conf", "host"},
-    "apps": {"checks", "host", "runtime", "testing", "utils"},
+    "lookup": {"core", "host", "rpc", "runtime", "stores", "testing", "utils"},
+    "apps": {"checks", "host", "lookup", "runtime", "utils"},
     "management": {
         *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
         "utils",

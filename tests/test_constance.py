@@ -1,7 +1,5 @@
 """The backend for django-constance, as the manual configures it."""
 
-import subprocess
-import sys
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -13,14 +11,15 @@ from constance import codecs, signals, utils
 from constance import settings as constance_settings
 from constance.base import Config
 from django.core.cache import caches
+from django.core.checks import run_checks
 from pytest_django import Settings
 from structlog.testing import capture_logs
 
-from gossip import services
+from gossip import checks, services
 from gossip.testing import memory_node
 from tests.support.guide import python_files
 from tests.support.ports import free_port
-from tests.support.process import ROOT, NodeProcess
+from tests.support.project import Project
 from tests.support.serving import listens
 from tests.support.waiting import eventually
 
@@ -160,16 +159,9 @@ class Command(BaseCommand):
 """
 MIGRATION = "from django.db import migrations\nclass Migration(migrations.Migration): ...\n"
 FILES = {
-    "__init__.py": "",
-    "settings.py": MANUAL
-    + """
-SECRET_KEY, ALLOWED_HOSTS, STATIC_URL, ROOT_URLCONF = "of a test", ["*"], "/static/", "shop.urls"
-INSTALLED_APPS = ["shop", "gossip"]
-DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
-CONSTANCE_CONFIG = {"ROWS": (20, "on a page")}
-""",
+    "settings.py": MANUAL + 'CONSTANCE_CONFIG = {"ROWS": (20, "on a page")}',
     "models.py": AT_IMPORT,
-    "urls.py": AT_IMPORT + "urlpatterns = []\n",
+    "urls.py": AT_IMPORT,
     "task.py": AT_IMPORT,
     "management/commands/work.py": AT_IMPORT + COMMAND,
     "migrations/__init__.py": "",
@@ -178,47 +170,84 @@ CONSTANCE_CONFIG = {"ROWS": (20, "on a page")}
 """A site whose modules read a value at import."""
 
 
-class Machine(NodeProcess):
-    """That site on a new machine, with its `rungossip`."""
-
-    migrates = True
-    warm = False
-
-    def command(self) -> list[str]:
-        return [sys.executable, "-m", "django", "rungossip"]
-
-    def python(self, *words: str) -> tuple[int, str]:
-        """Run Python with the site's settings; return the exit code and all output."""
-        ended = subprocess.run(
-            [sys.executable, *words], env=self.environment(), capture_output=True, check=False
-        )
-        return ended.returncode, (ended.stdout + ended.stderr).decode()
-
-
 @pytest.fixture
-def machine(tmp_path: Path) -> Iterator[Machine]:
-    for name, text in FILES.items():
-        (file := tmp_path / "shop" / name).parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(text)
-    settings = {"PYTHONPATH": f"{ROOT}:{tmp_path}", "DJANGO_SETTINGS_MODULE": "shop.settings"}
-    yield (machine := Machine(free_port(), tmp_path / "node", settings=settings))
+def machine(tmp_path: Path) -> Iterator[Project]:
+    yield (machine := Project(tmp_path, FILES))
     machine.kill()
 
 
-def assert_only_loading_commands_get_the_default(machine: Machine, error: str) -> None:
+def assert_only_loading_commands_get_the_default(machine: Project, error: str) -> None:
     code, output = machine.python("-m", "django", "migrate")
     assert code == 0, output
     assert output.count("has 20") == output.count("constance_default") == 3
     code, output = machine.python("-m", "django", "work")
     assert "commands.work has 20" in output
     assert "shop.task has" not in output
-    assert error in output.splitlines()[-1]
+    assert f"{error}: " in output
     # As a WSGI server or a task queue loads the site.
     code, output = machine.python("-c", "import django; django.setup()")
-    assert error in output.splitlines()[-1]
+    assert f"{error}: " in output
+    assert "WhilePreparing: " in output.splitlines()[-1]
 
 
-def test_a_read_at_import_stops_no_command_on_a_new_machine(machine: Machine) -> None:
+GUARDED = {
+    "__init__.py": """
+def guarded(*_):
+    from constance import config
+    from django.db import OperationalError
+    try:
+        return config.ROWS
+    except OperationalError as error:
+        print("guarded", type(error).__mro__[1].__name__, str(error)[:7])
+""",
+    "apps.py": """
+from django.apps import AppConfig
+from shop import guarded
+class Shop(AppConfig):
+    name, ready = "shop", guarded
+""",
+    "late.py": "from shop import guarded\nguarded()",
+    "migrations/__init__.py": "",
+    "migrations/0001_initial.py": """
+from django.db import migrations
+from shop import guarded
+class Migration(migrations.Migration):
+    operations = [migrations.RunPython(guarded)]
+""",
+}
+PREPARES_AND_WORKS = """
+import django
+django.setup()
+import shop.late
+from django.core.management import call_command
+call_command("migrate", verbosity=0)
+exec("shop.guarded()", {"shop": shop})
+"""
+
+
+def test_a_guard_against_missing_tables_works_at_import_and_in_migrations_only(
+    tmp_path: Path,
+) -> None:
+    project = Project(tmp_path, GUARDED | {"settings.py": FILES["settings.py"]})
+    _, output = project.python("-c", PREPARES_AND_WORKS)
+    assert output.count("guarded NoEngine no node") == output.count("constance_default") == 3
+    assert output.splitlines()[-1].startswith("gossip.services.dispatch.NoEngine: ")
+
+
+@pytest.mark.parametrize(
+    ("version", "found"), [("3.1.0", 1), ("4.0.2", 1), ("4.1.3", 0), ("4.10.0.dev1", 0)]
+)
+def test_a_check_names_a_version_that_is_too_old(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch, version: str, found: int
+) -> None:
+    monkeypatch.setattr(checks.metadata, "version", lambda _: version)
+    assert checks.old_constance() == []
+    settings.CONSTANCE_BACKEND = "gossip.constance.GossipBackend"
+    errors = [it for it in run_checks() if it.id == "gossip.E005" and version in it.msg]
+    assert len(errors) == found
+
+
+def test_a_read_at_import_stops_no_command_on_a_new_machine(machine: Project) -> None:
     assert_only_loading_commands_get_the_default(machine, "NoEngine")
     machine.bring_up()
     assert machine.stop() == 0
@@ -232,7 +261,7 @@ def test_a_read_at_import_stops_no_command_on_a_new_machine(machine: Machine) ->
 
 
 @pytest.mark.full
-def test_a_read_at_import_stops_no_command_beside_a_provisional_node(machine: Machine) -> None:
+def test_a_read_at_import_stops_no_command_beside_a_provisional_node(machine: Project) -> None:
     silent = f"ws://127.0.0.1:{free_port()}/ws"
     machine.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
     machine.start()

@@ -13,6 +13,7 @@ So the rows that Django gets have an `alias` as primary key, and `literal` retur
 import time
 from collections import defaultdict
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import cache, cached_property
 from typing import Any, Final
 
@@ -25,8 +26,10 @@ from django.db.models import F, Func, Model, Q, QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 
+from gossip import services
 from gossip.columns import AnyText
 from gossip.models import EntryRow, NodeRow
+from gossip.services import dispatch
 from gossip.utils.escaping import literal, visible
 
 MAX_ROWS: Final = 1_000
@@ -214,6 +217,9 @@ class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generi
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Return the list, or an explanation if no node has created the tables yet."""
+        # In development this starts the node, which creates them.
+        with suppress(services.NoEngine, services.Unavailable):
+            dispatch.serving_port()
         try:
             return super().changelist_view(request, extra_context)
         except DatabaseError as error:

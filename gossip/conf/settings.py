@@ -433,6 +433,8 @@ class NodeSettings:
     """In offline mode (no peers, no writes), the data directory whose copy is served."""
     embedded: bool = False
     """Whether the node runs within a host project: see `gossip.host.django_project`."""
+    beside_site: bool = False
+    """Whether this is the `rungossip` of a host project, which serves only the node's pages."""
     ignored: tuple[str, ...] = ()
     """Variables of the host project that have the name of one of ours, but another meaning."""
     binds_itself: bool = True

@@ -10,7 +10,6 @@ from weakref import WeakKeyDictionary
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.http.response import HttpResponseBase
-from django.templatetags.static import static
 
 import gossip
 from gossip import services
@@ -23,6 +22,7 @@ from gossip.dashboard.queries import PageParams
 from gossip.dashboard.rows import clock, display_name, duration, iso, moment, shown_tags
 from gossip.services import SAMPLE, Health, Record
 from gossip.services.cluster import find_members, mark
+from gossip.templatetags.gossip_static import static
 
 _OURS: Final = own_sources()
 HEADERS: Final = {

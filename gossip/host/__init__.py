@@ -7,6 +7,7 @@
 | `workers` | elects the process that runs the engine, and connects the others to it |
 | `application` | the ASGI application of a standalone node |
 | `embedded`, `wsgi` | `gossip.embed` for the ASGI or WSGI application of a host project |
+| `development` | the node that a write starts on a laptop |
 | `django_project` | the node's settings and database in a host project |
 | `uvicorn_server`, `uvicorn_protocols` | the server of `rungossip`, and its limits |
 | `daphne_command`, `daphne_server` | the `daphne` command as a node, and its limits |

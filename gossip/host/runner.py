@@ -12,13 +12,15 @@ The process that wins the election runs the engine; every other process is its c
     a site under runserver        EMBEDDED  Twisted's reactor  an abrupt exit      `embedded`
     a site under uvicorn,         EMBEDDED  ASGI lifespan      ASGI lifespan       `embedded`
       gunicorn and others
+    a site in development         DEVELOP-  its first write    the process's end   `development`
+                                    MENT
 
 A standalone node stops before its server, so that peers get its `leave`. An embedded node stops
 after the last request of its site, and dials a peer to send `leave`.
 
 Without Redis, all of these processes stand for election. With Redis, only workers do, and the
-others stay clients. Shells, commands and WSGI processes run no `Runner`: they are always clients
-(`gossip.host.workers.connect`).
+others stay clients. Outside development, shells, commands and WSGI processes run no `Runner`: they
+are always clients (`gossip.host.workers.connect`).
 
 A start takes these steps. A stop first serves on for `GOSSIP_DRAIN_TIME`, unless this is a worker,
 and then undoes them from the last to the first; it may come at any step. A process that its server
@@ -47,6 +49,7 @@ from gossip import background
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import GossipError
+from gossip.core.stats import MemberView
 from gossip.host import process
 from gossip.host.builder import EngineBuilder
 from gossip.host.workers import connect
@@ -67,8 +70,9 @@ STOP_WITHIN: Final = 4.5
 MIN_BACKOFF: Final = 1.0
 """Seconds before an embedded node tries again; doubles with each failure to start."""
 MAX_BACKOFF: Final = 60.0
-REDIAL_WITHIN: Final = 0.5
-"""Seconds that a stopping embedded node waits for a link on which it can leave."""
+REDIAL_WITHIN: Final = 2.0
+"""Seconds that a stopping embedded node waits for a link on which it can leave. A dial and a `join`
+take two round trips, or four with TLS."""
 
 T = TypeVar("T")
 Resource = AbstractAsyncContextManager[None]
@@ -135,8 +139,10 @@ class Runner:
 
     async def run(self) -> None:
         """Take part in the node until `stop`. Raises `GossipError` if that fails."""
-        registry.claim()
-        if self._role is not Role.EMBEDDED:
+        if self._role is not Role.DEVELOPMENT:
+            # In development, the process goes on as a client of whichever node runs next.
+            registry.claim()
+        if not self._role.is_guest:
             # Also in a worker, which has a socket for each watcher of its web processes.
             process.raise_limit()
         task = asyncio.create_task(self._main())
@@ -281,7 +287,7 @@ class Runner:
 
     async def _open_port(self) -> None:
         server, self._server = self._server, nullcontext()
-        if self._role is not Role.EMBEDDED and not self.started.is_set():
+        if not self._role.is_guest and not self.started.is_set():
             process.freeze()
         await self._outer.enter_async_context(server)
 
@@ -291,7 +297,7 @@ class Runner:
         self.started.set()
         settings = self._settings
         # After a stop, nobody would cancel the jobs.
-        idle = settings.offline or self._role is Role.WORKER or self._stopping.is_set()
+        idle = settings.offline or not self._role.has_port or self._stopping.is_set()
         if settings.embedded and not idle:
             background.start(self._jobs)
         if any(self._published) and not idle:
@@ -346,9 +352,17 @@ async def _wait_for_a_link(engine: Engine) -> None:
     """Let the node dial a peer, since the server of a site closes all WebSockets before us."""
     with suppress(TimeoutError):
         async with asyncio.timeout(REDIAL_WITHIN):
+            # This waits for the first dials of a node that has only just taken over.
+            if any(view.record.gossip_endpoint for view in await _active(engine)):
+                # Another process of the server may still carry a link, and close it at any moment.
+                await engine.close_accepted_links()
             while True:
                 # Also at first: the node may not have noticed yet that its links are closed.
                 await asyncio.sleep(0.05)
-                active = [view for view in await engine.port.members() if view.status == "active"]
+                active = await _active(engine)
                 if not active or any(view.linked for view in active):
                     return
+
+
+async def _active(engine: Engine) -> list[MemberView]:
+    return [view for view in await engine.port.members() if view.status == "active"]

@@ -3,26 +3,34 @@
 Django's finders locate the files, without `collectstatic`. They are listed once, at the first
 request for one: a node whose pages nobody opens pays nothing, and no path of a request ever
 reaches the disk. Later changes on disk take effect after a restart.
+
+The `rungossip` of a site serves only the files of our pages, and ignores the site's settings for
+static files: those are for the site's own web server.
 """
 
 import asyncio
 import posixpath
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from django.conf import settings
 
 from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
+from gossip.templatetags.gossip_static import OWN_STATIC_URL
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 
 if TYPE_CHECKING:
     from wsgiref.headers import Headers
+
+    from django.contrib.staticfiles.finders import BaseFinder
 
 MAX_AGE: Final = 60
 """Seconds for which a browser uses its cache; then it revalidates by `ETag`. File
 names carry no hash, so a longer time would mix the files of two releases."""
 AT_ONCE: Final = 32
 """Files that are sent at once: each needs a file descriptor and a thread. Other requests wait."""
+_OUR_APPS: Final = ("gossip", "drf_spectacular_sidecar")
 
 
 class StaticFiles:
@@ -30,8 +38,7 @@ class StaticFiles:
 
     def __init__(self, application: Application) -> None:
         self._application = application
-        # A host project that serves no files has none.
-        self._prefix: str = settings.STATIC_URL or ""
+        self._prefix = OWN_STATIC_URL if settings.GOSSIP.beside_site else settings.STATIC_URL or ""
         self._slots = asyncio.Semaphore(AT_ONCE)
         self._serve = Lazy(self._list)
 
@@ -45,7 +52,6 @@ class StaticFiles:
         await self._serve(scope, receive, send)
 
     def _list(self) -> Application:
-        from django.contrib.staticfiles import finders
         from servestatic import ServeStaticASGI
 
         files: Any = ServeStaticASGI(
@@ -54,7 +60,7 @@ class StaticFiles:
             allow_all_origins=False,
             add_headers_function=_harden,
         )
-        for finder in finders.get_finders():
+        for finder in _finders():
             for path, storage in finder.list([]):
                 url = posixpath.join(self._prefix, getattr(storage, "prefix", None) or "", path)
                 # As in Django's own commands, the first finder wins.
@@ -69,6 +75,14 @@ class StaticFiles:
                 await _serve_while_connected(files, scope, receive, send)
 
         return serve
+
+
+def _finders() -> Iterable["BaseFinder"]:
+    from django.contrib.staticfiles import finders
+
+    if settings.GOSSIP.beside_site:
+        return [finders.AppDirectoriesFinder(app_names=_OUR_APPS)]
+    return finders.get_finders()
 
 
 class _ClientLeft(Exception):

@@ -10,7 +10,7 @@ import inspect
 import os
 from collections.abc import Iterable
 from functools import partial
-from threading import Event, Thread, get_native_id
+from threading import Event, Thread
 from typing import Final
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
@@ -18,8 +18,8 @@ from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction
 
 from gossip import background, signals
 from gossip.runtime import registry
+from gossip.utils.circumstances import can_have_threads, is_tested
 from gossip.utils.log import get_logger
-from gossip.utils.under_test import is_tested
 
 START_WITHIN: Final = 2.0
 """Seconds that first requests wait for the signals to begin. Celery gives a new process four."""
@@ -59,7 +59,7 @@ def start_signals() -> None:
         new = _Sender()
         # Atomic: of several first requests, one starts the thread.
         if (sender := _senders.setdefault(pid, new)) is new:
-            Thread(target=sender.run, name="gossip signals", daemon=True).start()
+            sender.start()
     sender.wait_begun()
 
 
@@ -73,19 +73,20 @@ class _Sender:
         self._admitted = Event()
         """Set once requests are admitted. From then on the site may cache what it reads."""
         self._beginning = {"changes", "messages"}
-        self._starter = get_native_id()
 
     def wait_begun(self) -> None:
         if not self._admitted.wait(START_WITHIN):
             self._admitted.set()
 
-    def run(self) -> None:
-        if get_native_id() == self._starter:
-            # An event loop in a green thread would hang the requests of the site.
-            _log.error("signals_unsupported", detail="they need real threads, unlike gevent's")
-            self._admitted.set()
+    def start(self) -> None:
+        if can_have_threads():
+            Thread(
+                target=asyncio.run, args=[self._send()], name="gossip signals", daemon=True
+            ).start()
         else:
-            asyncio.run(self._send())
+            detail = "they need a thread: not under gevent, and under uWSGI only in a worker"
+            _log.error("signals_unsupported", detail=detail)
+            self._admitted.set()
 
     async def _send(self) -> None:
         jobs = (
@@ -111,7 +112,9 @@ _senders: Final[dict[int, _Sender]] = {}
 
 
 async def _warn_without_node() -> None:
-    if (node := registry.running()) is None or not node.port.ready:
+    # In development this starts the node.
+    node = registry.running() or registry.fallback().writer()
+    if node is None or not node.port.ready:
         detail = "signals begin once `manage.py rungossip` is ready, with the same settings"
         _log.warning("node_missing", detail=detail)
 

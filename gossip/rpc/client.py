@@ -52,7 +52,7 @@ class RpcClient:
 
     `find` returns where that process listens, or None. It may raise `Unavailable`. `on_silence` is
     called when that process does not respond, although its connections are open. The log calls
-    that process `name`.
+    that process `name`; without one, its outages are not logged.
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class RpcClient:
         self._open: WeakSet[ClientConnection] = WeakSet()
         self._tasks = Tasks()
         self._monitor_task: asyncio.Task[None] | None = None
-        self._outage = Outage(name)
+        self._outage = Outage(name) if name else None
         self.last_error = NO_WORKER
         """Why the node does not respond, for users."""
         self.stale: str | None = None
@@ -249,7 +249,8 @@ class RpcClient:
         self._last_response_at = monotonic()
         if not self.connected and self._session is session:
             self._responsive.set()
-            self._outage.end()
+            if self._outage:
+                self._outage.end()
 
     def _is_deferred(self, method: Callable[..., object]) -> bool:
         """Whether the members can wait: they are as before, or the node would hold them back."""
@@ -269,7 +270,8 @@ class RpcClient:
             self._responsive.clear()
             self._last_response_at = monotonic()
             self.last_error = NO_WORKER
-            self._outage.begin("the process that runs the node does not answer")
+            if self._outage:
+                self._outage.begin("the process that runs the node does not answer")
 
     def _abort_all(self) -> None:
         for connection in tuple(self._open):

@@ -18,7 +18,7 @@ from gossip.runtime.ports import NO_LOOP, STEP, Unavailable
 from gossip.runtime.timers import instant
 from gossip.stores.damage import gap
 from gossip.stores.loading import load_entries, load_entry
-from gossip.utils.green import NEEDS_THREADS
+from gossip.utils.circumstances import NEEDS_THREADS
 
 T = TypeVar("T")
 
@@ -56,6 +56,17 @@ class StoredEntries:
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """See `NodePort.get_many`."""
         return await self._run(lambda: [_get(self._alias, key) for key in keys[:KEYS]])
+
+    def get_now(self, keys: list[str]) -> list[Entry | None]:
+        """See `NodePort.get_now`."""
+        self._check_open()
+        self._used = True
+        reading = self._thread.submit(self._read, lambda: [_get(self._alias, it) for it in keys])
+        try:
+            return reading.result(READ_WITHIN)
+        except (ConfigurationError, TimeoutError) as error:
+            reading.cancel()
+            raise Unavailable(f"the database of the node does not answer: {error}") from error
 
     async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`."""
@@ -96,7 +107,7 @@ class StoredEntries:
 
 
 class DirectReads:
-    """The part of `NodePort` that reads entries, for green threads: each caller runs its queries.
+    """The part of `NodePort` that reads entries, without a thread: each caller runs its queries.
 
     It raises `Unavailable` where `StoredEntries` does.
     """

@@ -28,7 +28,8 @@ from gossip.runtime.history import Record
 from gossip.runtime.in_process import CATCH_UP_WITHIN, STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Topics
-from gossip.runtime.ports import Hub, NodePort, Unavailable, Unsure
+from gossip.runtime.ports import STEP, Hub, NodePort, Unavailable, Unsure
+from gossip.runtime.tasks import Tasks
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
@@ -61,6 +62,9 @@ class RemoteNode:
         self._listeners = RemoteListeners(self.client)
         self._cache: tuple[object, ReadCache | None] = None, None
         """A session and its read cache; None if its engine cannot share its counters."""
+        self._uncached: set[str] = set()
+        """Keys that `get_now` has read from the database, and that a task is about to cache."""
+        self._caching = Tasks()
         self._snapshot: ClusterSnapshot | None = None
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
@@ -78,6 +82,7 @@ class RemoteNode:
         """Close all connections."""
         # First, because this may take a second, in which requests go on.
         await self._hub.close()
+        await self._caching.stop()
         self._watches.close()
         self._listeners.close()
         await self.client.close()
@@ -142,6 +147,18 @@ class RemoteNode:
             entries = await self._stored.get_many(keys)
             self._mark_stale()
             return entries
+
+    def get_now(self, keys: list[str]) -> list[Entry | None]:
+        """Read the database: the node's response could not arrive while we block the loop."""
+        if not self._uncached:
+            self._caching.start(self._cache_for_the_next_read())
+        self._uncached.update(keys[: STEP - len(self._uncached)])
+        return self._stored.get_now(keys)
+
+    async def _cache_for_the_next_read(self) -> None:
+        keys, self._uncached = list(self._uncached), set()
+        with suppress(Unavailable):
+            await self._get_and_cache(keys)
 
     def peek(self, key: str) -> tuple[bool, Entry | None]:
         found = self.peek_many((key,))

@@ -143,6 +143,7 @@ class LinkConnection:
 
     def __init__(self, opened: LinkOpened, wire: Wire, inbox: Inbox) -> None:
         self.id = opened.link
+        self.dialed = opened.dialed
         self.enlisted = False
         self._inbox = inbox
         self._events: deque[Event] = deque((opened,))

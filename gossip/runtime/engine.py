@@ -239,6 +239,10 @@ class Engine:
             self._guard_task.add_done_callback(self._on_task_done)
         self._background.start(self._prepared.recorder.run(self.port))
 
+    async def close_accepted_links(self) -> None:
+        """See `Driver.close_accepted_links`."""
+        await self._prepared.close_accepted_links()
+
     async def finish(self, *, leave: bool = True) -> None:
         """Leave the cluster and release everything, within four seconds.
 

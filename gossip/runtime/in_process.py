@@ -95,10 +95,18 @@ class InProcessPort:
         entry = self._node.get(key)
         if self._is_sure(key) or _is_live(entry):
             return entry
-        await self._wait_until_sure(key)
+        await self._wait_for_catch_up()
+        return self._get_or_refuse(key)
+
+    def get_now(self, keys: list[str]) -> list[Entry | None]:
+        return [self._get_or_refuse(key) for key in keys]
+
+    def _get_or_refuse(self, key: str) -> Entry | None:
         entry = self._node.get(key)
-        if _is_live(entry) or self._node.caught_up:
+        if self._is_sure(key) or _is_live(entry):
             return entry
+        if reason := self._node.unsure(key):
+            raise Unsure(reason, unsure_text(reason, key))
         why = f"this node has not caught up with its cluster ({self._node.unready})"
         raise Incomplete("behind", why)
 
@@ -146,10 +154,10 @@ class InProcessPort:
     async def _wait_for_catch_up(self) -> None:
         await self._wait_while(lambda: self._node.catching_up, CATCH_UP_WITHIN)
 
-    async def _wait_until_sure(self, key: str | None = None) -> None:
+    async def _wait_until_sure(self) -> None:
         await self._wait_for_catch_up()
-        if reason := self._node.unsure(key):
-            raise Unsure(reason, unsure_text(reason, key))
+        if reason := self._node.unsure():
+            raise Unsure(reason, unsure_text(reason, None))
 
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         """See `NodePort.entries`. The first step has the keys that exist at this call."""

@@ -216,6 +216,12 @@ class NodePort(Protocol):
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """Like `get`, for the first of 1 to `STEP` keys, and as many more as fit into one step."""
 
+    def get_now(self, keys: list[str]) -> list[Entry | None]:
+        """Like `get`, for all these keys, and a caller in `loop` that cannot await. It may block.
+
+        It does not wait for the node to catch up.
+        """
+
     def peek(self, key: str) -> tuple[bool, Entry | None]:
         """Read a value in any thread, without the event loop.
 

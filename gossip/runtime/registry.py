@@ -1,12 +1,11 @@
 """Where services find the node: in this process, or in another one on this machine.
 
-An engine is registered here while it serves. A process without one, such as a job or a shell, falls
-back to the node of another process (`set_fallback`).
+An engine is registered here while it serves. A process without one, such as a job or a shell, asks
+its `Fallback`. That of a Django project is in `gossip.lookup`.
 """
 
 import asyncio
 import os
-from collections.abc import Callable
 from typing import Protocol
 
 from gossip.runtime.ports import Hub, NodePort
@@ -28,13 +27,32 @@ class NodeHandle(Protocol):
         """Human-readable health problems that are known without a call to the node."""
 
 
+class Fallback:
+    """What a process has while no node is registered in it. Without a Django project, nothing."""
+
+    def running(self) -> NodeHandle | None:
+        """Return the node that another process runs, if it responds."""
+        return None
+
+    def reader(self) -> NodePort | None:
+        """Return a port that reads entries although no node runs; None if nothing can be read."""
+        return None
+
+    def writer(self) -> NodeHandle | None:
+        """Return a node for all other calls although none runs; None if this process gets none."""
+        return None
+
+    def why_no_node(self) -> str:
+        """Return the text of the error for a call that found nothing."""
+        return 'no node runs in this process, and Django has not loaded the app "gossip"'
+
+
 class _Lookup:
     """The places where this process looks for its node."""
 
     def __init__(self) -> None:
         self.registered: NodeHandle | None = None
-        self.fallback: Callable[[], NodeHandle | None] = lambda: None
-        self.offline_reader: Callable[[], NodePort | None] = lambda: None
+        self.fallback = Fallback()
         self.used = False
 
 
@@ -46,7 +64,7 @@ _runs_itself = False
 def running() -> NodeHandle | None:
     """Return the node of this process, or else that of the fallback; None if neither serves."""
     _lookup.used = True
-    return _lookup.registered or (None if _runs_itself else _lookup.fallback())
+    return _lookup.registered or (None if _runs_itself else _lookup.fallback.running())
 
 
 def was_used() -> bool:
@@ -54,19 +72,14 @@ def was_used() -> bool:
     return _lookup.used
 
 
-def set_fallback(find: Callable[[], NodeHandle | None]) -> None:
-    """Make `running` call `find` if this process has no node."""
-    _lookup.fallback = find
+def set_fallback(replacement: Fallback) -> None:
+    """Replace the fallback of this process."""
+    _lookup.fallback = replacement
 
 
-def set_offline_reader(find: Callable[[], NodePort | None]) -> None:
-    """Make `offline_port` call `find`."""
-    _lookup.offline_reader = find
-
-
-def offline_port() -> NodePort | None:
-    """Return a port for reads while `running` finds no node; None if nothing can be read."""
-    return _lookup.offline_reader()
+def fallback() -> Fallback:
+    """Return what to ask once `running` has found no node."""
+    return _lookup.fallback
 
 
 def has_own_node() -> bool:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from threading import Thread
 from typing import Any, TypeVar
@@ -43,6 +44,22 @@ def in_thread(call: Callable[[], T]) -> asyncio.Future[T]:
 
     Thread(target=run, daemon=True).start()
     return future
+
+
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    """Return the event loop that runs in this thread, if any."""
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
+
+
+def outside_the_loop(call: Callable[[], T]) -> T:
+    """Block until a short query returns. Django refuses it in the thread of an event loop."""
+    if running_loop() is None:
+        return call()
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(call).result()
 
 
 def report_failure(task: asyncio.Task[None]) -> None:

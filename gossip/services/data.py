@@ -11,12 +11,12 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import Written
 from gossip.runtime.ports import STEP, Incomplete, NodePort, Unsure
+from gossip.runtime.tasks import running_loop
 from gossip.runtime.timers import instant
 from gossip.services.dispatch import (
     UnknownKey,
     read,
     reading_port,
-    refuse_own_loop,
     serving_port,
     wait,
     write,
@@ -65,12 +65,10 @@ async def aget_partial(key: str) -> Entry | None:
 
 
 def get(key: str) -> Entry | None:
-    """`aget` for threads."""
+    """`aget` without `await`, in a thread or in any event loop."""
     port = reading_port()
-    # Even if `peek` has the entry: otherwise the mistake would show only now and then.
-    refuse_own_loop(port, "aget")
     certain, entry = port.peek(_text(key))
-    return entry if certain else _if_live(wait("aget", lambda: port.get(key), port=port))
+    return entry if certain else _fetch(port, [key]).get(key)
 
 
 async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
@@ -84,11 +82,16 @@ async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
 
 
 def get_many(keys: Iterable[str]) -> dict[str, Entry]:
-    """`aget_many` for threads."""
+    """`aget_many` without `await`, in a thread or in any event loop."""
     port, wanted = reading_port(), _texts(keys)
-    refuse_own_loop(port, "aget_many")
     found = port.peek_many(wanted)
-    return wait("aget_many", lambda: _get_all(port, wanted), port=port) if found is None else found
+    return _fetch(port, wanted) if found is None else found
+
+
+def _fetch(port: NodePort, keys: list[str]) -> dict[str, Entry]:
+    if running_loop() is port.loop:
+        return _live(port.get_now(keys))
+    return wait("aget_many", lambda: _get_all(port, keys), port=port)
 
 
 async def aset(
@@ -269,6 +272,10 @@ async def _get_all(port: NodePort, keys: list[str]) -> dict[str, Entry]:
         if entries:
             await asyncio.sleep(0)
         entries += await port.get_many(step)
+    return _live(entries)
+
+
+def _live(entries: list[Entry | None]) -> dict[str, Entry]:
     return {entry.key: entry for entry in map(_if_live, entries) if entry is not None}
 
 

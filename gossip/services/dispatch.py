@@ -10,13 +10,10 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
-from django.conf import settings
-
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.runtime import registry
 from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
-from gossip.utils.green import NEEDS_THREADS, is_green
-from gossip.utils.under_test import is_tested
+from gossip.runtime.tasks import running_loop
 
 TIMEOUT = 10.0
 """Seconds. A commit takes milliseconds, and a write waits at most five seconds for its copies."""
@@ -24,9 +21,6 @@ TIMEOUT = 10.0
 T = TypeVar("T")
 
 _OWN_NODE_DOWN: Final = "the node of this process is starting or stopping, or has failed"
-_IN_A_TEST: Final = (
-    "no node runs in this process: give the test one with `gossip.testing.override_entries({})`"
-)
 
 
 class NoEngine(GossipError):
@@ -34,23 +28,7 @@ class NoEngine(GossipError):
 
     def __init__(self, *, ours: bool = False) -> None:
         """`ours`: whether the process should have a node of its own."""
-        super().__init__(_OWN_NODE_DOWN if ours else _why_no_node())
-
-
-def _why_no_node() -> str:
-    # The node in memory needs no Django project.
-    if not (settings.configured and hasattr(getattr(settings, "GOSSIP", None), "data_dir")):
-        return 'no node runs in this process, and Django has not loaded the app "gossip"'
-    if is_tested():
-        return _IN_A_TEST
-    directory = f"GOSSIP_DATA_DIR={settings.GOSSIP.data_dir}"
-    if is_green():
-        return f"{NEEDS_THREADS}; the reads need `manage.py rungossip` with {directory}"
-    redis = " or by GOSSIP_REDIS_URL" if settings.GOSSIP.redis_url else ""
-    return (
-        f"no node responds in {directory}{redis}: run `manage.py rungossip` as this user, or set"
-        " GOSSIP_DATA_DIR (or PORT) as the running node has it"
-    )
+        super().__init__(_OWN_NODE_DOWN if ours else registry.fallback().why_no_node())
 
 
 class UnknownKey(GossipError, KeyError):
@@ -76,18 +54,18 @@ class ForgetRefused(GossipError):
 
 
 def serving_port() -> NodePort:
-    """Return the port of the node in this process or in another. Raises `NoEngine`."""
-    found = registry.running()
+    """Return the port of the node, which this call may start. Raises `NoEngine`, `Unavailable`."""
+    found = registry.running() or registry.fallback().writer()
     if found is None:
         raise NoEngine(ours=registry.has_own_node())
     return found.port
 
 
 def reading_port() -> NodePort:
-    """Like `serving_port`, but without a node the port reads its database; in a test, nothing."""
+    """Return a port that reads entries, even if no node runs. Raises `NoEngine`."""
     if (found := registry.running()) is not None:
         return found.port
-    if (port := registry.offline_port()) is None:
+    if (port := registry.fallback().reader()) is None:
         raise NoEngine(ours=registry.has_own_node())
     return port
 
@@ -133,7 +111,7 @@ def wait(
 
 def refuse_own_loop(port: NodePort, instead: str) -> None:
     """Raise `RuntimeError` in the node's event loop, naming the coroutine function to await."""
-    if _running_loop() is port.loop:
+    if running_loop() is port.loop:
         raise RuntimeError(f"in the node's event loop, await {instead}() instead")
 
 
@@ -160,10 +138,3 @@ async def _with_timeout(
 
 def _timeout_message() -> str:
     return f"the node did not answer within {TIMEOUT:g} s"
-
-
-def _running_loop() -> asyncio.AbstractEventLoop | None:
-    try:
-        return asyncio.get_running_loop()
-    except RuntimeError:
-        return None

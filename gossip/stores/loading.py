@@ -8,6 +8,7 @@ it. So does a damaged row of an entry, except in `restore_entries`.
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from itertools import takewhile
+from pathlib import Path
 from typing import NamedTuple
 
 from django.db import Error as DatabaseFailure
@@ -18,7 +19,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import BULK_BYTES
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.models import HistoryRow, NodeRow, PeerRow
+from gossip.models import EntryRow, HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
 from gossip.stores.errors import database_error
@@ -45,6 +46,34 @@ class Epoch(NamedTuple):
     epoch: int
     """Greater than at any earlier start; a process with a lower epoch can store nothing more."""
     sync_status: SyncStatus
+
+
+class Contents(NamedTuple):
+    """Whether a database has any rows of these kinds."""
+
+    members: bool = False
+    entries: bool = False
+
+
+def contents(*, alias: str = "default") -> Contents:
+    """Return what a database holds. One that no node has created yet holds nothing."""
+    connection = connections[alias]
+    with _reading(alias):
+        if connection.vendor == "sqlite" and _is_missing(connection.settings_dict["NAME"]):
+            # A query would create the file.
+            return Contents()
+        if PeerRow._meta.db_table not in connection.introspection.table_names():  # noqa: SLF001  (documented)
+            return Contents()
+        return Contents(*(model.objects.using(alias).exists() for model in (PeerRow, EntryRow)))
+
+
+def _is_missing(file: str | Path) -> bool:
+    """A file in a directory that is closed to us does not count as missing."""
+    try:
+        Path(file).stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
+    return False
 
 
 def restore_entries(

@@ -9,6 +9,7 @@ the file names the holder. Commands that run beside a node do not take it.
 
 import fcntl
 import os
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from weakref import WeakSet
@@ -32,6 +33,8 @@ class LockHolder(msgspec.Struct, frozen=True):
     """Whether it is a worker with Redis, which shares the lock with other workers."""
     url: str = ""
     """The public URL of its node."""
+    development: bool = False
+    """Whether it is a shell or the like, which gives the lock up at `EngineLock.request`."""
 
 
 class DirectoryTaken(ConfigurationError):
@@ -62,7 +65,9 @@ class EngineLock:
         self.path = data_dir / "engine.lock"
         self._descriptor: int | None = None
 
-    def acquire(self, port: int, *, shared: bool = False, url: str = "") -> None:
+    def acquire(
+        self, port: int, *, shared: bool = False, url: str = "", development: bool = False
+    ) -> None:
         """Take the lock, and write this process and its HTTP port into the file.
 
         Raises `ConfigurationError`, whose line names the process that has the lock, or the latest
@@ -71,7 +76,9 @@ class EngineLock:
         try:
             self._descriptor = self._lock(fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
             now = datetime.now(UTC).isoformat(timespec="seconds")
-            holder = msgspec.json.encode(LockHolder(os.getpid(), port, now, shared, url))
+            holder = msgspec.json.encode(
+                LockHolder(os.getpid(), port, now, shared, url, development)
+            )
             os.ftruncate(self._descriptor, 0)
             os.pwrite(self._descriptor, holder, 0)
             _held.add(self)
@@ -90,6 +97,17 @@ class EngineLock:
         if self._descriptor is not None:
             os.close(self._descriptor)
             self._descriptor = None
+
+    def request(self) -> None:
+        """Ask a holder in development to release the lock. Repeat it until it has."""
+        with suppress(OSError):
+            os.utime(self.path)
+
+    def last_request(self) -> int | None:
+        """Return a number that changes with each `request`; None once the file is gone."""
+        with suppress(OSError):
+            return self.path.stat().st_mtime_ns
+        return None
 
     def _lock(self, kind: int) -> int:
         # Programs that we start do not inherit it (PEP 446): they might outlive us and keep it.
@@ -121,7 +139,7 @@ class EngineLock:
             line = (
                 f"{directory} is in use: process {holder.pid} runs this node since {holder.since}"
             )
-            return DirectoryTaken(line, holder)
+            return DirectoryTaken(line + ("; stop it" if holder.development else ""), holder)
         return DirectoryTaken(
             f"{directory} is in use: process {holder.pid} runs this node on port {holder.port} "
             f"since {holder.since}; use http://localhost:{holder.port}, "

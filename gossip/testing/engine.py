@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
+from typing import Self
 
 from gossip.core.effects import Dial, Fetch, Notice, NoticeKind
 from gossip.core.events import RequestId, Started
@@ -101,6 +102,14 @@ class MemoryEngine:
         self.ready = True
         self._driver.start(Started(incarnation=instant().wall))
         self._running = asyncio.create_task(self._driver.run())
+
+    @classmethod
+    async def having(cls, state: SavedState) -> Self:
+        """Return an engine that runs in this event loop, and begins with this state."""
+        engine = cls()
+        if state != SavedState():
+            await engine.restore(state)
+        return engine
 
     async def list_members(self, members: Mapping[str, MemberView]) -> None:
         """List these members, by node id, instead of those of the last call."""

@@ -1,12 +1,10 @@
-"""The in-memory node of a test: `memory_node`, its controls, and the thread that runs it."""
+"""The in-memory node of a test: `memory_node` and its controls."""
 
-import asyncio
 import os
 import secrets
-import threading
-from collections.abc import Coroutine, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any, Self, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -19,37 +17,10 @@ from gossip.runtime.listeners import REPLIES, Message
 from gossip.runtime.timers import instant
 from gossip.services.validation import checked_topic, value_text
 from gossip.testing.engine import MemoryEngine
+from gossip.testing.isolation import ISOLATION
+from gossip.testing.loop import BackgroundLoop
 from gossip.testing.messages import Responder
 from gossip.testing.resettable import NODE_ID
-
-T = TypeVar("T")
-
-
-class BackgroundLoop:
-    """An event loop that runs in a thread of its own for as long as the context lasts."""
-
-    def __init__(self) -> None:
-        # With a factory, the runner does not replace the event loop of the current thread.
-        self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
-        self._loop = self._runner.get_loop()
-        self._thread = threading.Thread(target=self._run_loop, name="gossip-testing", daemon=True)
-
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """Run this coroutine in the loop and return its result. Call it from another thread."""
-        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
-
-    def __enter__(self) -> Self:
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
-
-    def _run_loop(self) -> None:
-        # The runner's exit cancels all tasks and closes the loop, which only this thread may do.
-        with self._runner:
-            self._loop.run_forever()
 
 
 class MemoryNode:
@@ -146,7 +117,7 @@ def memory_node() -> Iterator[MemoryNode]:
 @contextmanager
 def _started() -> Iterator[MemoryNode]:
     with BackgroundLoop() as background:
-        engine = background.run(_create_engine())
+        engine = background.run(MemoryEngine.having(ISOLATION.state()))
         try:
             registry.register(engine)
             _current.append(node := MemoryNode(engine, background))
@@ -155,7 +126,3 @@ def _started() -> Iterator[MemoryNode]:
             _current.clear()
             registry.unregister(engine)
             background.run(engine.finish())
-
-
-async def _create_engine() -> MemoryEngine:
-    return MemoryEngine()

@@ -4,7 +4,7 @@ import pytest
 from pytest_django import Settings
 
 from gossip.runtime import registry
-from gossip.testing.node import BackgroundLoop
+from gossip.testing.loop import BackgroundLoop
 from tests.api.conftest import FakeNode
 from tests.support.fake_port import FakePort
 

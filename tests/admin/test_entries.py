@@ -196,7 +196,7 @@ def test_a_list_escapes_html_in_keys_and_values(client: Client) -> None:
 
 def test_without_a_node_the_admin_changes_nothing_and_says_so(client: Client) -> None:
     answer = client.post(LIST + "add/", {"key": "k", "value": "1"}, follow=True)
-    assert "Nothing was changed: no node runs in this process" in answer.content.decode()
+    assert "Nothing was changed: no node responds" in answer.content.decode()
     row = "/admin/gossip/entryrow/key_2F00001/"
     answer = client.post(row + "change/", {"value": "2"}, follow=True)
     assert "Nothing was changed" in answer.content.decode()
@@ -204,7 +204,7 @@ def test_without_a_node_the_admin_changes_nothing_and_says_so(client: Client) ->
     assert "Nothing was changed" in answer.content.decode()
     answer = client.get("/admin/now/members/")
     assert answer.status_code == 503
-    assert "no node runs in this process" in answer.content.decode()
+    assert "no node responds" in answer.content.decode()
 
 
 def test_a_list_without_its_table_says_so(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -80,7 +80,7 @@ def test_a_form_without_a_version_writes_unconditionally(port: FakePort) -> None
 
 def test_typed_input_is_kept_if_no_node_runs() -> None:
     tried = form("0")
-    assert "Nothing was changed: no node runs" in tried.non_field_errors()[0]
+    assert "Nothing was changed: no node responds" in tried.non_field_errors()[0]
     assert tried["value"].value() == '"mine"'
 
 

@@ -78,9 +78,7 @@ def test_the_members_begin_with_this_node_which_cannot_be_forgotten(
 
 
 def test_the_message_that_no_node_runs_shows_its_code_as_code(client: Client) -> None:
-    assert (
-        "<code>gossip.testing.override_entries({})</code>" in client.get("/admin/now/members/").text
-    )
+    assert "<code>manage.py rungossip</code>" in client.get("/admin/now/members/").text
 
 
 def test_the_pages_forget_a_member(client: Client, port: FakePort) -> None:

@@ -135,7 +135,6 @@ async def test_threads_and_other_event_loops_read_the_same_as_a_coroutine(port: 
 async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(port: FakePort) -> None:
     port.hold(Entry("k", 1, b"1"))
     calls: dict[str, Callable[[], object]] = {
-        "aget": lambda: services.get("k"),
         "aset": lambda: services.set("k", 1),
         "adelete": lambda: services.delete("k"),
         "aentries": services.entries,
@@ -150,12 +149,12 @@ async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(port: Fake
         assert callable(getattr(services, instead))
         with pytest.raises(RuntimeError, match=rf"await {instead}\(\) instead"):
             call()
-    assert await port.get("k") == Entry("k", 1, b"1")
+    assert services.get("k") == services.get_many(["k", "other"])["k"] == Entry("k", 1, b"1")
 
 
-def test_without_a_node_the_error_tells_a_test_how_to_get_one() -> None:
+def test_without_a_node_the_error_says_how_to_get_one() -> None:
     for call in (services.overview, services.members, services.slices, services.health):
-        with pytest.raises(NoEngine, match="override_entries"):
+        with pytest.raises(NoEngine, match="rungossip"):
             call()
     with pytest.raises(NoEngine):
         services.set("k", 1)

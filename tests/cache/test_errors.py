@@ -80,7 +80,18 @@ async def test_a_refused_write_raises(port: FakePort, name: str) -> None:
             await call()
 
 
-@pytest.mark.parametrize("name", ALL)
+PLAIN_READS = {"get": 1, "has_key": True, "get_many": {"k": 1}, "get_or_set": 1}
+
+
+@pytest.mark.parametrize("name", PLAIN_READS)
+async def test_reads_need_no_await_in_the_loop_of_the_node(
+    journal: MemoryJournal, name: str
+) -> None:
+    await cache.aset("k", 1)
+    assert getattr(cache, name)(*ALL[name]) == PLAIN_READS[name]
+
+
+@pytest.mark.parametrize("name", [name for name in ALL if name not in PLAIN_READS])
 async def test_blocking_the_loop_of_the_node_is_refused(journal: MemoryJournal, name: str) -> None:
     await cache.aset("k", 1)
     with pytest.raises(RuntimeError, match=r"await a\w+\(\) instead"):

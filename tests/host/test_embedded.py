@@ -16,7 +16,7 @@ from websockets.sync.client import connect
 
 from gossip.host import embedded
 from gossip.runtime import registry
-from gossip.utils.under_test import is_tested
+from gossip.utils.circumstances import is_tested
 from tests.support.marks import mostly_full
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess

@@ -1,6 +1,7 @@
 """Static files, served in front of Django."""
 
 import asyncio
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,8 @@ from gossip import apps
 from gossip.host.static_files import AT_ONCE, StaticFiles
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.asgi import Answer, ask, scope
+from tests.support.marks import mostly_full
+from tests.support.project import Project
 
 ICON = b"/static/gossip/icon.svg"
 HERE = Path(apps.__file__).parent / "static"
@@ -136,3 +139,28 @@ async def test_requests_for_missing_files_do_not_delay_files() -> None:
     for each in stuck:
         each.cancel()
     await asyncio.gather(*stuck, return_exceptions=True)
+
+
+MANIFEST = """
+STORAGES = {"staticfiles": {"BACKEND": "django.contrib.staticfiles.storage.ManifestStaticFilesStorage"}}
+STATIC_ROOT = BASE_DIR / "collected"
+INSTALLED_APPS += ["django.contrib.staticfiles"]
+"""  # noqa: E501
+STORAGES = [
+    MANIFEST,
+    'STATIC_URL = "https://files.example/"',
+    "STATICFILES_FINDERS, STATIC_URL = [], None",
+]
+
+
+@pytest.mark.parametrize("storage", mostly_full(STORAGES))
+def test_rungossip_serves_the_files_of_its_pages_whatever_the_site_does_with_its_own(
+    tmp_path: Path, storage: str
+) -> None:
+    settings = f'{storage}\nINSTALLED_APPS += ["drf_spectacular_sidecar"]'
+    with Project(tmp_path, {"settings.py": settings}) as node:
+        for page in "/", "/?view=history", "/api/docs":
+            text = node.client.get(page).body.decode()
+            files = re.findall(r'<(?:link|script|img)[^>]* (?:href|src)="([^"]+)"', text)
+            assert len(files) >= 3, text
+            assert {node.client.get(file).status for file in files} == {200}

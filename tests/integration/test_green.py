@@ -67,3 +67,12 @@ def test_all_else_names_gevent_and_the_client(reader: Shell) -> None:
         assert error.startswith(f"{kind}: under gevent")
         assert "gossipnode.client" in error
     assert reader(BESIDE_THE_ORM) == [[1, 1, 1]]
+
+
+def test_gevent_counts_even_if_it_leaves_the_threads_alone(node: NodeProcess) -> None:
+    """A real thread would hang in the selector that gevent has replaced."""
+    node.bring_up()
+    node.client.set("k", 1)
+    with shell(node, green="thread=False") as reader:
+        assert reader("value('k')") == 1
+        assert reader("services.set('k', 2)").startswith("NoEngine: under gevent")

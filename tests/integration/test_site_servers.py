@@ -22,6 +22,7 @@ from tests.support.client import dialed
 from tests.support.manual import text_of
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
+from tests.support.proxy import Network, Trouble
 from tests.support.serving import get, opened, read_to_end
 from tests.support.site import Instance, Server
 from tests.support.waiting import eventually
@@ -273,6 +274,52 @@ def test_a_node_that_starts_while_its_server_stops_leaves_too(tmp_path: Path) ->
         try:
             site.start()
             eventually(site.workers, pause=0.01)
+            site.server.stop(WITHIN)
+            eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
+        finally:
+            site.kill()
+
+
+def test_a_node_leaves_although_its_only_link_runs_through_a_process_that_stops(
+    tmp_path: Path,
+) -> None:
+    site = Site("uvicorn", "--workers 1", tmp_path)
+    site.server.settings["GOSSIP_PUBLIC_URL"] = "none"
+    other = Program(f"{typed('uvicorn')} --workers 1", tmp_path / "site", site.server.settings)
+    port = free_port()
+    dials = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{port}/ws"}
+    try:
+        site.server.bring_up()
+        with (
+            other,
+            Network([(port, other.port)]) as network,
+            NodeProcess(free_port(), tmp_path / "peer", settings=dials) as peer,
+        ):
+            replicate("sale", peer, site)
+            # What the node sends on that link is still under way when the other process closes it.
+            network.disturb_node(Trouble.DELAY, 0, 0.9)
+            site.server.signal_stop()
+            eventually(lambda: "Waiting for application shutdown" in site.server.tail())
+            other.signal_stop()
+            site.server.wait_ended()
+            assert "not_handed_over" not in site.server.tail()
+            eventually(lambda: peer.client.statuses()["site"] == "inactive", within=10)
+    finally:
+        site.kill()
+
+
+def test_a_node_that_stops_during_its_first_dials_leaves_too(tmp_path: Path) -> None:
+    site, port = Site("gunicorn", "-w 1", tmp_path), free_port()
+    behind = {"GOSSIP_PUBLIC_URL": f"ws://localhost:{port}/ws"}
+    site.server.settings["GOSSIP_BOOTSTRAP_PEERS"] = behind["GOSSIP_PUBLIC_URL"]
+    with (
+        NodeProcess(free_port(), tmp_path / "peer", settings=behind) as peer,
+        Network([(port, peer.port)]) as network,
+    ):
+        network.disturb_node(Trouble.DELAY, 0, 0.3)
+        try:
+            site.start()
+            eventually(lambda: network.open_links, within=60, pause=0.01)
             site.server.stop(WITHIN)
             eventually(lambda: peer.client.statuses().get("site") == "inactive", within=10)
         finally:

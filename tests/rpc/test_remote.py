@@ -87,6 +87,30 @@ async def test_the_node_answers_while_it_is_there(world: World) -> None:
     await world.stop()
 
 
+async def test_a_caller_that_cannot_await_reads_the_database_and_asks_the_node_afterwards(
+    world: World, alias: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked: list[list[str]] = []
+
+    async def note(keys: list[str]) -> list[None]:
+        asked.append(keys)
+        return [None] * len(keys)
+
+    monkeypatch.setattr(world.node, "get_many", note)
+    assert [world.remote.get_now([entry.key])[0] for entry in STORED] == STORED
+    await until(lambda: asked)
+    assert [len(keys) for keys in asked] == [STEP]
+    await asyncio.to_thread(in_database, alias, SyncStatus(complete=False))
+    with pytest.raises(Unavailable, match="has not caught up"):
+        world.remote.get_now(["missing"])
+    await world.stop()
+
+
+def in_database(alias: str, sync_status: SyncStatus) -> None:
+    write_sync_status(alias, sync_status)
+    connections[alias].close()
+
+
 @pytest.mark.parametrize("call", [("write", "k", b"1"), ("batch", []), ("merge", [])])
 async def test_a_bug_during_a_write_is_an_unknown_outcome(
     world: World, monkeypatch: pytest.MonkeyPatch, call: tuple[str, ...]

@@ -79,10 +79,13 @@ class FakePort:
         return self._loop
 
     async def get(self, key: str) -> Entry | None:
+        return self.get_now([key])[0]
+
+    def get_now(self, keys: list[str]) -> list[Entry | None]:
         self._answer()
-        if key not in self._entries:
+        if not self._entries.keys() >= set(keys):
             self._know_everything()
-        return self._entries.get(key)
+        return [self._entries.get(key) for key in keys]
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         return [await self.get(key) for key in keys]

@@ -69,10 +69,14 @@ class Shell:
 
 @contextmanager
 def shell(
-    node: NodeProcess, settings: str = "gossipnode.settings", *, green: bool = False
+    node: NodeProcess, settings: str = "gossipnode.settings", *, green: bool | str = False
 ) -> Iterator[Shell]:
-    """Run a program with the settings of this node during the block; if `green`, under gevent."""
-    patch = "import gevent.monkey; gevent.monkey.patch_all()" if green else ""
+    """Run a program with the settings of this node during the block.
+
+    `green`: under gevent; a text has the arguments of `patch_all`.
+    """
+    arguments = "" if green is True else green
+    patch = f"import gevent.monkey; gevent.monkey.patch_all({arguments})" if green else ""
     with subprocess.Popen(
         [sys.executable, "-c", patch + _PROGRAM],
         cwd=ROOT,

@@ -10,7 +10,7 @@ from typing import Any
 from django.utils.datastructures import CaseInsensitiveMapping
 from websockets.asyncio.client import ClientConnection, connect
 
-from gossip.testing.node import BackgroundLoop
+from gossip.testing.loop import BackgroundLoop
 from tests.support.client import TIMEOUT, Answer, Client, Peer
 from tests.support.nginx import NAME, Nginx
 

@@ -1,8 +1,8 @@
 """Connects a process to the node that another one runs.
 
 A web process connects in its event loop. A program that serves nothing, such as a shell, a command
-or a WSGI process, connects in a thread when it first uses `gossip.services`. While no node
-runs, it reads the node's database. Under gevent it never connects, and always reads the database.
+or a WSGI process, connects in a thread when it first uses `gossip.services`. The functions
+for that, and for reading the node's database instead, serve `gossip.lookup`.
 """
 
 import asyncio
@@ -28,9 +28,8 @@ from gossip.runtime import registry
 from gossip.runtime.ports import NodePort, Unavailable
 from gossip.runtime.tasks import cancel
 from gossip.stores.lock import EngineLock
-from gossip.utils.green import NEEDS_THREADS, is_green
+from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
 from gossip.utils.log import WARN_EVERY, get_logger
-from gossip.utils.under_test import is_tested
 
 T = TypeVar("T")
 
@@ -42,8 +41,9 @@ _PROBE_TIMEOUT: Final = 0.5
 _log = get_logger()
 _quiet_until = 0.0
 """Monotonic time before which the log says no more that the node is missing."""
-_connection: "_Connection | None" = None
-_connection_lock = threading.Lock()
+_connections: Final[dict[int, "_Connection"]] = {}
+_connecting: Final[dict[int, threading.Lock]] = {}
+"""Both by process id: no thread survives a fork, and uWSGI forks without Python's hooks."""
 
 
 def startup_timeout(settings: NodeSettings) -> float:
@@ -63,6 +63,9 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
     alias = None if foreign else settings.database_alias
     # In the log of a site, a worker is a process of its own server or task queue.
     name = "node_connection" if settings.embedded else "worker"
+    if django_settings.DEBUG:
+        # On a laptop, nodes come and go with shells and reloads.
+        name = ""
 
     async def find() -> Address | None:
         return local_address(settings.data_dir)
@@ -156,7 +159,7 @@ class _Connection:
     """A thread that is connected to the node, even to one that starts later."""
 
     def __init__(self, settings: NodeSettings, *, foreign: bool = False) -> None:
-        if is_green():
+        if not can_have_threads():
             raise Unavailable(NEEDS_THREADS)
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._run_loop, name="gossip", daemon=True)
@@ -177,47 +180,45 @@ class _Connection:
         self._loop.close()
 
 
-def connect_to_running() -> registry.NodeHandle | None:
-    """Return the node that another process runs with the project's settings, if any."""
-    if is_tested():
-        return None
-    if (found := _connection) is None:
-        settings = django_settings.GOSSIP
-        # Without a socket or Redis there is none, and we need no thread.
-        if is_green() or not (settings.redis_url or local_address(settings.data_dir)):
-            return None
-        found = _shared_connection()
-    return found.node if found.node.client.connected else None
-
-
-def database_port() -> NodePort | None:
-    """Return a port that reads the database of the project's node; None if there can be none."""
+def project_node() -> RemoteNode | None:
+    """Return this process's connection to the project's node; None if no process can run that."""
     settings = django_settings.GOSSIP
-    # Workers on other machines leave no lock here.
-    elsewhere = settings.redis_url and connections[settings.database_alias].vendor != "sqlite"
-    # `Path.exists` would raise for the directory of another user.
-    if not (elsewhere or os.path.exists(EngineLock(settings.data_dir).path)):  # noqa: PTH110
-        return None
-    if not is_green():
-        if _warning_is_due():
-            _warn_of_missing_node(settings)
+    # Without a socket or Redis there is none, and we need no thread.
+    if settings.redis_url or local_address(settings.data_dir):
         return _shared_connection().node
-    if _warning_is_due() and not (elsewhere or _responds(settings)):
-        _warn_of_missing_node(settings)
-    return cast("NodePort", DirectReads(settings.database_alias))
+    return None
 
 
-def _warning_is_due() -> bool:
+def node_has_run() -> bool:
+    """Whether the project's node may have left a database."""
+    settings = django_settings.GOSSIP
+    # `Path.exists` would raise for the directory of another user.
+    return _runs_elsewhere(settings) or os.path.exists(EngineLock(settings.data_dir).path)  # noqa: PTH110
+
+
+def database_port() -> NodePort:
+    """Return a port that reads the database of the project's node."""
+    if can_have_threads():
+        return _shared_connection().node
+    return cast("NodePort", DirectReads(django_settings.GOSSIP.database_alias))
+
+
+def warn_if_node_is_missing() -> None:
+    """Log, once a minute, that reads use the database because the node is down."""
     global _quiet_until  # noqa: PLW0603
     if (now := time.monotonic()) < _quiet_until:
-        return False
+        return
     _quiet_until = now + WARN_EVERY
-    return True
+    settings = django_settings.GOSSIP
+    # A process without threads reads the database beside a running node too.
+    if can_have_threads() or not (_runs_elsewhere(settings) or _responds(settings)):
+        detail = "reads use its database, and miss changes of peers; check `manage.py rungossip`"
+        _log.warning("node_missing", data_dir=str(settings.data_dir), detail=detail)
 
 
-def _warn_of_missing_node(settings: NodeSettings) -> None:
-    detail = "reads use its database, and miss changes of peers; check `manage.py rungossip`"
-    _log.warning("node_missing", data_dir=str(settings.data_dir), detail=detail)
+def _runs_elsewhere(settings: NodeSettings) -> bool:
+    """Whether the node may have workers on other machines, which leave no lock and no socket."""
+    return bool(settings.redis_url) and connections[settings.database_alias].vendor != "sqlite"
 
 
 def _responds(settings: NodeSettings) -> bool:
@@ -234,19 +235,8 @@ def _responds(settings: NodeSettings) -> bool:
 
 def _shared_connection() -> _Connection:
     """Return the one connection of this process to the node."""
-    global _connection  # noqa: PLW0603
-    with _connection_lock:
-        if _connection is None:
-            _connection = _Connection(django_settings.GOSSIP)
-            # The app's own function imports this module at each call: a fifth of a read.
-            registry.set_fallback(connect_to_running)
-        return _connection
-
-
-def _reset_after_fork() -> None:
-    """Reset a forked process: it lacks the thread, and may have a lock that nobody releases."""
-    global _connection, _connection_lock
-    _connection, _connection_lock = None, threading.Lock()
-
-
-os.register_at_fork(after_in_child=_reset_after_fork)
+    pid = os.getpid()
+    with _connecting.setdefault(pid, threading.Lock()):
+        if pid not in _connections:
+            _connections[pid] = _Connection(django_settings.GOSSIP)
+        return _connections[pid]

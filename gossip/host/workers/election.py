@@ -5,6 +5,7 @@ lock, and the next process that requests it wins.
 """
 
 import asyncio
+import time
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from enum import Enum, auto
@@ -19,6 +20,8 @@ from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock, LockHolder
 
 POLL_INTERVAL: Final = 0.25
 """Seconds between two tries of a process that has lost."""
+GIVE_WAY_WITHIN: Final = 5.0
+"""Seconds for a node in development to stop. Its process may be suspended."""
 
 
 class Role(Enum):
@@ -32,6 +35,18 @@ class Role(Enum):
     """A sibling within a host project, which the node must not disturb."""
     WORKER = auto()
     """It has no port."""
+    DEVELOPMENT = auto()
+    """It has no port and no peers, and gives way to all others: see `gossip.host.development`."""
+
+    @property
+    def has_port(self) -> bool:
+        """Whether the process serves the node's clients and peers."""
+        return self not in {Role.WORKER, Role.DEVELOPMENT}
+
+    @property
+    def is_guest(self) -> bool:
+        """Whether the process belongs to a site, whose limits and memory the node leaves alone."""
+        return self in {Role.EMBEDDED, Role.DEVELOPMENT}
 
 
 class Election(Protocol):
@@ -77,7 +92,9 @@ class _LockElection:
         self._lock = lock
 
     async def campaign(self) -> bool:
-        taken = self._try()
+        deadline = time.monotonic() + GIVE_WAY_WITHIN
+        while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # as below
+            await asyncio.sleep(POLL_INTERVAL)
         if taken is not None and taken.holder is not None and not self._is_ours(taken.holder):
             raise taken
         return taken is None
@@ -87,19 +104,33 @@ class _LockElection:
             await asyncio.sleep(POLL_INTERVAL)
 
     def _try(self) -> DirectoryTaken | None:
-        port = NO_PORT if self._role is Role.WORKER else self._settings.port
+        port = self._settings.port if self._role.has_port else NO_PORT
+        development = self._role is Role.DEVELOPMENT
         try:
-            self._lock.acquire(port, url=self._settings.public_url)
+            self._lock.acquire(port, url=self._settings.public_url, development=development)
         except DirectoryTaken as taken:
+            if development:
+                # It must not stand by: the node may have members by the time that it wins.
+                raise
+            if self._gives_way(taken):
+                self._lock.request()
             return taken
         return None
+
+    @staticmethod
+    def _gives_way(taken: DirectoryTaken | None) -> bool:
+        return taken is not None and taken.holder is not None and taken.holder.development
 
     def _is_ours(self, holder: LockHolder) -> bool:
         """Whether the winner is a process of our own node, not of a second one in its directory."""
         if holder.shared:
             # The node has workers with Redis, and `GOSSIP_REDIS_URL` is missing here.
             return False
-        if self._role is Role.WORKER or holder.port == NO_PORT:
+        if holder.development:
+            # It would ignore our settings, such as the peers and the cluster keys.
+            return False
+        # A site may have two servers at once, on two ports, while it is deployed.
+        if self._role in {Role.WORKER, Role.EMBEDDED} or holder.port == NO_PORT:
             return True
         if holder.port == self._settings.port:
             return self._role is not Role.SERVER

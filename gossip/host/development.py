@@ -1,0 +1,96 @@
+"""The node of a site in development, which the first write starts in a thread of its process.
+
+It opens no port and dials nobody. It runs until the process ends, or until a server asks for the
+lock of the data directory: that server has settings of its own, and may have peers.
+"""
+
+import asyncio
+import atexit
+import os
+import time
+from dataclasses import replace
+from threading import Event, Lock, Thread
+from typing import Final
+
+from django.conf import settings
+
+from gossip.core.errors import GossipError
+from gossip.host.runner import STOP_WITHIN, Runner
+from gossip.host.workers.election import POLL_INTERVAL, Role
+from gossip.runtime import registry
+from gossip.runtime.ports import Unavailable
+from gossip.stores.lock import DirectoryTaken, EngineLock
+from gossip.utils.log import get_logger
+
+START_WITHIN: Final = 10.0
+"""Seconds that a write waits for the node. A first start takes less than one."""
+_POLL: Final = 0.02
+"""Seconds between two checks whether the node serves."""
+_WATCH_EVERY: Final = 0.1
+"""Seconds between two checks whether the node is to stop."""
+
+_log = get_logger()
+_starting: Final[dict[int, Lock]] = {}
+_threads: Final[dict[int, "_NodeThread"]] = {}
+"""Both by process id, because no thread survives a fork."""
+
+
+def start() -> registry.NodeHandle:
+    """Return the node, once this process or a quicker one runs it. Raises `Unavailable`."""
+    pid, deadline = os.getpid(), time.monotonic() + START_WITHIN
+    error: GossipError | None = None
+    while (node := registry.running()) is None:
+        if time.monotonic() > deadline:
+            raise Unavailable(f"the node has not started: {error or 'it still loads its state'}")
+        with _starting.setdefault(pid, Lock()):
+            if (thread := _threads.get(pid)) is None or not thread.is_alive():
+                thread = _threads[pid] = _NodeThread()
+                thread.start()
+        thread.join(_POLL)
+        # The process that has the directory may be about to serve, or to end.
+        if (error := thread.error or error) and not isinstance(error, DirectoryTaken):
+            raise Unavailable(f"the node cannot start: {error}") from error
+    return node
+
+
+@atexit.register
+def _stop() -> None:
+    if (thread := _threads.get(os.getpid())) is not None:
+        thread.ending.set()
+        thread.join(STOP_WITHIN)
+
+
+class _NodeThread(Thread):
+    """Runs the node once."""
+
+    def __init__(self) -> None:
+        super().__init__(name="gossip node", daemon=True)
+        self.ending = Event()
+        self.error: GossipError | None = None
+
+    def run(self) -> None:
+        try:
+            asyncio.run(self._run())
+        except GossipError as error:
+            self.error = error
+        else:
+            # A server may have asked for the lock. The next write must not be quicker than that.
+            self.ending.wait(2 * POLL_INTERVAL)
+
+    async def _run(self) -> None:
+        # Whatever address the settings name, no stranger reaches this node.
+        node = replace(settings.GOSSIP, gossip_public_url=None, host="localhost", binds_itself=True)
+        runner = Runner(node, Role.DEVELOPMENT)
+        running = asyncio.create_task(runner.run())
+        while not (running.done() or runner.started.is_set() or self.ending.is_set()):
+            await asyncio.wait((running,), timeout=_POLL)
+        if runner.started.is_set():
+            # A warning, because a new project shows nothing less.
+            detail = "DEBUG is on and no node runs, so this process runs one, without peers"
+            _log.warning("development_node", data_dir=str(node.data_dir), detail=detail)
+            lock = EngineLock(node.data_dir)
+            before = lock.last_request()
+            while not (running.done() or self.ending.is_set()) and lock.last_request() == before:
+                await asyncio.wait((running,), timeout=_WATCH_EVERY)
+        runner.stop()
+        await running

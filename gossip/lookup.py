@@ -1,0 +1,138 @@
+"""Decides what answers a read and a write in this process. The first row that fits applies.
+
+    where the code runs             a read                            a write
+    a test                          what the test wrote               memory, until the test ends
+    no threads, a node has run      the database                      raises
+    a node runs                     the node                          the node
+    development                     the database, or an empty state   starts the node here
+    a stopped node                  the database                      raises
+    no node has ever run            raises                            raises
+
+Every function of the services that is not a read of keys counts as a write. `Lookup.running` is the
+third row, and the other rows are in `Lookup.reader` and `Lookup.writer`.
+
+Outside tests and development, nothing here makes up a result: a key that cannot be read may have a
+value on another machine. Only `gossip.constance` softens the error, while a site loads.
+
+The imports are in the functions, because they need our models, and most commands never need them.
+"""
+
+import os
+from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING, Final, cast
+
+from django.apps import apps
+from django.conf import settings
+
+from gossip.core.errors import ConfigurationError
+from gossip.core.replica.entries import Entry
+from gossip.runtime import registry
+from gossip.runtime.ports import NO_LOOP, NodePort
+from gossip.runtime.registry import NodeHandle
+from gossip.runtime.tasks import outside_the_loop
+from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads, is_tested
+
+if TYPE_CHECKING:
+    from gossip.rpc.remote import RemoteNode
+    from gossip.stores.loading import Contents
+
+
+class _EmptyState:
+    """The part of `NodePort` that reads entries, of which there are none."""
+
+    loop: Final = NO_LOOP
+    stale: Final = None
+    partial: Final = False
+
+    def peek(self, _key: str) -> tuple[bool, Entry | None]:
+        return True, None
+
+    def peek_many(self, _keys: list[str]) -> dict[str, Entry]:
+        return {}
+
+    async def entries(self, _prefix: str, _after: str) -> AsyncIterator[list[Entry]]:
+        # The services leave empty steps out.
+        yield []
+
+
+_EMPTY: Final = cast("NodePort", _EmptyState())
+
+
+class Lookup(registry.Fallback):
+    """The rules of a Django project."""
+
+    def __init__(self) -> None:
+        self._connected: dict[int, RemoteNode | None] = {}
+        """By process id. It spares each read an import, which would be a fifth of its time."""
+
+    def running(self) -> NodeHandle | None:
+        if is_tested():
+            return None
+        node = self._connected.get(os.getpid())
+        if node is None and apps.apps_ready and can_have_threads():
+            from gossip.host.workers import connect
+
+            node = self._connected[os.getpid()] = connect.project_node()
+        return node if node is not None and node.client.connected else None
+
+    def reader(self) -> NodePort | None:
+        # A standalone node ends if it fails. A site goes on, and tries its node again.
+        if registry.has_own_node() and not settings.GOSSIP.embedded:
+            return None
+        if is_tested():
+            from gossip.testing.isolation import ISOLATION
+
+            return ISOLATION.reader() or _EMPTY
+        if not apps.apps_ready:
+            return None
+        from gossip.host.workers import connect
+
+        if (stored := _in_development()) is not None:
+            return connect.database_port() if stored.entries else _EMPTY
+        if not connect.node_has_run():
+            return None
+        connect.warn_if_node_is_missing()
+        return connect.database_port()
+
+    def writer(self) -> NodeHandle | None:
+        if registry.has_own_node() or not can_have_threads():
+            return None
+        if is_tested():
+            from gossip.testing.isolation import ISOLATION
+
+            return ISOLATION.writer()
+        # The node loads the migrations of all apps, which may import their models.
+        if not apps.models_ready or _in_development() is None:
+            return None
+        from gossip.host import development
+
+        return development.start()
+
+    def why_no_node(self) -> str:
+        directory = f"GOSSIP_DATA_DIR={settings.GOSSIP.data_dir}"
+        if not can_have_threads():
+            return f"{NEEDS_THREADS}; the reads need `manage.py rungossip` with {directory}"
+        redis = " or by GOSSIP_REDIS_URL" if settings.GOSSIP.redis_url else ""
+        return (
+            f"no node responds in {directory}{redis}: run `manage.py rungossip` as this user, or"
+            " set GOSSIP_DATA_DIR (or PORT) as the running node has it"
+        )
+
+
+def _in_development() -> "Contents | None":
+    """Return what the node's database holds if the site is in development, and else None.
+
+    `DEBUG` alone is not enough. A node that knows of others must not join them from a shell, and
+    its disk may lack what they have written.
+    """
+    node = settings.GOSSIP
+    if not (settings.DEBUG and node.embedded) or node.bootstrap_peers or node.redis_url:
+        return None
+    from gossip.stores.loading import contents
+
+    try:
+        stored = outside_the_loop(lambda: contents(alias=node.database_alias))
+    except ConfigurationError:
+        # A database that we cannot read may have members.
+        return None
+    return None if stored.members else stored

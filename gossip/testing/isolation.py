@@ -1,0 +1,132 @@
+"""The node of tests that have not asked for one. It keeps the writes of each test from the next.
+
+No runner tells an app that a test begins or ends. So each call looks at the stack for its *scopes*:
+the module, the class and the test that run, or pytest's nodes. The first write in a scope saves the
+state, and the first call after that scope restores it. A write outside all scopes stays, as does
+the work of a data migration in the test database.
+"""
+
+import os
+import sys
+import threading
+import traceback
+from types import FrameType
+from typing import Final, NamedTuple, cast
+from unittest import TestCase
+
+from gossip.runtime.ports import NodePort
+from gossip.runtime.tasks import running_loop
+from gossip.testing.engine import MemoryEngine
+from gossip.testing.loop import BackgroundLoop
+from gossip.testing.resettable import SavedState
+
+
+class _Scopes(NamedTuple):
+    running: list[object]
+    """Outermost first."""
+    writing: object
+    """The one whose end undoes a write. A fixture of a module runs within a test, but lasts."""
+
+
+class Isolation:
+    """One node in memory, which starts at the first write and runs until the process ends."""
+
+    def __init__(self) -> None:
+        self._node: tuple[BackgroundLoop, MemoryEngine] | None = None
+        self._inherited = SavedState()
+        """What the parent had written when it forked this process."""
+        self._saved: list[tuple[object, SavedState]] = []
+        """The scopes that have written, outermost first, each with the state before."""
+        self._lock = threading.RLock()
+
+    def reader(self) -> NodePort | None:
+        """Return the port of the node; None while nothing was written, which needs no thread."""
+        if self._node is None and not self._inherited.entries:
+            return None
+        return self._enter(writing=False).port
+
+    def writer(self) -> MemoryEngine:
+        """Return the node. What changes from now on is undone after the running test."""
+        return self._enter(writing=True)
+
+    def state(self) -> SavedState:
+        """Return what the running test sees."""
+        if self.reader() is None:
+            return SavedState()
+        background, engine = self._started()
+        return background.run(engine.state())
+
+    def _enter(self, *, writing: bool) -> MemoryEngine:
+        background, engine = self._started()
+        # In the node's own thread, a call only continues one that has come through here.
+        if running_loop() is engine.port.loop or (scopes := _scopes()) is None:
+            return engine
+        with self._lock:
+            for depth, (scope, before) in enumerate(self._saved):
+                if scope not in scopes.running:
+                    background.run(engine.restore(before))
+                    del self._saved[depth:]
+                    break
+            if writing and scopes.writing not in (scope for scope, _ in self._saved):
+                self._saved.append((scopes.writing, background.run(engine.state())))
+        return engine
+
+    def _started(self) -> tuple[BackgroundLoop, MemoryEngine]:
+        if self._node is None:
+            with self._lock:
+                if self._node is None:
+                    background = BackgroundLoop().__enter__()
+                    self._node = background, background.run(MemoryEngine.having(self._inherited))
+        return self._node
+
+    def after_fork(self) -> None:
+        """Keep the state for a new node: a forked process lacks the thread of the old one."""
+        if self._node is not None:
+            self._inherited = self._node[1].node.state
+        self._node, self._lock = None, threading.RLock()
+
+
+ISOLATION: Final = Isolation()
+os.register_at_fork(after_in_child=ISOLATION.after_fork)
+
+
+def _scopes() -> _Scopes | None:
+    """Return the scopes of the running test; None between tests."""
+    stacks = sys._current_frames()  # noqa: SLF001  (documented)
+    # The caller may be a live server, or the event loop of a test, for which the main thread waits.
+    for thread in (threading.current_thread(), threading.main_thread()):
+        if (innermost := stacks.get(thread.ident or 0)) is not None:
+            frames = [frame for frame, _ in traceback.walk_stack(innermost)]
+            if scopes := _of_pytest(frames) or _of_unittest(frames):
+                return scopes
+    return None
+
+
+def _of_pytest(frames: list[FrameType]) -> _Scopes | None:
+    """Find the arguments of two of pytest's hooks."""
+    fixture = None
+    for frame in frames:
+        if frame.f_code.co_name == "pytest_fixture_setup" and fixture is None:
+            fixture = getattr(frame.f_locals.get("request"), "node", None)
+        elif frame.f_code.co_name == "pytest_runtest_protocol" and "item" in frame.f_locals:
+            item = frame.f_locals["item"]
+            return _Scopes(item.listchain(), fixture or item)
+    return None
+
+
+def _of_unittest(frames: list[FrameType]) -> _Scopes | None:
+    """Find the outermost method of a test or of its class, or the set-up of its module."""
+    for frame in reversed(frames):
+        code, running = frame.f_code, list[object]()
+        if code.co_name in {"setUpModule", "tearDownModule"}:
+            running = [frame.f_globals["__name__"]]
+        elif code.co_varnames[:1] in {("self",), ("cls",)}:
+            owner = frame.f_locals.get(code.co_varnames[0])
+            # Not `isinstance`, which would evaluate a lazy object.
+            if issubclass(type(owner), TestCase):
+                running = [type(owner).__module__, type(owner), owner]
+            elif issubclass(type(owner), type) and issubclass(cast("type", owner), TestCase):
+                running = [owner.__module__, owner]
+        if running:
+            return _Scopes(running, running[-1])
+    return None

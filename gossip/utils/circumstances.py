@@ -1,0 +1,108 @@
+"""Facts about the running process that nobody tells an app. `gossip.lookup` acts on them."""
+
+import inspect
+import multiprocessing
+import os
+import sys
+import traceback
+from typing import Final
+
+from django.apps import apps
+from django.core.management import BaseCommand, ManagementUtility
+
+NEEDS_THREADS: Final = (
+    "under gevent and eventlet, and in the master of uWSGI, only the synchronous reads of keys"
+    " work, such as `get`: use `gossipnode.client` for writes and all else"
+)
+
+_DJANGO_PROGRAMS: Final = ("manage.py", "django-admin", "django/__main__.py")
+_LOADING: Final = frozenset(
+    step.__code__
+    for step in (ManagementUtility.execute, BaseCommand.create_parser, BaseCommand.check)
+)
+"""What loads a command: Django's setup, the command's module and options, and the system checks,
+which import the URLs."""
+_MIGRATE: Final = "django.core.management.commands.migrate"
+_MIGRATORS: Final = {"migrate": _MIGRATE, "rungossip": "gossip.stores.migrating"}
+"""These commands import the migrations of all apps only once they run, through these modules."""
+_PREPARING: Final = frozenset({"importlib._bootstrap", _MIGRATE, "django.db.migrations.executor"})
+"""The modules that are on the stack during an import or a migration."""
+
+
+def _is_runner() -> bool:
+    """Whether this process is a test runner. Both import the project before they set it up."""
+    if "pytest_django" in sys.modules:
+        # pytest sets the variable while it runs. Child processes inherit it, but not the plugin.
+        return "PYTEST_VERSION" in os.environ
+    return sys.argv[1:2] == ["test"] and sys.argv[0].endswith(_DJANGO_PROGRAMS)
+
+
+_IS_RUNNER: Final = _is_runner()
+"""Decided once, because each read asks."""
+
+
+def is_tested() -> bool:
+    """Whether tests run in this process, or it serves them for `ChannelsLiveServerTestCase`.
+
+    Every runner calls `setup_test_environment`, which leaves a mark to refuse a second call. The
+    settings that it changes prove nothing: runners change them again, and sites set them too.
+    """
+    django = sys.modules.get("django.test.utils")
+    if _IS_RUNNER or hasattr(getattr(django, "_TestState", None), "saved_data"):
+        return True
+    live_server = getattr(sys.modules.get("daphne.testing"), "DaphneProcess", None)
+    return live_server is not None and isinstance(multiprocessing.current_process(), live_server)
+
+
+def can_have_threads() -> bool:
+    """Whether this process may run an event loop in a thread, as a node or a connection needs."""
+    return not (_is_green() or _uwsgi_will_fork())
+
+
+def _is_green() -> bool:
+    """Whether gevent or eventlet has patched this process.
+
+    An event loop in a green thread seems to run in all others too, and Django refuses their
+    queries. One in a real thread hangs in gevent's selector, or crashes the workers of gunicorn.
+    """
+    gevent = sys.modules.get("gevent.monkey")
+    if gevent and any(map(gevent.is_module_patched, ("threading", "selectors"))):
+        return True
+    eventlet = sys.modules.get("eventlet.patcher")
+    return bool(eventlet and eventlet.is_monkey_patched("thread"))
+
+
+def _uwsgi_will_fork() -> bool:
+    """Whether uWSGI forks its workers from this process.
+
+    It forks in C. If another thread holds the interpreter's lock just then, the worker hangs.
+    """
+    uwsgi = sys.modules.get("uwsgi")
+    if uwsgi is None or not hasattr(uwsgi, "masterpid"):
+        return False
+    if master := uwsgi.masterpid():
+        return bool(master == os.getpid())
+    # Without a master, the process that has loaded the site forks, and then is the first worker.
+    return bool(uwsgi.worker_id() == 0 and uwsgi.numproc > 1)
+
+
+def command_is_loading() -> bool:
+    """Whether the caller is a management command that has not begun its work.
+
+    Django has no signal for that beginning, so the innermost step on the stack decides. A request
+    or a task has no such step, or runs within the work of a command.
+    """
+    importing, migrator = False, _MIGRATORS.get("".join(sys.argv[1:2]), "")
+    frame = inspect.currentframe()
+    while frame is not None and frame.f_code.co_name != "run_from_argv":
+        importing = importing or frame.f_code.co_name == "<module>"
+        if frame.f_code in _LOADING or (importing and frame.f_globals.get("__name__") == migrator):
+            return True
+        frame = frame.f_back
+    return False
+
+
+def site_is_preparing() -> bool:
+    """Whether the caller runs within Django's setup, an import or a migration."""
+    modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(None))
+    return not (apps.ready and _PREPARING.isdisjoint(modules))

@@ -1,0 +1,62 @@
+"""A new Django project with the app, and the programs that a developer runs in it."""
+
+import subprocess
+import sys
+from collections.abc import Mapping
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+from tests.support.ports import free_port
+from tests.support.process import ROOT, NodeProcess
+from tests.support.shell import Shell, shell
+
+SETTINGS = """
+from pathlib import Path
+BASE_DIR = Path(__file__).parent.parent
+SECRET_KEY, ALLOWED_HOSTS, STATIC_URL, ROOT_URLCONF = "of a test", ["*"], "/static/", "shop.urls"
+INSTALLED_APPS = ["shop", "gossip"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": BASE_DIR / "site.db"}}
+TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}]
+"""
+
+
+class Project(NodeProcess):
+    """The project `shop`. As a `NodeProcess` it is that project's `rungossip`."""
+
+    migrates = True
+    warm = False
+
+    def __init__(self, directory: Path, files: Mapping[str, str] | None = None) -> None:
+        variables = {"PYTHONPATH": f"{ROOT}:{directory}", "DJANGO_SETTINGS_MODULE": "shop.settings"}
+        super().__init__(free_port(), directory / "node", settings=variables)
+        self.directory = directory
+        self.add({"__init__.py": "", "settings.py": SETTINGS, "urls.py": "urlpatterns = []\n"})
+        self.add(files or {})
+
+    def add(self, files: Mapping[str, str]) -> None:
+        """Append to these files of the package `shop`."""
+        for name, text in files.items():
+            (file := self.directory / "shop" / name).parent.mkdir(parents=True, exist_ok=True)
+            with file.open("a") as opened:
+                opened.write(f"{text}\n")
+
+    def command(self) -> list[str]:
+        return [sys.executable, "-m", "django", "rungossip"]
+
+    def python(self, *words: str) -> tuple[int, str]:
+        """Run Python with the project's settings; return the exit code and all output."""
+        ended = subprocess.run(
+            [sys.executable, *words],
+            cwd=self.directory,
+            env=self.environment(),
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=200,
+            check=False,
+        )
+        return ended.returncode, ended.stdout
+
+    def shell(self, *, green: bool = False) -> AbstractContextManager[Shell]:
+        """Run a program of the project that evaluates what the test sends it."""
+        return shell(self, "shop.settings", green=green)

@@ -1,0 +1,275 @@
+"""What answers a read and a write, in each row of the table of `gossip.lookup`.
+
+The row of tests is in tests/testing/test_runners.py, those of gevent and uWSGI are in
+tests/integration/test_green.py and test_uwsgi.py.
+"""
+
+import json
+import signal
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.marks import mostly_full
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess, suspend
+from tests.support.project import Project
+from tests.support.serving import running
+from tests.support.shell import Shell
+from tests.support.waiting import eventually
+
+WRITE = "services.set('k', {}).data"
+ADMIN = """
+INSTALLED_APPS += [f"django.contrib.{app}" for app in "admin auth contenttypes sessions messages".split()]
+MIDDLEWARE = [
+    "django.contrib.sessions.middleware.SessionMiddleware",
+    "django.contrib.auth.middleware.AuthenticationMiddleware",
+    "django.contrib.messages.middleware.MessageMiddleware",
+]
+"""  # noqa: E501
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Iterator[Project]:
+    yield (made := Project(tmp_path))
+    made.kill()
+
+
+@pytest.fixture
+def laptop(project: Project) -> Project:
+    project.add({"settings.py": "DEBUG = True"})
+    return project
+
+
+def holder(project: Project) -> int:
+    return json.loads((project.data_dir / "engine.lock").read_text())["pid"]
+
+
+def refuses(shell: Shell, code: str) -> bool:
+    return str(shell(code)).startswith("NoEngine: ")
+
+
+def test_in_production_reads_need_a_node_that_has_run_and_writes_one_that_runs(
+    project: Project,
+) -> None:
+    with project.shell() as shell:
+        assert refuses(shell, "value('k')")
+        assert refuses(shell, WRITE.format(1))
+        assert not project.data_dir.exists()
+        with project:
+            assert (shell(WRITE.format(2)), shell("value('k')")) == (2, 2)
+            assert project.stop() == 0
+        assert (shell("value('k')"), shell("value('other')")) == (2, None)
+        assert refuses(shell, WRITE.format(3))
+
+
+# Development
+
+
+def test_a_laptop_reads_an_empty_state_and_leaves_no_files(laptop: Project) -> None:
+    with laptop.shell() as shell:
+        assert shell("value('k'), list(services.entries())") == [None, []]
+        assert shell("import asyncio\nasyncio.run(services.aget('k'))") is None
+        assert shell("logged") == []
+    assert not laptop.data_dir.exists()
+
+
+def test_a_write_starts_a_node_without_sockets_that_says_one_line(laptop: Project) -> None:
+    write = "services.set('k', 1); print('internet' * any(map(is_internet, range(3, 99))), end='')"
+    program = f"""
+import django, socket
+django.setup()
+from gossip import services
+print(end="" if services.get("k") is None else "again\\n", flush=True)
+def is_internet(descriptor):
+    try:
+        return socket.socket(fileno=socket.dup(descriptor)).family != socket.AF_UNIX
+    except OSError:
+        return False
+{write}
+"""
+    for before in [], ["again"]:
+        code, output = laptop.python("-W", "ignore::ResourceWarning", "-c", program)
+        *earlier, line = output.splitlines()
+        assert (code, earlier) == (0, before), output
+        assert line.startswith(f"event=development_node data_dir={laptop.data_dir} ")
+        # It has stopped in order.
+        assert not (laptop.data_dir / "node.sock").exists()
+
+
+def test_two_shells_share_the_node_and_either_goes_on_without_the_other(laptop: Project) -> None:
+    with laptop.shell() as second:
+        with laptop.shell() as first:
+            assert first(WRITE.format(1)) == 1
+            assert (second("value('k')"), second(WRITE.format(2))) == (1, 2)
+            assert (first("value('k')"), holder(laptop)) == (2, first.process.pid)
+            first.process.communicate()
+        eventually(lambda: not second("services.ready().ready"))
+        assert (second("value('k')"), second(WRITE.format(3))) == (2, 3)
+        assert [line.split()[0] for line in second("logged")] == ["event=development_node"]
+
+
+def test_first_writes_of_many_threads_and_coroutines_start_one_node(laptop: Project) -> None:
+    with laptop.shell() as shell:
+        written = shell("""
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+def write(number):
+    assert value(f"k{number}") is None
+    return asyncio.run(services.aset(f"k{number}", number)).data
+list(ThreadPoolExecutor(8).map(write, range(8)))
+""")
+        assert (written, len(shell("logged"))) == (list(range(8)), 1)
+
+
+def test_a_later_rungossip_takes_the_node_over_with_its_own_settings(
+    laptop: Project, tmp_path: Path
+) -> None:
+    with laptop.shell() as shell, NodeProcess(free_port(), tmp_path / "peer") as peer:
+        shell(WRITE.format(1))
+        laptop.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
+        with laptop:
+            assert holder(laptop) == laptop.pid
+            assert shell(WRITE.format(2)) == 2
+            eventually(lambda: peer.client.data() == {"k": 2})
+            assert laptop.stop() == 0
+        # The shell has no bootstrap peers, but the disk has a member now.
+        assert shell("value('k')") == 2
+        assert refuses(shell, WRITE.format(3))
+
+
+@pytest.mark.full
+def test_a_suspended_shell_is_named_to_those_who_need_its_node(laptop: Project) -> None:
+    with laptop.shell() as first, laptop.shell() as second:
+        first(WRITE.format(1))
+        suspend(first.process.pid)
+        advice = f"process {first.process.pid} runs this node since"
+        code, output = laptop.fail_to_start()
+        for line in output.splitlines()[-1], second(WRITE.format(2)):
+            assert (code, advice in line, line.endswith("; stop it")) == (1, True, True), line
+        first.process.send_signal(signal.SIGCONT)
+
+
+def test_a_node_that_cannot_start_says_why_at_the_write(laptop: Project) -> None:
+    laptop.settings["GOSSIP_CLUSTER_KEYS_FILE"] = "missing.keys"
+    with laptop.shell() as shell:
+        error = shell(WRITE.format(1))
+    assert error.startswith("Unavailable: the node cannot start: GOSSIP_CLUSTER_KEYS_FILE")
+
+
+@pytest.mark.parametrize(
+    "variable",
+    mostly_full(
+        ["GOSSIP_BOOTSTRAP_PEERS=ws://127.0.0.1:{}/ws", "GOSSIP_REDIS_URL=redis://127.0.0.1:{}"]
+    ),
+)
+def test_debug_is_no_development_if_the_settings_name_others(
+    laptop: Project, variable: str
+) -> None:
+    laptop.settings |= dict([variable.format(free_port()).split("=")])
+    with laptop.shell() as shell:
+        assert refuses(shell, "value('k')")
+        assert refuses(shell, WRITE.format(1))
+
+
+def test_a_database_that_cannot_be_read_is_no_empty_state(laptop: Project) -> None:
+    laptop.data_dir.mkdir()
+    (laptop.data_dir / "gossip.sqlite3").write_text("not a database" * 100)
+    with laptop.shell() as shell:
+        assert refuses(shell, "value('k')")
+        assert refuses(shell, WRITE.format(1))
+
+
+def test_a_laptop_under_gevent_reads_but_starts_no_node(laptop: Project) -> None:
+    with laptop.shell(green=True) as shell:
+        assert shell("value('k')") is None
+        assert shell(WRITE.format(1)).startswith("NoEngine: under gevent")
+
+
+def test_a_site_may_write_once_its_apps_are_ready(laptop: Project) -> None:
+    ready = (
+        "    def ready(self):\n        from gossip import services\n        services.set('k', 7)"
+    )
+    laptop.add({"apps.py": "from django.apps import AppConfig\nclass Shop(AppConfig):"})
+    laptop.add({"apps.py": f"    name = 'shop'\n{ready}"})
+    # This process then has two nodes, one after the other.
+    with laptop:
+        assert laptop.client.data() == {"k": 7}
+        assert laptop.stop() == 0
+
+
+def test_the_lists_of_the_admin_work_before_the_first_write(laptop: Project) -> None:
+    urls = "from django.contrib import admin\nfrom django.urls import path\n"
+    laptop.add(
+        {"settings.py": ADMIN, "urls.py": f"{urls}urlpatterns = [path('', admin.site.urls)]"}
+    )
+    with laptop.shell() as shell:
+        pages = shell("""
+from django.contrib.auth.models import User
+from django.core.management import call_command
+from django.test import Client
+call_command("migrate", verbosity=0, skip_checks=True)
+browser = Client()
+browser.force_login(User.objects.create_superuser("root"))
+pages = [browser.get(f"/gossip/{table}row/") for table in ("entry", "peer", "node")]
+[(page.status_code, "may be missing" in page.text) for page in pages]
+""")
+    assert pages == [[200, False]] * 3
+
+
+# Async views
+
+ASYNC_VIEWS = {
+    "settings.py": """
+CONSTANCE_BACKEND, CONSTANCE_CONFIG = "gossip.constance.GossipBackend", {"ROWS": (-1, "")}
+""",
+    "asgi.py": """
+from django.core.asgi import get_asgi_application
+import gossip
+application = gossip.embed(get_asgi_application())
+""",
+    "urls.py": """
+from constance import config
+from django.http import JsonResponse
+from django.urls import path
+from gossip import services
+
+async def read(request):
+    return JsonResponse(int(config.ROWS), safe=False)
+
+async def write(request, rows):
+    await config.aset("ROWS", rows)
+    try:
+        services.set("k", 1)
+    except RuntimeError as error:
+        return JsonResponse(str(error), safe=False)
+
+urlpatterns = [path("", read), path("<int:rows>", write)]
+""",
+}
+
+
+def test_async_views_read_plainly_in_both_servers_of_a_deployment(project: Project) -> None:
+    """The second server has another port, and shares the node of the first until that stops."""
+    project.add(ASYNC_VIEWS)
+    blue, green = (Project(project.directory / name) for name in ("blue", "green"))
+
+    def serve(server: Project):
+        command = [sys.executable, "-m", "uvicorn", "--port", str(server.port)]
+        environment = project.environment() | {"PORT": str(server.port)}
+        return running([*command, "shop.asgi:application"], environment, project.directory)
+
+    with serve(blue) as old:
+        old.wait_for("Uvicorn running")
+        with serve(green) as new:
+            new.wait_for("Uvicorn running")
+            assert [each.client.get("/").json for each in (blue, green)] == [-1, -1]
+            for rows, writer in enumerate([blue, green] * 3):
+                assert "await aset() instead" in writer.client.get(f"/{rows}").json
+                assert [each.client.get("/").json for each in (blue, green, green)] == [rows] * 3
+            old.stop()
+            eventually(lambda: green.client.get("/7").status == 200)
+            assert (green.client.get("/").json, holder(project)) == (7, new.child.pid)
+            assert "node_failed" not in new.text

@@ -1,0 +1,272 @@
+"""The tests of a site read and write in memory under each runner, even beside the site's node."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.support.marks import mostly_full
+from tests.support.project import Project
+
+SETTINGS = """
+DEBUG = True
+DATABASES["default"]["TEST"] = {"NAME": str(BASE_DIR / "test.db")}
+ASGI_APPLICATION = "shop.asgi.application"
+CONSTANCE_BACKEND, CONSTANCE_CONFIG = "gossip.constance.GossipBackend", {"ROWS": (1, "")}
+"""
+URLS = """
+from django.http import JsonResponse
+from django.urls import path
+from gossip import services
+
+def write(request):
+    services.set("view", 1)
+    return JsonResponse([entry.key for entry in services.entries()], safe=False)
+
+urlpatterns = [path("write", write)]
+"""
+ASGI = """
+from django.core.asgi import get_asgi_application
+import gossip
+application = gossip.embed(get_asgi_application())
+"""
+MIGRATION = """
+from django.db import migrations
+from gossip import services
+class Migration(migrations.Migration):
+    operations = [migrations.RunPython(lambda *_: services.set("migrated", 1))]
+"""
+CASES = '''
+import unittest, urllib.request
+from constance import config
+from constance.test import override_config
+from django.test import LiveServerTestCase, SimpleTestCase, TestCase
+from gossip import services
+from gossip.cache import GossipCache
+from gossip.testing import override_entries
+
+def keys():
+    return {entry.key for entry in services.entries()} - {"migrated"}
+
+def twice(case):
+    """The second test fails if it finds what the first has written."""
+    case.test_again = case.test_it
+    return case
+
+@twice
+class Writes(TestCase):
+    def test_it(self):
+        assert (keys(), config.ROWS, services.members()) == (set(), 1, [])
+        assert GossipCache("", {}).get_or_set("cached", 3) == 3
+        config.ROWS = 2
+        assert (keys(), config.ROWS) == ({"cached", "constance/ROWS"}, 2)
+
+@twice
+class SetUp(TestCase):
+    @classmethod
+    def setUpTestData(cls):
+        services.set("class", 1)
+    def setUp(self):
+        self.addCleanup(services.delete, "test")
+        services.set("test", 1, if_absent=True)
+    def tearDown(self):
+        services.set("late", 1)
+    def test_it(self):
+        assert keys() == {"class", "test"}
+        services.delete("class")
+
+@twice
+class Coroutine(SimpleTestCase):
+    async def test_it(self):
+        assert await services.aget("a") is None
+        await services.aset("a", 1)
+        assert services.get("a").data == 1
+
+@twice
+class Live(LiveServerTestCase):
+    def test_it(self):
+        assert keys() == set()
+        urllib.request.urlopen(self.live_server_url + "/write").close()
+        assert keys() == {"view"}
+
+@twice
+class Nested(SimpleTestCase):
+    def test_it(self):
+        services.set("outer", 1, if_absent=True)
+        with override_entries({"inner": 1}):
+            assert keys() == {"outer", "inner"}
+            services.delete("outer")
+        assert keys() == {"outer"}
+
+@override_entries({"given": 1})
+@twice
+class Overridden(TestCase):
+    def test_it(self):
+        assert keys() == {"given"}
+        services.set("more", 1)
+
+@override_config(ROWS=6)
+@twice
+class Constance(TestCase):
+    def test_it(self):
+        assert config.ROWS == 6
+        with override_config(ROWS=7):
+            assert config.ROWS == 7
+
+@twice
+class Zero(unittest.TestCase):
+    def test_it(self):
+        assert keys() == set()
+'''
+MODULE = """
+import unittest
+from gossip import services
+from shop.test_cases import keys
+
+def setUpModule():
+    services.set("module", 1)
+
+class Tests(unittest.TestCase):
+    def test_it(self):
+        assert keys() == {"module"}
+"""
+FUNCTIONS = """
+import pytest
+from constance import config
+from gossip import services
+from shop.test_cases import keys
+
+@pytest.fixture(scope="module", autouse=True)
+def of_module():
+    services.set("module", 1)
+
+@pytest.fixture
+def writes_late():
+    yield
+    services.set("late", 1)
+
+@pytest.mark.parametrize("turn", range(2))
+def test_writes(writes_late, turn):
+    assert keys() == {"module"}
+    services.set("test", 1)
+
+@pytest.mark.override_config(ROWS=3)
+def test_marker():
+    assert config.ROWS == 3
+
+def test_fixture(gossip):
+    assert keys() == {"module"}
+"""
+MIGRATED = """
+from django.test import TestCase
+from gossip import services
+class First(TestCase):
+    def test_it(self):
+        assert services.get("migrated")
+class Second(First): ...
+"""
+CHANNELS = """
+import json, multiprocessing, os, urllib.request
+from channels.testing import ChannelsLiveServerTestCase
+multiprocessing.set_start_method(os.environ["START_METHOD"], force=True)
+
+class Tests(ChannelsLiveServerTestCase):
+    def test_it(self):
+        with urllib.request.urlopen(self.live_server_url + "/write") as page:
+            assert set(json.load(page)) - {"migrated"} == {"view"}
+"""
+OWN_RUNNER = """
+import sys, django
+from django.conf import settings
+from django.test.runner import DiscoverRunner
+
+class Runner(DiscoverRunner):
+    def setup_test_environment(self, **options):
+        super().setup_test_environment(**options)
+        settings.ALLOWED_HOSTS = ["*"]
+
+django.setup()
+sys.exit(Runner().run_tests(["shop"]))
+"""
+PYTEST = "-m pytest -q -p gossip.testing_plugin -p no:schemathesis -p no:cacheprovider"
+RUNNERS = {
+    "-m django test": "Ran 17 tests",
+    f"{PYTEST} shop/functions.py shop/test_a_module.py shop/test_cases.py": "21 passed",
+    "-m shop.own_runner": "Ran 17 tests",
+    "-m django test --reverse": "Ran 17 tests",
+    "-m django test --parallel 2": "Ran 17 tests",
+    "-m django test --parallel 2 shop.migrated": "Ran 2 tests",
+    f"{PYTEST} -n 2 shop/functions.py shop/test_cases.py": "20 passed",
+}
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
+    """Its node runs, and has values that no test may see or change."""
+    files = {
+        "settings.py": SETTINGS,
+        "urls.py": URLS,
+        "asgi.py": ASGI,
+        "migrations/__init__.py": "",
+        "migrations/0001_initial.py": MIGRATION,
+        "test_a_module.py": MODULE,
+        "test_cases.py": CASES,
+        "functions.py": FUNCTIONS,
+        "migrated.py": MIGRATED,
+        "live_channels.py": CHANNELS,
+        "own_runner.py": OWN_RUNNER,
+    }
+    directory = tmp_path_factory.mktemp("project")
+    # Otherwise pytest may find our own settings in a directory above.
+    (directory / "pytest.ini").touch()
+    with Project(directory, files) as made:
+        made.client.set("constance/ROWS", 99)
+        yield made
+
+
+def assert_passes(project: Project, line: str, passed: str) -> None:
+    code, output = project.python(*line.split())
+    assert (code, passed in output) == (0, True), output
+    assert project.client.data() == {"constance/ROWS": 99}
+
+
+@pytest.mark.parametrize("line", mostly_full(RUNNERS, quick=3))
+def test_each_test_sees_its_own_writes_and_no_others(project: Project, line: str) -> None:
+    assert_passes(project, line, RUNNERS[line])
+
+
+@pytest.mark.parametrize("method", mostly_full(["spawn", "fork"]))
+def test_the_live_server_of_channels_is_a_test_too(project: Project, method: str) -> None:
+    project.settings["START_METHOD"] = method
+    assert_passes(project, f"{PYTEST} shop/live_channels.py", "1 passed")
+
+
+@pytest.mark.parametrize("runner", mostly_full(["-m django test shop.early", PYTEST]))
+def test_reads_at_import_see_nothing(project: Project, runner: str, tmp_path) -> None:
+    early = "import unittest\nfrom shop.models import ROWS\nclass Tests(unittest.TestCase):\n"
+    files = {
+        "models.py": "from gossip import services\nROWS = services.get('constance/ROWS')",
+        "early.py": f"{early}    def test_it(self): assert ROWS is None",
+    }
+    (tmp_path / "pytest.ini").write_text("[pytest]\npython_files = early.py")
+    other = Project(tmp_path, files)
+    other.data_dir = project.data_dir
+    code, output = other.python(*runner.split())
+    assert code == 0, output
+
+
+def test_a_process_that_only_looks_like_a_test_reads_the_node(project: Project) -> None:
+    with project.shell() as shell:
+        seen = shell("""
+import daphne.testing, django.test.runner, pytest
+from django.core.mail.backends.locmem import EmailBackend
+settings.ALLOWED_HOSTS.append("testserver"), EmailBackend()
+value("constance/ROWS")
+""")
+    assert seen == 99
+
+
+def test_django_marks_a_test_run_as_we_expect() -> None:
+    """The mark is private. Without it, a runner other than Django's own would write to the node."""
+    from django.test import utils
+
+    assert hasattr(utils._TestState, "saved_data")

@@ -200,6 +200,14 @@ def test_a_site_may_write_once_its_apps_are_ready(laptop: Project) -> None:
         assert laptop.stop() == 0
 
 
+def test_tests_that_begin_later_do_not_reach_the_node_of_their_own_process(laptop: Project) -> None:
+    with laptop.shell() as shell:
+        shell(WRITE.format(1))
+        shell("from django.test import utils\nutils.setup_test_environment()")
+        assert (shell("value('k')"), shell(WRITE.format(2))) == (None, 2)
+        assert shell("utils.teardown_test_environment()\nvalue('k')") == 1
+
+
 def test_the_lists_of_the_admin_work_before_the_first_write(laptop: Project) -> None:
     urls = "from django.contrib import admin\nfrom django.urls import path\n"
     laptop.add(

@@ -262,7 +262,7 @@ class Runner:
             await self._open_port()
             if remote is not None:
                 registry.unregister(remote)
-            await engine.begin()
+            await engine.begin(guest=self._role is Role.DEVELOPMENT)
             if any(self._published):
                 publishing = Tasks()
                 held.push_async_callback(publishing.stop)

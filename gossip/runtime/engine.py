@@ -215,11 +215,11 @@ class Engine:
         if self._port is not None:
             self._port.extend_vitals = extend_vitals
 
-    async def begin(self) -> None:
-        """Start the node. The port that its peers dial must be bound."""
+    async def begin(self, *, guest: bool = False) -> None:
+        """Start the node. The port that its peers dial must be bound. `guest`: see `registry`."""
         if self._started is None:
             raise RuntimeError("the engine is not prepared")
-        registry.register(self)
+        (registry.register_guest if guest else registry.register)(self)
         if not self._components.offline_dir:
             # A backup shows the history of its node, not that of this process.
             self._prepared.recorder.begin(self._components.config.software)

@@ -31,7 +31,7 @@ class Fallback:
     """What a process has while no node is registered in it. Without a Django project, nothing."""
 
     def running(self) -> NodeHandle | None:
-        """Return the node that another process runs, if it responds."""
+        """Return a node that runs already, as in another process."""
         return None
 
     def reader(self) -> NodePort | None:
@@ -52,6 +52,7 @@ class _Lookup:
 
     def __init__(self) -> None:
         self.registered: NodeHandle | None = None
+        self.guest: NodeHandle | None = None
         self.fallback = Fallback()
         self.used = False
 
@@ -100,16 +101,28 @@ def register(node: NodeHandle) -> None:
     _lookup.registered = node
 
 
+def register_guest(node: NodeHandle) -> None:
+    """Make `guest` return this node. Unlike `register`, this leaves the choice to the fallback."""
+    _lookup.guest = node
+
+
+def guest() -> NodeHandle | None:
+    """Return the node that a write has started in this process, while it serves."""
+    return _lookup.guest
+
+
 def unregister(node: NodeHandle) -> None:
     """Remove this node, if it is the one that is registered."""
     if _lookup.registered is node:
         _lookup.registered = None
+    if _lookup.guest is node:
+        _lookup.guest = None
 
 
 def _reset_after_fork() -> None:
     """Reset a forked process: it does not run its parent's node, but finds it by the fallback."""
     global _draining, _runs_itself
-    _lookup.registered, _draining, _runs_itself = None, False, False
+    _lookup.registered, _lookup.guest, _draining, _runs_itself = None, None, False, False
 
 
 os.register_at_fork(after_in_child=_reset_after_fork)

@@ -36,7 +36,7 @@ class Isolation:
         self._inherited = SavedState()
         """What the parent had written when it forked this process."""
         self._saved: list[tuple[object, SavedState]] = []
-        """The scopes that have written, outermost first, each with the state before."""
+        """The scopes that have written, in that order, each with the state before."""
         self._lock = threading.RLock()
 
     def reader(self) -> NodePort | None:
@@ -62,14 +62,30 @@ class Isolation:
         if running_loop() is engine.port.loop or (scopes := _scopes()) is None:
             return engine
         with self._lock:
-            for depth, (scope, before) in enumerate(self._saved):
-                if scope not in scopes.running:
-                    background.run(engine.restore(before))
-                    del self._saved[depth:]
-                    break
-            if writing and scopes.writing not in (scope for scope, _ in self._saved):
+            if any(scope not in scopes.running for scope, _ in self._saved):
+                state = self._without_ended(scopes.running, background.run(engine.state()))
+                background.run(engine.restore(state))
+            if writing and (not self._saved or self._saved[-1][0] != scopes.writing):
                 self._saved.append((scopes.writing, background.run(engine.state())))
         return engine
+
+    def _without_ended(self, running: list[object], present: SavedState) -> SavedState:
+        """Forget the scopes that have ended, and return the state without their writes.
+
+        A scope that lasts may have written after one that has ended: pytest sets up a fixture of
+        the session only when a test first asks for it.
+        """
+        saved, self._saved = self._saved, []
+        afters = [*(before for _, before in saved[1:]), present]
+        state = saved[0][1]
+        for (scope, before), after in zip(saved, afters, strict=True):
+            if scope in running:
+                self._saved.append((scope, state))
+                written = {
+                    key: it for key, it in after.entries.items() if it != before.entries.get(key)
+                }
+                state = after._replace(entries={**state.entries, **written})
+        return state
 
     def _started(self) -> tuple[BackgroundLoop, MemoryEngine]:
         if self._node is None:

@@ -309,7 +309,7 @@ def test_a_node_leaves_although_its_only_link_runs_through_a_process_that_stops(
 
 
 def test_a_node_that_stops_during_its_first_dials_leaves_too(tmp_path: Path) -> None:
-    site, port = Site("gunicorn", "-w 1", tmp_path), free_port()
+    site, port = Site("uvicorn", "--workers 1", tmp_path), free_port()
     behind = {"GOSSIP_PUBLIC_URL": f"ws://localhost:{port}/ws"}
     site.server.settings["GOSSIP_BOOTSTRAP_PEERS"] = behind["GOSSIP_PUBLIC_URL"]
     with (

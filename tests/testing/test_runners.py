@@ -155,6 +155,18 @@ def test_marker():
 
 def test_fixture(gossip):
     assert keys() == {"module"}
+
+@pytest.fixture(scope="session")
+def of_session():
+    services.set("migrated", "by a fixture")
+
+def test_a_late_fixture_of_the_session(of_session):
+    services.set("test", 1)
+"""
+NEXT_MODULE = """
+from gossip import services
+def test_that_fixture_outlasts_the_module():
+    assert [entry.data for entry in services.entries()] == ["by a fixture"]
 """
 MIGRATED = """
 from django.test import TestCase
@@ -190,12 +202,12 @@ sys.exit(Runner().run_tests(["shop"]))
 PYTEST = "-m pytest -q -p gossip.testing_plugin -p no:schemathesis -p no:cacheprovider"
 RUNNERS = {
     "-m django test": "Ran 17 tests",
-    f"{PYTEST} shop/functions.py shop/test_a_module.py shop/test_cases.py": "21 passed",
+    f"{PYTEST} shop/functions.py shop/next.py shop/test_cases.py": "22 passed",
     "-m shop.own_runner": "Ran 17 tests",
     "-m django test --reverse": "Ran 17 tests",
     "-m django test --parallel 2": "Ran 17 tests",
     "-m django test --parallel 2 shop.migrated": "Ran 2 tests",
-    f"{PYTEST} -n 2 shop/functions.py shop/test_cases.py": "20 passed",
+    f"{PYTEST} -n 2 shop/functions.py shop/test_cases.py": "21 passed",
 }
 
 
@@ -211,6 +223,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
         "test_a_module.py": MODULE,
         "test_cases.py": CASES,
         "functions.py": FUNCTIONS,
+        "next.py": NEXT_MODULE,
         "migrated.py": MIGRATED,
         "live_channels.py": CHANNELS,
         "own_runner.py": OWN_RUNNER,

@@ -132,7 +132,8 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
     if settings.redis_url is None and not foreign:
         shared = _shared_connection()
         shared.run(shared.node.client.wait_connected(within))
-        if not registry.has_own_node() and registry.running() not in (None, shared.node):
+        ours = None, shared.node, registry.guest()
+        if not registry.has_own_node() and registry.running() not in ours:
             raise RuntimeError("this process is attached to another node already")
         yield
         return

@@ -1,7 +1,15 @@
-"""The state that the components of a node share: its record, links, timers and effects."""
+"""The state that the components of a node share: its record, links, timers and effects.
+
+A node's own lateness never causes more work, and never accuses a peer. A node that lacks processor
+time sees what silent peers and lost packets would show: acks come late, and links seem quiet. If it
+answered with more pings, dials and copies, the overload would outlast its cause. So the runtime
+serves a timer only after the frames that were waiting, a timer that is late sets `stalled_at`, and
+every rule that reads something into a delay asks `late`, `lossy` or `waited`.
+"""
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from math import inf
 from random import Random
 from typing import Any
 
@@ -26,6 +34,12 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
 from gossip.core.user_messages import CAPABILITY
 from gossip.core.wire.encoding import Encoder
+
+LATE_FOR = 60.0
+"""Seconds after a late timer in which we put delays down to ourselves: as long as a late ack of
+that moment would count as packet loss."""
+MOST_PATIENCE = 10
+"""How many times as long as usual a node that is late again and again waits for a dead peer."""
 
 
 class CloseCode:
@@ -86,6 +100,8 @@ class Context:
         self.stopping = False
         self.lossy_until = 0.0
         """Monotonic seconds until which we assume that the network loses many packets."""
+        self.stalled_at = -inf
+        """Monotonic seconds when a timer last fired late."""
         self._effects: list[Effect] = []
         self._timers: dict[str, tuple[int, Callable[[], None]]] = {}
         """By name: the latest generation, and what it does when it fires."""
@@ -95,7 +111,20 @@ class Context:
     @property
     def lossy(self) -> bool:
         """Whether a late ack has lately shown that the network loses many packets."""
-        return self.now.monotonic < self.lossy_until
+        return self.now.monotonic < self.lossy_until and not self.late
+
+    @property
+    def late(self) -> bool:
+        """Whether this node has lately lacked processor time."""
+        return self.now.monotonic - self.stalled_at < LATE_FOR
+
+    def waited(self, since: float) -> float:
+        """Return the seconds since this instant that count against a peer.
+
+        They begin anew when this node is late. A part of them always counts.
+        """
+        now = self.now.monotonic
+        return max(now - max(since, self.stalled_at), (now - since) / MOST_PATIENCE)
 
     def emit(self, effect: Effect) -> None:
         """Append an effect."""

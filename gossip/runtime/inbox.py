@@ -1,18 +1,25 @@
 """The node's event queue, with priorities and fair scheduling.
 
-    urgent    timers, commits, failed dials, flow control: few, bounded by what the node asked for
+    urgent    commits, failed dials, flow control: few, bounded by what the node asked for
+    timers    as few; each waits for as many events of links as were waiting when it fired
     writes    of local clients: bounded by `Limits.pending_writes`
     links     each with a bounded queue of its own (see `connections`)
 
 Urgent events go first. Writes and links alternate, and the links are served round-robin, one event
 each, so that neither a flooding peer nor a busy client delays the others.
+
+Timers wait so that a node with a backlog does not take its own unread frames for the silence of its
+peers. It also does its periodic work less often, and finds that it is late (`gossip.core.context`).
 """
 
 import asyncio
 from collections import deque
 from typing import Protocol
 
-from gossip.core.events import Event, WriteRequested
+from gossip.core.events import Event, TimerFired, WriteRequested
+
+AHEAD_OF_TIMERS = 100
+"""The most events of one link for which a timer waits, so that a flood cannot put it off."""
 
 
 class Source(Protocol):
@@ -25,6 +32,10 @@ class Source(Protocol):
     def waiting(self) -> bool:
         """Whether `take` would return an event."""
 
+    @property
+    def events_waiting(self) -> int:
+        """How many events wait here."""
+
     def take(self) -> Event:
         """Remove and return the oldest event."""
 
@@ -34,6 +45,10 @@ class Inbox:
 
     def __init__(self) -> None:
         self._urgent: deque[Event] = deque()
+        self._timers: deque[tuple[int, TimerFired]] = deque()
+        """Each with the value of `_taken` at which its turn comes."""
+        self._taken = 0
+        """How many events of links were taken so far."""
         self._writes: deque[WriteRequested] = deque()
         self._ready: deque[Source] = deque()
         self._held: list[Source] = []
@@ -43,8 +58,12 @@ class Inbox:
         self._wake = asyncio.Event()
 
     def enqueue(self, event: Event) -> None:
-        """Add an urgent event."""
-        self._urgent.append(event)
+        """Add a timer or an urgent event."""
+        if type(event) is TimerFired:
+            ahead = sum(min(source.events_waiting, AHEAD_OF_TIMERS) for source in self._ready)
+            self._timers.append((self._taken + ahead, event))
+        else:
+            self._urgent.append(event)
         self._wake.set()
 
     def write(self, event: WriteRequested) -> None:
@@ -94,12 +113,12 @@ class Inbox:
 
     def __len__(self) -> int:
         """How many events wait here, without those of the links."""
-        return len(self._urgent) + len(self._writes)
+        return len(self._urgent) + len(self._timers) + len(self._writes)
 
     @property
     def waiting(self) -> bool:
         """Whether `next` would return an event."""
-        return bool(self._urgent or self._writes or (self._ready and not self._paused))
+        return bool(len(self) or (self._ready and not self._paused))
 
     async def wait(self) -> None:
         """Return once something was added since the last call."""
@@ -112,12 +131,15 @@ class Inbox:
         if self._urgent:
             return self._urgent.popleft()
         links = bool(self._ready) and not self._paused
+        if self._timers and (not links or self._timers[0][0] <= self._taken):
+            return self._timers.popleft()[1]
         if self._writes and (self._writes_next or not links):
             self._writes_next = False
             return self._writes.popleft()
         if not links:
             return None
         self._writes_next = True
+        self._taken += 1
         source = self._served = self._ready.popleft()
         event = source.take()
         self._put_back(source)

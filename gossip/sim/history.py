@@ -120,6 +120,8 @@ class FaultKind(StrEnum):
     STOPPED = "stopped"
     """The process was asked to stop. Lasts until its next start."""
     STALLED = "stalled"
+    STARVED = "starved"
+    """The process gets less processor time than it needs."""
     CLOCK = "clock"
     """The wall clock is `amount` seconds ahead."""
     DISK = "disk"

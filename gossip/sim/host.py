@@ -33,6 +33,8 @@ class Host:
         self.seeds: tuple[str, ...] = ()
         """The hosts that its bootstrap URLs lead to."""
         self.process: Process | None = None
+        self.make_process: Callable[..., Process] = Process
+        """A test may replace it, to let events cost time."""
         self._world = world
         self._make_node = make_node
         self._starts = 0
@@ -80,7 +82,7 @@ class Host:
         node = self._make_node(self.config, rng)
         disk.incarnation = max(self.clock().wall, disk.incarnation + 1)
         hashes = self.config.limits.tombstone_hashes
-        process = self.process = Process(self.name, node, disk, world, self.clock, hashes)
+        process = self.process = self.make_process(self.name, node, disk, world, self.clock, hashes)
         world.history.add(history.ProcessStarted(world.scheduler.now, self.name, self.seeds))
         process.feed(disk.load())
         world.network.listen(process)

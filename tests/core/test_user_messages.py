@@ -373,3 +373,11 @@ def test_a_hop_limit_bounds_our_messages_and_those_that_we_forward(
     theirs = subject.receive(2, signed(subject, post(1), hops=16))
     assert heard(theirs) == [1]
     assert [each.get("hops", 0) for each in posts(theirs, 1)] == forwarded
+
+
+def test_a_node_that_sends_no_messages_keeps_no_ids_of_members_that_came_and_went() -> None:
+    subject = Subject()
+    for link in range(1, 20):
+        subject.joined(link, f"container-{link}")
+        subject.wait(1)
+    assert max(map(len, subject.node._table._followers)) <= 1

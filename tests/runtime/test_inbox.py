@@ -10,7 +10,7 @@ from gossip.core.events import (
     TimerFired,
     WriteRequested,
 )
-from gossip.runtime.inbox import Inbox
+from gossip.runtime.inbox import AHEAD_OF_TIMERS, Inbox
 
 
 class Frames:
@@ -25,6 +25,10 @@ class Frames:
     @property
     def waiting(self) -> bool:
         return bool(self.events)
+
+    @property
+    def events_waiting(self) -> int:
+        return len(self.events)
 
     def take(self) -> Event:
         return self.events.popleft()
@@ -56,8 +60,35 @@ def test_urgent_events_go_first() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 2))
     assert links([inbox.next() or Resumed()]) == [1]
-    inbox.enqueue(TimerFired("round", 1))
-    assert inbox.next() == TimerFired("round", 1)
+    inbox.enqueue(Resumed())
+    assert inbox.next() == Resumed()
+
+
+TIMER = TimerFired("round", 1)
+
+
+def test_a_timer_waits_for_the_frames_before_it_and_for_no_later_ones() -> None:
+    inbox, later = Inbox(), Frames(3, 5)
+    inbox.enlist(Frames(1, 3))
+    inbox.enlist(Frames(2, 1))
+    inbox.enqueue(TIMER)
+    inbox.enlist(later)
+    assert drain(inbox).index(TIMER) == 4
+
+
+def test_a_flood_puts_a_timer_off_by_a_bounded_number_of_frames() -> None:
+    inbox = Inbox()
+    inbox.enlist(Frames(1, 10 * AHEAD_OF_TIMERS))
+    inbox.enqueue(TIMER)
+    assert drain(inbox).index(TIMER) == AHEAD_OF_TIMERS
+
+
+def test_a_timer_does_not_wait_for_links_that_are_paused() -> None:
+    inbox = Inbox()
+    inbox.enlist(Frames(1, 3))
+    inbox.enqueue(TIMER)
+    inbox.pause_links()
+    assert (inbox.waiting, len(inbox), drain(inbox)) == (True, 1, [TIMER])
 
 
 def test_writes_and_links_alternate() -> None:

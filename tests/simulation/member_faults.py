@@ -5,12 +5,15 @@ import random
 import time
 from collections.abc import Callable
 from functools import partial
+from itertools import count
 
 from msgspec.structs import replace
 
-from gossip.sim.cluster import Cluster
+from gossip.sim.cluster import Cluster, name_of
 from gossip.sim.conditions import Conditions
+from gossip.sim.history import FaultKind, InjectedFault
 from gossip.sim.judge.members import ISOLATED_WITHIN, RECOVERY, MemberJudge, MemberReport
+from tests.simulation.busy import BusyCluster
 from tests.simulation.clusters import CALM
 from tests.support import proof
 
@@ -19,6 +22,12 @@ _SIZES = {(40, 70): 20, (71, 80): 65, (81, 110): 12, (111, 250): 3}
 """Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
 _RESTARTED = 16
 """Nodes that a rolling restart covers. Each costs every other node two rows."""
+_SPARE = 2
+"""How many times the processor time that they need all nodes get together after a shortage."""
+_SPARE_OF_ONE = 5
+"""The same for a single node. The indirect probes of its peers double its load while it is slow."""
+_CALM = 1.5
+"""The most that they may use after it, in the same unit."""
 
 
 class Run(proof.Run, frozen=True, kw_only=True):
@@ -26,6 +35,7 @@ class Run(proof.Run, frozen=True, kw_only=True):
 
     fault: str
     nodes: int
+    behind_nat: int
     false_suspicions: int
     virtual_seconds: float
     frames: int
@@ -34,11 +44,20 @@ class Run(proof.Run, frozen=True, kw_only=True):
 class Trial:
     """A cluster that starts through one seed, and the judge that listens to it."""
 
-    def __init__(self, seed: int, nodes: int | None = None) -> None:
+    def __init__(
+        self, seed: int, nodes: int | None = None, *, busy: bool = False, nat: bool = False
+    ) -> None:
+        """`busy`: events cost processor time. `nat`: nobody can dial a fifth of the nodes."""
         self.rng = rng = random.Random(f"members/{seed}")
         [sizes] = rng.choices(list(_SIZES), list(_SIZES.values()))
         drawn, conditions = rng.randint(*sizes), rng.choice([Conditions(), CALM])
-        self.cluster = Cluster(seed, nodes or drawn, conditions=conditions, keep_notices=())
+        size = nodes or drawn
+        self.hidden = [name_of(index) for index in range(3, size, 5) if nat]
+        self.cluster = (BusyCluster if busy else Cluster)(
+            seed, size, conditions=conditions, unreachable=self.hidden, keep_notices=()
+        )
+        self.complaints: list[str] = []
+        """What is wrong beyond the findings of the judge."""
         self.names = list(self.cluster.hosts)
         self.judge = MemberJudge(self.cluster.world.history)
         self.cluster.world.noticed = self.judge.noticed
@@ -136,6 +155,54 @@ def _cold_start(trial: Trial) -> None:
         trial.cluster.run(spread / len(trial.names))
 
 
+def _packet_loss(trial: Trial) -> None:
+    world = trial.cluster.world
+    trial.form()
+    calm = world.conditions
+    world.set_conditions(replace(calm, loss=trial.rng.choice([0.05, 0.2, 0.3]), resend=0.2))
+    trial.cluster.run(trial.rng.uniform(10, 40))
+    world.set_conditions(calm)
+
+
+def _shortage(trial: Trial, *, of_all: bool, writes: bool) -> None:
+    """Nodes that share a processor get a part of what they need, and then plenty again."""
+    cluster, rng, history = trial.cluster, trial.rng, trial.cluster.world.history
+    assert isinstance(cluster, BusyCluster)
+    trial.form()
+    starved = trial.names if of_all else [rng.choice(trial.names)]
+    processor, keys = cluster.share(starved), count()
+
+    def load(seconds: int) -> float:
+        """Let time pass, with a write in each second or none; return the cores that it took."""
+        before = processor.used
+        for _ in range(seconds):
+            if writes:
+                cluster.write(rng.choice(trial.names), f"key/{next(keys)}", b"1")
+            cluster.run(1)
+        return (processor.used - before) / seconds
+
+    # The links of a new cluster are still being opened.
+    load(25 if len(trial.names) <= 70 else 5)
+    need = load(10)
+    processor.cores = need * rng.choice([0.2, 0.5])
+    seconds = rng.randint(20, 50)
+    for name in starved:
+        history.add(InjectedFault(cluster.now, name, FaultKind.STARVED, cluster.now + seconds))
+    load(seconds)
+    processor.cores = need * (_SPARE if of_all else _SPARE_OF_ONE)
+    load(round(RECOVERY))
+    cluster.run(0.001)
+    trial.ask()
+    if (after := load(round(RECOVERY))) > _CALM * need:
+        trial.complaints.append(f"overloaded: {after / need:.1f} times the usual load")
+
+
+SHORTAGES: dict[str, Callable[[Trial], None]] = {
+    "all-starved": partial(_shortage, of_all=True, writes=False),
+    "all-starved-under-writes": partial(_shortage, of_all=True, writes=True),
+    "one-starved": partial(_shortage, of_all=False, writes=False),
+    "one-starved-under-writes": partial(_shortage, of_all=False, writes=True),
+}
 FAULTS: dict[str, Callable[[Trial], None]] = {
     "one-for-seconds": partial(_cut, half=False, shortest=1, longest=45),
     "one-for-minutes": partial(_cut, half=False, shortest=70, longest=130),
@@ -145,31 +212,38 @@ FAULTS: dict[str, Callable[[Trial], None]] = {
     "rolling-restart": _rolling_restart,
     "replacements": _replacements,
     "cold-start": _cold_start,
+    "packet-loss": _packet_loss,
+    **SHORTAGES,
 }
-_TURNS = [*FAULTS, *(name for name in FAULTS if "minutes" not in name)]
+_TURNS = [*FAULTS, *(name for name in FAULTS if "minutes" not in name and name not in SHORTAGES)]
 """The fault of each seed. Those that last minutes cost most, and get half as many turns."""
 
 
 def prove(seed: int, at: str, *, fault: str | None = None, nodes: int | None = None) -> Run:
-    """Run one seed. It chooses the fault and the size, unless they are given."""
-    begun, trial = time.monotonic(), Trial(seed, nodes)
+    """Run one seed. It chooses the fault and the size, unless they are given.
+
+    Two of seven seeds have nodes behind NAT. In time they meet each fault.
+    """
     fault = fault or _TURNS[(seed - 1) % len(_TURNS)]
+    begun = time.monotonic()
+    trial = Trial(seed, nodes, busy=fault in SHORTAGES, nat=seed % 7 in {0, 4})
     # The nodes make little cyclic garbage, and each collection would scan all their tables.
     gc.collect()
     gc.disable()
     try:
         FAULTS[fault](trial)
-        trial.cluster.run(RECOVERY + 0.001)
+        trial.cluster.run(0 if fault in SHORTAGES else RECOVERY + 0.001)
         trial.ask()
     finally:
         gc.enable()
     return Run(
         revision=at,
         seed=seed,
-        outcome="; ".join(map(str, trial.judge.findings.values())) or RIGHT,
+        outcome="; ".join(map(str, [*trial.judge.findings.values(), *trial.complaints])) or RIGHT,
         seconds=round(time.monotonic() - begun, 1),
         fault=fault,
         nodes=len(trial.names),
+        behind_nat=len(trial.hidden),
         false_suspicions=trial.judge.false_suspicions,
         virtual_seconds=round(trial.cluster.now, 1),
         frames=trial.cluster.world.network.traffic.frames,

@@ -13,8 +13,8 @@ PATIENT = {"suspicion_timeout": 30.0, "suspicion_timeout_is_set": True}
 LAST = "n003"
 
 
-def four(settings: dict[str, Any], **options: Any) -> Cluster:
-    cluster = Cluster(3, 4, settings=settings, **options)
+def four(settings: dict[str, Any], seed: int = 1, **options: Any) -> Cluster:
+    cluster = Cluster(seed, 4, settings=settings, **options)
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=60, every=0.5)
     cluster.run(6)
@@ -40,16 +40,18 @@ def suspected_by_all_others(cluster: Cluster) -> bool:
 @pytest.mark.parametrize("unreachable", [(), (LAST,)], ids=["dialable", "behind NAT"])
 @pytest.mark.parametrize("fault", ["pause", "cut", "cut with resets"])
 def test_a_shorter_silence_makes_nobody_suspected(fault: str, unreachable: tuple[str]) -> None:
-    cluster = four(PATIENT, unreachable=unreachable)
-    if fault == "pause":
-        cluster.stall(LAST, 20)
-    else:
-        cluster.partition([LAST], reset=fault == "cut with resets")
-    cluster.run(20)
-    cluster.heal()
-    cluster.run(40)
-    assert not suspicions(cluster)
-    assert cluster.complete()
+    # Whether a dial comes in time after the fault is a matter of chance.
+    for seed in range(1, 31 if unreachable and fault != "pause" else 4):
+        cluster = four(PATIENT, seed, unreachable=unreachable)
+        if fault == "pause":
+            cluster.stall(LAST, 20)
+        else:
+            cluster.partition([LAST], reset=fault == "cut with resets")
+        cluster.run(20)
+        cluster.heal()
+        cluster.run(40)
+        assert not suspicions(cluster), seed
+        assert cluster.complete()
 
 
 @pytest.mark.parametrize("timeout", [30.0, 90.0])

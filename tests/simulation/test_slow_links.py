@@ -22,6 +22,11 @@ LARGEST = 131_072
 class Earlier(Node):
     """A node that ignores the room of a page and announces no frame, as earlier releases do."""
 
+    def __init__(self, config: Config, rng: Random) -> None:
+        super().__init__(config, rng)
+        me = self._context.me
+        self._context.me = msgspec.structs.replace(me, capabilities=me.capabilities[:-1])
+
     def handle(self, event: Event, now: Instant) -> list[Effect]:
         if isinstance(event, FrameReceived) and isinstance(event.data, bytes):
             frame = json.loads(event.data)

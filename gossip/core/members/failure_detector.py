@@ -168,8 +168,8 @@ class FailureDetector:
         self._probes: dict[str, _Probe] = {}
         """By node id."""
         self._schedule = ProbeSchedule(context)
-        self._stalled_at = -inf
-        """Monotonic seconds when the timer last fired late."""
+        self._late_ack = "", -inf
+        """The member whose ack was last late, and the monotonic seconds of that."""
         self._due = 0.0
         """When the timer fires: for the next probe, or for a deadline before it."""
         self.self_doubt = 0
@@ -183,7 +183,9 @@ class FailureDetector:
     @property
     def timeout(self) -> float:
         """Seconds that a response may take now: at least half a period."""
-        factor = LOSSY_FACTOR if self._context.lossy else 1
+        # Unlike forwarding, patience costs no work, so it does not matter who has delayed the ack.
+        lately = self._context.now.monotonic - self._late_ack[1] < LOSSY_FOR
+        factor = LOSSY_FACTOR if lately else 1
         return self._interval / 2 * (self.self_doubt + 1) * factor
 
     def _timeout_of(self, node_id: str) -> float:
@@ -211,7 +213,7 @@ class FailureDetector:
         late = now - self._due > self.timeout / 2
         if late:
             # This node was paused, and acks may still be unread.
-            self._stalled_at = now
+            self._context.stalled_at = now
             self._adjust_self_doubt(+1)
             for node_id in self._probes:
                 self._begin(node_id)
@@ -250,7 +252,8 @@ class FailureDetector:
             self._probes[node_id].deadline += self.timeout
         relayed = max((link.timing.relayed_at for link in self._links.to(node_id)), default=-inf)
         calm = self.timeout <= self._interval / 2
-        if calm and relayed > self._stalled_at and not self._received_since(node_id, relayed):
+        awake = relayed > self._context.stalled_at
+        if calm and awake and not self._received_since(node_id, relayed):
             # We were one of its helpers, and our ping got no ack either.
             probe, ends = self._probes[node_id], relayed + self._timeout_of(node_id)
             probe.helpers = probe.helpers or ()
@@ -284,7 +287,7 @@ class FailureDetector:
             return
         self._send(ping.target, Ping(asker=link.peer or ""))
         for each in self._links.to(ping.target):
-            if each.timing.relayed_at < max(each.received, self._stalled_at):
+            if each.timing.relayed_at < max(each.received, self._context.stalled_at):
                 each.timing.relayed_at = self._context.now.monotonic
         # Our ping may wait behind much else. A frame that came while the asker waited is as good.
         waited = max(self._interval / 2, self._allowance(ping.target))
@@ -397,7 +400,11 @@ class FailureDetector:
             member.mark_alive(now)
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:
-            self._context.lossy_until = now + LOSSY_FOR
+            (other, then), self._late_ack = self._late_ack, (node_id, now)
+            # One member may merely be slow. In a large cluster, all its peers would forward each
+            # write to a dozen others for that. A small one has too few late acks to await another.
+            if not self._table.large or (other != node_id and now - then < LOSSY_FOR):
+                self._context.lossy_until = now + LOSSY_FOR
 
     # Local health
 

@@ -13,7 +13,7 @@ from gossip.core.links import Link
 from gossip.core.members.admission import AdmissionControl
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
-from gossip.core.members.record import PeerRecord
+from gossip.core.members.record import MESH, PeerRecord
 from gossip.core.replica.anti_entropy import AntiEntropy
 from gossip.core.replica.digests import Root, Stage
 from gossip.core.wire.messages import Envelope, Join, Roots
@@ -100,6 +100,9 @@ class JoinHandler:
         new = self._table.get(node_id) is None
         context.links.identify(link, node_id)
         link.native = True
+        # Every release with this capability announces its long frames. Without that knowledge, we
+        # would take each late response for a long frame, and tell all peers that we are busy.
+        link.timing.announces = MESH in join.record.capabilities
         try:
             self._table.introduced(link, join.row or b"")
         except EntryFault as fault:

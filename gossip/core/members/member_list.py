@@ -26,7 +26,7 @@ LARGE = 30
 writes share more frames and are always forwarded."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
-_FEW = 6
+FEW_PEERS = 6
 """Half of the links that a node wants in a sparse cluster."""
 _SILENT = Status.SUSPECTED, Status.LOST
 _Groups = defaultdict[str | None, dict[str, Member]]
@@ -146,10 +146,10 @@ class MemberList:
 
         It would take minutes to dial half of them, and so to count a minority.
         """
-        if not self.sparse or len(self._of_status[Status.SUSPECTED]) < 2 * _FEW:
+        if not self.sparse or len(self._of_status[Status.SUSPECTED]) < 2 * FEW_PEERS:
             return False
         peers = (self._members.get(link.peer or "") for link in self._context.links.best())
-        return sum(peer is not None and peer.responsive for peer in peers) < _FEW
+        return sum(peer is not None and peer.responsive for peer in peers) < FEW_PEERS
 
     def reasons(self) -> Iterator[str]:
         """One reason while members are lost. It names the latest first."""

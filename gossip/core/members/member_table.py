@@ -21,7 +21,8 @@ A partition makes each side accuse healthy members of the other, and the verdict
 heals. So a *late* verdict, one that is some seconds old when it arrives, leaves an active member
 time to refute it. A node that may be behind a partition dates its verdicts back, so that they are
 late even if it heals in that moment. A node that hears nobody at all is *isolated*: it shows every
-member as suspected until the next frame, and writes no rows for that.
+member as suspected, and writes no rows for that. The isolation ends once several members respond.
+Until then each must respond itself, since the others may really have failed.
 
     Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
 """
@@ -50,7 +51,7 @@ from gossip.core.members.member import (
     record_of,
     verdict_of,
 )
-from gossip.core.members.member_list import MemberList
+from gossip.core.members.member_list import FEW_PEERS, MemberList
 from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.members.row_delta import from_delta, to_delta
@@ -273,7 +274,8 @@ class MemberTable(MemberList):
         self._seen(member)
         was_responsive, member.responsive = member.responsive, True
         member.mark_alive(self._context.now.monotonic)
-        self._end_isolation()
+        if member.unheard or not was_responsive:
+            self._on_heard_again(member)
         if was_responsive:
             return
         member.accused = member.unreachable = False
@@ -355,14 +357,28 @@ class MemberTable(MemberList):
             member.unheard, member.silent_since = True, self._context.now.wall
             self._changed(member, "no peer responds")
 
-    def _end_isolation(self) -> None:
+    def _on_heard_again(self, heard: Member) -> None:
+        """Ease the isolation, if there is one, at the first frame of a member."""
+        self._clear_unheard(heard)
         if not self.isolated:
             return
-        self.isolated = False
-        for member in self:
-            if member.unheard:
-                member.unheard = False
-                self._changed(member, "a peer responds again")
+        over = sum(member.responsive for member in self.active()) >= FEW_PEERS
+        for member in self.unheard():
+            if self._context.links.linked(member.record.node_id) and not over:
+                self.doubted(member.record.node_id)
+            elif over or member.url is None or member.unreachable:
+                # No dial could tell us more. `Overlay` dials the others.
+                self._clear_unheard(member)
+
+    def unheard(self) -> list[Member]:
+        """The members that only our isolation makes suspected."""
+        suspected = self.with_status(Status.SUSPECTED)
+        return [each for each in suspected if each.unheard and each.verdict is Verdict.ALIVE]
+
+    def _clear_unheard(self, member: Member) -> None:
+        if member.unheard:
+            member.unheard = False
+            self._changed(member, "a peer responds again")
 
     def _start_or_await_timeout(self, member: Member) -> bool:
         """Begin to count a set `suspicion_timeout`. Returns whether it is still running."""
@@ -434,7 +450,7 @@ class MemberTable(MemberList):
             # A member that was lost did not hear the others either, so they were no better off.
             in_time = member.verdict is not Verdict.DEAD
             member.unreachable = in_time and (member.unreachable or member.accused)
-            member.accused = False
+            member.accused = member.unheard = False
             member.since, member.failures = now.monotonic, 0
             member.mark_alive(now.monotonic)
         changed = first or member.since == now.monotonic or verdict_of(row) is not member.verdict
@@ -474,6 +490,8 @@ class MemberTable(MemberList):
     def tick(self) -> None:
         """Apply the timeouts that are due. Every node does so by itself, with the same result."""
         self.own.renew()
+        if self.isolated and self.active() and not self.unheard():
+            self.isolated = False
         for node_id in self._touched:
             self._schedule(node_id)
         self._touched.clear()
@@ -619,7 +637,7 @@ class MemberTable(MemberList):
         member.loopback, member.responsive, member.trusted_until = loopback, True, 0.0
         self._seen(member)
         member.mark_alive(now.monotonic)
-        self._end_isolation()
+        self._on_heard_again(member)
         if changed:
             self._store(member)
         self._changed(member, "")

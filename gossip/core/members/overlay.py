@@ -21,7 +21,8 @@ from gossip.core.links import SETTLED, Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Member, Status
-from gossip.core.members.member_list import LARGE, MemberList
+from gossip.core.members.member_list import LARGE
+from gossip.core.members.member_table import MemberTable
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
 
@@ -52,7 +53,7 @@ TOPOLOGY_TTL = 30.0
 class Overlay:
     """Opens links to random members, and closes random ones if there are too many."""
 
-    def __init__(self, context: Context, table: MemberList, dials: DialScheduler) -> None:
+    def __init__(self, context: Context, table: MemberTable, dials: DialScheduler) -> None:
         self._context = context
         self._links = context.links
         self._table = table
@@ -63,6 +64,7 @@ class Overlay:
         self._grow()
         self._prune()
         self._seek_other_peers()
+        self._dial_unheard()
         self._dial_lost()
         self._dial_unreachable()
         if self._context.rng.random() < max(
@@ -107,9 +109,16 @@ class Overlay:
         """
         silence = self._context.now.monotonic - self._table.heard_at
         overdue = silence - _SILENT_PERIODS * self._context.config.probe_interval
-        if self._table.sparse and 0 <= overdue < 1:
+        if self._table.sparse and 0 <= overdue < 1 and not self._context.late:
             members = self._candidates(self._table.native())
             for member in self._context.rng.sample(members, min(SPARSE_DEGREE, len(members))):
+                self._dials.dial_member(member)
+
+    def _dial_unheard(self) -> None:
+        """Find out who else is there, a dozen at a time, once a peer has broken our isolation."""
+        if self._table.isolated and self._table.active():
+            members = self._candidates(self._table.unheard())
+            for member in members[: max(0, SPARSE_DEGREE - len(self._dials))]:
                 self._dials.dial_member(member)
 
     def _dial_lost(self) -> None:

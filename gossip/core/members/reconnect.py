@@ -7,7 +7,7 @@ if we want no link to it.
 
 from collections.abc import Iterator
 
-from gossip.core.context import CloseCode, Context
+from gossip.core.context import MOST_PATIENCE, CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.health import Problem
@@ -99,15 +99,18 @@ class Reconnector:
             if node_id == but or self._links.linked(node_id):
                 continue
             member.failures += 1
-            if not refused and member.failures == 1:
-                # Perhaps only our packet was lost: try once more.
+            # Perhaps only our packet was lost, or we were too slow to take the response.
+            stalled = self._context.now.monotonic - self._context.stalled_at < RECONNECT_TIMEOUT
+            if not refused and member.failures < (MOST_PATIENCE if stalled else 2):
                 self._dials.again(node_id, 0.0)
                 continue
             if not self._is_between_keys(member):
                 self._table.suspect(member, why, proven=proven, doubtful=not proven)
             if member.doubt or member.status not in (Status.ACTIVE, Status.LOST):
                 config = self._config
-                wait = backoff(config.dial_backoff, member.failures, config.dial_backoff_max)
+                # While a set timeout runs, a pause between two dials would count as silence.
+                longest = config.dial_backoff if member.doubt else config.dial_backoff_max
+                wait = backoff(config.dial_backoff, member.failures, longest)
                 self._dials.again(node_id, self._context.rng.uniform(0, wait))
 
     def _is_between_keys(self, member: Member) -> bool:

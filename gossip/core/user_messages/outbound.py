@@ -100,8 +100,7 @@ class OutboundStreams:
 
     def pop_due(self) -> list[str]:
         """Return the destinations that get a trailer now. Called once a second."""
-        if not self._streams:
-            return []
+        # Even without streams: the ids of all members that ever changed would pile up.
         self._detect_returns()
         now, streams = self._context.now.monotonic, self._streams
         trailing = self._trailing.items()

@@ -11,7 +11,8 @@ follows the notices, and needs the lists themselves only a few times in a run. I
     untold      the notices of a node do not add up to its list
 
 A fault excuses a suspicion only between the nodes that it affects, and only for half a minute after
-its end. Packet loss excuses all. The rules assume the default timeouts.
+its end. Packet loss excuses all. A shortage of processor time excuses a suspicion of the node that
+has it, but none by that node. The rules assume the default timeouts.
 """
 
 import re
@@ -31,6 +32,7 @@ ISOLATED_WITHIN = 15.0
 _ACTIVE = (NoticeKind.PEER_JOINED, NoticeKind.PEER_REFUTED)
 _SILENT = (NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED)
 _DOWN = (FaultKind.KILLED, FaultKind.STOPPED, FaultKind.STALLED)
+_DELAYS = (FaultKind.LOSS, FaultKind.STARVED)
 _WORD = re.compile(r"[^\s,()]*[^\s,():]")
 
 
@@ -110,6 +112,7 @@ class MemberJudge:
         """The faults so far that may have kept these two hosts from hearing each other."""
         faults = self._all_faults()
         yield from (fault for fault in (*faults[host], *faults[other]) if fault.kind in _DOWN)
+        yield from (fault for fault in faults[other] if fault.kind is FaultKind.STARVED)
         for fault in faults[""]:
             if fault.kind is FaultKind.LOSS or (fault.sides and _separates(fault, host, other)):
                 yield fault
@@ -118,7 +121,7 @@ class MemberJudge:
         """Since when this node is surely out of the host's reach; `inf` if it is not."""
         if (other := self._hosts.get(node_id)) is None:
             return -inf
-        faults = (fault for fault in self._between(host, other) if fault.kind is not FaultKind.LOSS)
+        faults = (fault for fault in self._between(host, other) if fault.kind not in _DELAYS)
         return min((fault.at for fault in faults if fault.until > at), default=inf)
 
     def _first(

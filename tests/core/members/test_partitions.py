@@ -9,8 +9,8 @@ from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, dials, notices, sent
-from tests.support.frames import WALL, endpoint, exchange, heartbeat, row
+from tests.support.core import Subject, dials, kinds, notices, sent
+from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row
 from tests.support.members import (
     SENDER_LINK,
     death,
@@ -163,11 +163,33 @@ def test_a_node_that_hears_nobody_lists_nobody_as_active_and_stops_accusing() ->
     assert not [each for each in pushed_rows(subject.wait(20)).values() if verdict(each)[1]]
 
 
-def test_one_frame_ends_the_isolation() -> None:
+def test_one_peer_vouches_for_no_other_member_and_makes_the_node_ask_them() -> None:
+    subject = cut_off()
+    for url in dials(subject.wait(8)):
+        subject.reach(99, url)
+        subject.lose(99, CloseCode.TOO_MANY)
+    effects = subject.receive(1, heartbeat("a"))
+    assert [name for name, status in subject.statuses().items() if status == "active"] == ["a"]
+    assert any("ping" in kinds(effects, link) for link in OTHERS.values())
+    assert 5 <= sum("far" in url for url in dials(subject.wait(1))) <= 12
+
+
+def test_the_isolation_ends_once_six_members_respond() -> None:
     subject = cut_off()
     subject.wait(8)
-    effects = subject.receive(1, heartbeat("a"))
+    spoken(subject, 0.1, a=1, **OTHERS)
+    assert active(subject) == 5
+    effects = subject.joined(6, "far0")
     assert {(NoticeKind.PEER_REFUTED, name) for name in FAR} <= set(notices(effects))
+
+
+def test_after_an_isolation_a_new_record_or_the_lack_of_an_address_is_enough() -> None:
+    subject = cut_off()
+    deliver_rows(subject, row(record("hidden", gossip_endpoint=None)))
+    subject.wait(8)
+    deliver_rows(subject, row(later("far1")))
+    statuses = subject.statuses()
+    assert [statuses[name] for name in ("hidden", "far1", "far2")] == [*["active"] * 2, "suspected"]
 
 
 def rounds(effects: list[Effect], link: int | None = None) -> int:

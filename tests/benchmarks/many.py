@@ -4,8 +4,8 @@ import asyncio
 import random
 import tempfile
 import time
-from collections.abc import Callable, Collection
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -66,6 +66,15 @@ class Watchers:
 
 def many(size: int, at_once: int, checkout: Path | None = None) -> Values:
     """Start the nodes of this checkout or of another, write, and let some of them fail."""
+    with started(size, at_once, checkout) as (nodes, seconds):
+        return {"start": seconds} | asyncio.run(_measure(nodes))
+
+
+@contextmanager
+def started(
+    size: int, at_once: int, checkout: Path | None = None
+) -> Iterator[tuple[Cluster, float]]:
+    """Yield nodes that have started through one seed and rested, and the seconds of their start."""
     with tempfile.TemporaryDirectory() as directory:
         nodes = Cluster(Path(directory), size)
         seed, *others = nodes
@@ -81,9 +90,9 @@ def many(size: int, at_once: int, checkout: Path | None = None) -> Values:
                 for node in others[first : first + at_once]:
                     node.wait_ready(PATIENCE * 2)
             nodes.wait_whole(PATIENCE * 2)
-            started = time.perf_counter() - began
+            seconds = time.perf_counter() - began
             time.sleep(REST)
-            return {"start": started} | asyncio.run(_measure(nodes))
+            yield nodes, seconds
         finally:
             nodes.kill()
 

@@ -3,12 +3,13 @@
 import asyncio
 import time
 from functools import partial
+from pathlib import Path
 from statistics import median
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.failures import freeze
 from tests.benchmarks.http import Connection
-from tests.benchmarks.nodes import REST, cluster, key_count
+from tests.benchmarks.nodes import cluster, key_count
 from tests.benchmarks.spreading import seen, single_writes, write_once
 from tests.support.cluster import Cluster
 from tests.support.process import NodeProcess
@@ -20,10 +21,9 @@ ROWS = 3
 FREEZES = 5
 
 
-def twenty(size: int = 20) -> Values:
+def twenty(size: int = 20, checkout: Path | None = None) -> Values:
     """Write single keys, then many in a row; then freeze some nodes in turn."""
-    with cluster(size) as nodes:
-        time.sleep(REST)
+    with cluster(size, checkout=checkout) as nodes:
         return {
             "write": median(asyncio.run(single_writes(nodes, WRITES))),
             "row": median(asyncio.run(_in_a_row(nodes, turn)) for turn in range(ROWS)),
@@ -56,7 +56,7 @@ def _has(node: NodeProcess, keys: int) -> bool:
 
 CASE = Case(
     "Twenty nodes",
-    "They share the cores. The writes begin a minute after the start.",
+    "They share the cores. The writes begin as soon as all are linked.",
     twenty,
     {
         "write": Figure(

@@ -9,7 +9,7 @@ from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from gossip.sim.host import Host
 from gossip.sim.judge.members import MemberJudge, MemberReport
 from tests.simulation.clusters import crowd
-from tests.simulation.member_faults import FAULTS, RIGHT, Trial, prove
+from tests.simulation.member_faults import FAULTS, RIGHT, SHORTAGES, Trial, prove
 
 NAMES = "abc"
 
@@ -48,6 +48,8 @@ def report(name: str, active: str | None = None, *reasons: str) -> MemberReport:
         (InjectedFault(10, "b", FaultKind.KILLED), 500, True),
         (InjectedFault(10, "c", FaultKind.KILLED), 15, False),
         (InjectedFault(10, "b", FaultKind.DISK), 15, False),
+        (InjectedFault(10, "b", FaultKind.STARVED, 20), 15, True),
+        (InjectedFault(10, "a", FaultKind.STARVED, 20), 15, False),
         (InjectedFault(10, "", FaultKind.LOSS), 15, True),
     ],
 )
@@ -113,9 +115,15 @@ def test_the_notices_must_add_up_to_the_list() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", [fault for fault in FAULTS if fault not in SHORTAGES])
 def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
     assert prove(19, "", fault=fault, nodes=72).outcome == RIGHT
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("fault", SHORTAGES)
+def test_overload_ends_when_its_cause_ends(fault: str) -> None:
+    assert prove(1, "", fault=fault, nodes=40).outcome == RIGHT
 
 
 @pytest.mark.full

@@ -127,7 +127,7 @@ def test_overload_ends_when_its_cause_ends(fault: str) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", [17, 24, 101])
+@pytest.mark.parametrize("seed", [17, 24, 63, 101])
 def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -> None:
     assert prove(seed, "", fault="half-for-seconds").outcome == RIGHT
 

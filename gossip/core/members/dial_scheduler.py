@@ -167,7 +167,8 @@ class DialScheduler:
             elif due <= now:
                 del self._members[node_id]
                 if member.url is None:
-                    self._table.suspect(member, "its connection broke")
+                    # A partition may keep it from dialing us again.
+                    self._table.suspect(member, "its connection broke", doubtful=True)
                 elif self.may_dial(member):
                     self.dial_member(member)
         dues = [*(each.due for each in self._targets.values()), *self._members.values()]

@@ -6,6 +6,7 @@
 | `gossip.E003` | sessions are kept in the replicated state |
 | `gossip.E004` | pages or their fragments are cached in the replicated state |
 | `gossip.E005` | django-constance is too old for our backend |
+| `gossip.E006` | the node's database is neither SQLite nor PostgreSQL |
 | `gossip.I001` | the node ignores a variable of the host project; only with `check --deploy` |
 | `gossip.W001` | a variable has a value that probably does not do what was intended |
 | `gossip.W002` | SQLite may lose acknowledged writes, or fail beside another writer |
@@ -33,6 +34,7 @@ from django.utils.module_loading import import_string
 
 from gossip.cache import GossipCache
 from gossip.host import runserver_command
+from gossip.stores.location import unsupported
 
 HOST_CHECK = "gossip.api.middleware.HostCheck"
 
@@ -77,6 +79,12 @@ def host_header(**_: Any) -> list[CheckMessage]:
         return []
     hint = f'Add "{HOST_CHECK}" to MIDDLEWARE, before what answers requests.'
     return [Error("Requests are answered whatever their Host.", hint=hint, id="gossip.E002")]
+
+
+def supported_database(**_: Any) -> list[CheckMessage]:
+    """Return E006 if the node's own database is of another kind, such as MySQL."""
+    why = unsupported(settings.GOSSIP.database_alias)
+    return [Error(f"{why}.", id="gossip.E006")] if why else []
 
 
 def durable_sqlite(**_: Any) -> list[CheckMessage]:
@@ -271,6 +279,7 @@ def register_all() -> None:
     register(node_settings, "gossip")
     register(ignored_variables, "gossip", deploy=True)
     register(host_header, "gossip", Tags.security)
+    register(supported_database, "gossip")
     register(durable_sqlite, "gossip")
     register(sound_sqlite, "gossip")
     register(admission, "gossip", Tags.security, deploy=True)

@@ -49,7 +49,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
         *("layer", "signals", "templatetags", "transport", "utils"),
     },
-    "checks": {"cache", "conf", "host"},
+    "checks": {"cache", "conf", "host", "stores"},
     "lookup": {"core", "host", "rpc", "runtime", "stores", "testing", "utils"},
     "apps": {"checks", "host", "lookup", "runtime", "utils"},
     "management": {
@@ -64,7 +64,7 @@ MAY_IMPORT: dict[str, set[str]] = {
 """For each layer, module or package of `gossip`: the other layers that it may import."""
 
 OF_THE_NODE: dict[str, set[str]] = {
-    "client": {"gossip.__version__", "gossip.utils.loopback", "httpx"},
+    "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.secrecy", "httpx"},
     "cli": {
         *("gossip.__version__", "gossip.utils.escaping", "gossip.management.running"),
         # Only `import` and `export` load these.

@@ -57,8 +57,7 @@ spec:
       labels:
         app.kubernetes.io/name: gossipnode
     spec:
-      # Each Service would add variables that look like settings. Those of `gossip` cause warnings,
-      # and the GOSSIP_WORKER_PORT of a Service `gossip-worker` would stop the start.
+      # A node finds others by their names, and needs no variables for each Service.
       enableServiceLinks: false
       automountServiceAccountToken: false
       # GOSSIP_DRAIN_TIME, and ten seconds for the stop.

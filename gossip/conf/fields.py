@@ -8,10 +8,13 @@ passes them on.
 import dataclasses
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, Final, Generic, TypeVar
 
+from gossip.conf.cluster_key import reveals_key
 from gossip.conf.parsers import InvalidValue, Parser
 from gossip.core.errors import ConfigurationError
+from gossip.utils.secrecy import without_secrets
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -45,6 +48,9 @@ class Variable(Generic[T_co]):
     def read(self, environ: Mapping[str, str], port: int | None = None) -> T_co:
         """Return its value or its default. Raises `ConfigurationError`."""
         text = text_of(environ, self.name) or self.default.replace("<PORT>", str(port))
+        if not self.secret and (reveals_key(text) or "PRIVATE KEY-----" in text):
+            # As a name or a tag it would be valid, and get into logs and to all members.
+            raise variable_error(self.name, None, "contains a key, which belongs in a file")
         try:
             return self.parser.parse(text)
         except InvalidValue as invalid:
@@ -68,6 +74,9 @@ def variables_of(cls: type) -> dict[str, Variable[Any]]:
 def text_of(environ: Mapping[str, str], name: str) -> str:
     """Return the text of a variable; empty if it is not set."""
     text = environ.get(name, "").strip()
+    with suppress(UnicodeError):
+        # A server that embeds Python, such as uWSGI, decodes no UTF-8 under the C locale.
+        text = text.encode(errors="surrogateescape").decode()
     quoted = len(text) > 1 and text[0] == text[-1] and text[0] in "\"'"
     return text[1:-1].strip() if quoted else text
 
@@ -76,6 +85,6 @@ def variable_error(name: str, text: str | None, why: str) -> ConfigurationError:
     """Return a one-line error with the name, the value unless it is None, and the reason."""
     if text is None:
         return ConfigurationError(f"{name} {why}")
-    harmless = _QUERY.sub("?***", _CREDENTIALS.sub(r"\1***@", text))
+    harmless = without_secrets(_QUERY.sub("?***", _CREDENTIALS.sub(r"\1***@", text)))
     shown = harmless if len(harmless) <= _MAX_SHOWN else harmless[:_MAX_SHOWN] + "…"
     return ConfigurationError(f"{name}={shown!r} {why}")

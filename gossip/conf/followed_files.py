@@ -6,6 +6,7 @@ from stat import S_ISREG
 from typing import Final, Generic, TypeVar
 
 from gossip.core.errors import ConfigurationError
+from gossip.utils.secrecy import named_file
 from gossip.utils.texts import Undecodable, utf8
 
 T = TypeVar("T")
@@ -58,7 +59,7 @@ class WatchedFile(WatchedFiles[T]):
             try:
                 return parse(_text(path))
             except UnusableFile as unusable:
-                raise ConfigurationError(f"{name}={path}: {unusable}") from None
+                raise ConfigurationError(f"{named_file(name, path)}: {unusable}") from None
 
         super().__init__([path], load)
 

@@ -1,6 +1,7 @@
 """Reads the variables into `NodeSettings`, refuses contradictions and warns of likely mistakes."""
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -22,6 +23,10 @@ _HEARTBEATS: Final = 3
 _OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
 _CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
+_SERVICE_LINK: Final = re.compile(
+    r"(\w+?)_(SERVICE_(HOST|PORT\w*)=|PORT_\d+_(TCP|UDP|SCTP)\w*=|PORT=(tcp|udp|sctp)://)"
+)
+"""How the variables begin that Kubernetes sets for each Service, such as one named `gossip`."""
 
 
 def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
@@ -29,6 +34,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
 
     Raises `ConfigurationError`: one line that names the variable, its value and what is allowed.
     """
+    environ = _without_service_links(environ)
     port = FIELDS["port"].read(environ)
     implied = {
         name: text for name, text in _implied(environ, port).items() if not text_of(environ, name)
@@ -59,6 +65,16 @@ def load_given(given: Mapping[str, object], environ: Mapping[str, str], cwd: Pat
         if name not in NAMES:
             raise ConfigurationError(f"{name!r} is not a variable of a node{suggest(name)}")
     return load({**environ, **{name: _as_text(value) for name, value in given.items()}}, cwd)
+
+
+def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:
+    """Leave out what Kubernetes has set. `GOSSIP_WORKER_PORT` may be its variable or ours."""
+
+    def is_link(name: str, text: str) -> bool:
+        found = _SERVICE_LINK.match(f"{name}={text}")
+        return found is not None and f"{found[1]}_SERVICE_HOST" in environ
+
+    return {name: text for name, text in environ.items() if not is_link(name, text)}
 
 
 def _implied(environ: Mapping[str, str], port: int) -> dict[str, str]:
@@ -136,7 +152,7 @@ def _check_dependencies(node: NodeSettings) -> None:
         raise variable_error("GOSSIP_READ_TOKENS", "***", why)
     if node.tls_key_file and not node.tls_cert_file:
         why = "must come with GOSSIP_TLS_CERT_FILE"
-        raise variable_error("GOSSIP_TLS_KEY_FILE", str(node.tls_key_file), why)
+        raise variable_error("GOSSIP_TLS_KEY_FILE", None, why)
     if node.superuser_username and not node.superuser_password:
         why = "must come with DJANGO_SUPERUSER_PASSWORD"
         raise variable_error("DJANGO_SUPERUSER_USERNAME", node.superuser_username, why)
@@ -178,7 +194,7 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
         if url and names_loopback(url):
             says = "names" if text_of(environ, name) else "is not set and names"
             yield (
-                f"{name} {says} localhost, while HOST={node.host} is"
+                f"{name} {says} localhost, while HOST is"
                 " open to other machines: peers there cannot reach this node by it"
             )
 

@@ -4,6 +4,7 @@ A parser raises `InvalidValue`, which `gossip.conf.fields` turns into a one-line
 """
 
 import ipaddress
+import os
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -14,7 +15,6 @@ from urllib.parse import urlsplit
 import idna
 import msgspec
 
-from gossip.conf.cluster_key import PREFIX, reveals_key
 from gossip.conf.redis_url import UrlFault, parse_redis_url
 from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
@@ -142,9 +142,13 @@ def path() -> Parser[Path]:
     """A path, perhaps relative to the working directory. It is not opened here."""
 
     def parse(text: str) -> Path:
-        _refuse_key(text)
         if not text.isprintable():
             raise InvalidValue(text)
+        try:
+            os.fsencode(text)
+        except UnicodeEncodeError:
+            # Under the C locale, Python takes such a name only as escaped bytes.
+            text = os.fsdecode(text.encode())
         return Path(text)
 
     return Parser(parse, "a path")
@@ -300,7 +304,6 @@ def label() -> Parser[str]:
     """A name that the node sends to its peers."""
 
     def parse(text: str) -> str:
-        _refuse_key(text)
         if not _LABEL.fullmatch(text):
             raise InvalidValue(text)
         return text
@@ -359,12 +362,6 @@ def in_ascii(url: str) -> str:
     """Return the URL with an international host name in the form that DNS uses: `xn--…`."""
     found = None if url.isascii() else _URL.fullmatch(url)
     return url if found is None else f"{found['scheme']}{_ascii(found['host'])}{found['rest']}"
-
-
-def _refuse_key(text: str) -> None:
-    """Refuse a cluster key in place of the name of its file or cluster, and keep it out of logs."""
-    if reveals_key(text):
-        raise InvalidValue(f"{PREFIX}…")
 
 
 def _ascii(name: str) -> str:

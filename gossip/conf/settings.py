@@ -329,6 +329,8 @@ class NodeSettings:
         parsers.mapping({"open": False, "token": True}),
         "With `token`, reading needs a token too.",
         default="open",
+        # People put their token in place of the word.
+        secret=True,
     )
     cors_origins: frozenset[str] = variable(
         "GOSSIP_CORS_ORIGINS",

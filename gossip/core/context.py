@@ -36,8 +36,8 @@ from gossip.core.user_messages import CAPABILITY
 from gossip.core.wire.encoding import Encoder
 
 LATE_FOR = 60.0
-"""Seconds after a late timer in which we put delays down to ourselves: as long as a late ack of
-that moment would count as packet loss."""
+"""Seconds after a late timer in which we put delays down to ourselves. It equals `LOSSY_FOR`, so
+that an ack which we took late never counts as packet loss."""
 MOST_PATIENCE = 10
 """How many times as long as usual a node that is late again and again waits for a dead peer."""
 
@@ -121,7 +121,8 @@ class Context:
     def waited(self, since: float) -> float:
         """Return the seconds since this instant that count against a peer.
 
-        They begin anew when this node is late. A part of them always counts.
+        They begin anew when this node is late. A tenth of all (`MOST_PATIENCE`) always counts, so
+        that a node which is always late still closes a dead link.
         """
         now = self.now.monotonic
         return max(now - max(since, self.stalled_at), (now - since) / MOST_PATIENCE)

@@ -145,6 +145,7 @@ class DatabaseState:
         self._alias = alias
         self._after_epoch = after_epoch
         self._node_id = config.node_id
+        self._cluster = config.admission.cluster
         self._epoch: Epoch | None = None
 
     @property
@@ -168,7 +169,11 @@ class DatabaseState:
         while self._epoch is None:
             try:
                 self._epoch = begin_epoch(
-                    self._node_id, wall, after_epoch=self._after_epoch, alias=self._alias
+                    self._node_id,
+                    wall,
+                    after_epoch=self._after_epoch,
+                    cluster=self._cluster,
+                    alias=self._alias,
                 )
             except ConfigurationError as error:
                 if monotonic() >= deadline or self._given_up.is_set():
@@ -201,4 +206,6 @@ class DatabaseState:
 
     def journal(self, committed: Committed, failed: Failed) -> DatabaseJournal:
         """Return the journal of this start."""
-        return DatabaseJournal(committed, failed, epoch=self.epoch, alias=self._alias)
+        return DatabaseJournal(
+            committed, failed, epoch=self.epoch, alias=self._alias, node_id=self._node_id
+        )

@@ -14,15 +14,18 @@ from typing import Any, Final, TypeVar
 
 from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
+from django.core.management import CommandError
 from django.core.signals import setting_changed
 from django.db import connections
 from django.db.models import Model
+from django.db.models.signals import pre_migrate
 
 from gossip.conf import ALIAS, NodeSettings, load_given
 from gossip.conf.databases import sqlite_in
 from gossip.conf.variables import VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, runserver_command
+from gossip.stores.location import unsupported
 
 T = TypeVar("T")
 
@@ -58,7 +61,8 @@ def configure(settings: Any) -> None:
 
 
 def register() -> None:
-    """Register with the project's admin, once its apps are loaded."""
+    """Register with the project's admin and its `migrate`, once its apps are loaded."""
+    pre_migrate.connect(_refuse_unsupported, sender=apps.get_app_config("gossip"))
     if apps.is_installed("django.contrib.admin"):
         # Imported here, because a standalone node loads its admin at the first request for it.
         from gossip.admin import tables
@@ -81,6 +85,12 @@ class OwnDatabase:
         if app_label == "gossip":
             return db == ALIAS
         return False if db == ALIAS else None
+
+
+def _refuse_unsupported(*, using: str, **_: Any) -> None:
+    """A system check says the same, but `call_command` and `--skip-checks` leave those out."""
+    if using == ALIAS and (why := unsupported(using)):
+        raise CommandError(why)
 
 
 def _apply_override(*, setting: str, value: Any, **_: Any) -> None:

@@ -37,7 +37,8 @@ recycles first waits until another one has the tags (`gossip.runtime.shared_tags
        Publish changes on the channel layer (`gossip.layer`): beside the engine if the layer is
        shared, beside the jobs if it is in memory.
 
-If the engine fails, a standalone process exits, and an embedded node tries again.
+If the engine fails, a standalone process exits, and an embedded node tries again. Only one that
+has lost its database to another node stays down, in a process that goes on saying so.
 """
 
 import asyncio
@@ -59,7 +60,7 @@ from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import config_reload, registry
 from gossip.runtime.engine import Engine
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.ports import DatabaseLost, Unavailable
 from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.utils.log import get_logger
@@ -223,7 +224,13 @@ class Runner:
                 await self._wait(election.wait_won())
             tags = tag_follower.table
             await until_won.aclose()
-            await self._lead(election, builder, remote, tags)
+            try:
+                await self._lead(election, builder, remote, tags)
+            except DatabaseLost as lost:
+                # A retry, or an exit and a restart, would take the database from the other node,
+                # and so on for ever. A file lock stays ours, which holds our other processes back.
+                registry.give_up(str(lost))
+                await self._wait(asyncio.Event().wait())
 
     async def _serve_as_client(
         self, held: AsyncExitStack, until_won: AsyncExitStack, tag_follower: TagFollower

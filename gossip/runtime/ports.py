@@ -58,6 +58,16 @@ class EpochOver(TakenOver):
         )
 
 
+class DatabaseLost(TakenOver):
+    """A node with another id has taken the database over."""
+
+    def __init__(self, node_id: str) -> None:
+        super().__init__(
+            f"the node {node_id} has taken this node's database: each node needs a database of its"
+            " own. This node stays down; a restart takes the database back"
+        )
+
+
 class Journal(Protocol):
     """Durable storage for the state of the node.
 

@@ -54,6 +54,7 @@ class _Lookup:
         self.registered: NodeHandle | None = None
         self.guest: NodeHandle | None = None
         self.fallback = Fallback()
+        self.given_up = ""
         self.used = False
 
 
@@ -94,6 +95,16 @@ def claim() -> None:
     _runs_itself = True
 
 
+def give_up(why: str) -> None:
+    """Note that the node of this process is down until the process ends."""
+    _lookup.given_up = why
+
+
+def why_given_up() -> str:
+    """Return the text of `give_up`; empty if it was not called."""
+    return _lookup.given_up
+
+
 def register(node: NodeHandle) -> None:
     """Make `running` return this node. Raises `RuntimeError` if the process already has one."""
     if _lookup.registered is not None:
@@ -122,7 +133,8 @@ def unregister(node: NodeHandle) -> None:
 def _reset_after_fork() -> None:
     """Reset a forked process: it does not run its parent's node, but finds it by the fallback."""
     global _draining, _runs_itself
-    _lookup.registered, _lookup.guest, _draining, _runs_itself = None, None, False, False
+    _lookup.registered, _lookup.guest, _lookup.given_up = None, None, ""
+    _draining, _runs_itself = False, False
 
 
 os.register_at_fork(after_in_child=_reset_after_fork)

@@ -236,6 +236,8 @@ def ready() -> Readiness:
     Never raises: a missing engine is one of the reasons why not.
     """
     found = registry.running()
+    if why := registry.why_given_up():
+        return Readiness(ready=False, reasons=(Problem.JOURNAL.reason(why),))
     if found is None:
         return Readiness(ready=False, reasons=("no node runs in this process",))
     if registry.draining():

@@ -28,7 +28,8 @@ class NoEngine(GossipError):
 
     def __init__(self, *, ours: bool = False) -> None:
         """`ours`: whether the process should have a node of its own."""
-        super().__init__(_OWN_NODE_DOWN if ours else registry.fallback().why_no_node())
+        why = _OWN_NODE_DOWN if ours else registry.fallback().why_no_node()
+        super().__init__(registry.why_given_up() or why)
 
 
 class UnknownKey(GossipError, KeyError):

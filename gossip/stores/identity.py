@@ -17,6 +17,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, bound_id
 from gossip.stores.files import create_once
+from gossip.utils.secrecy import named_file
 from gossip.utils.texts import Undecodable, utf8
 
 KEY_FILE = "identity.pem"
@@ -80,7 +81,8 @@ def _read_state_file(path: Path) -> _StateFile:
     except (msgspec.DecodeError, Undecodable) as error:
         problem = f"is not JSON ({error})"
     raise ConfigurationError(
-        f"NODE_STATE_FILE={path} {problem}: name a JSON file with nodeId and publicKey as text"
+        f"{named_file('NODE_STATE_FILE', path)} {problem}: name a JSON file with nodeId and"
+        " publicKey as text"
     )
 
 

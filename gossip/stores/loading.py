@@ -26,7 +26,7 @@ from gossip.stores.errors import database_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
-from gossip.stores.sync_status import begin_sync_status
+from gossip.stores.sync_status import begin_sync_status, replace_cluster
 from gossip.stores.tombstone_hashes import hashes_after
 from gossip.utils.log import get_logger
 
@@ -154,6 +154,7 @@ def begin_epoch(
     wall: int,
     *,
     after_epoch: int = 0,
+    cluster: str = "",
     alias: str = "default",
 ) -> Epoch:
     """Store the next epoch and incarnation, and return them. `wall` is the time in milliseconds.
@@ -163,7 +164,8 @@ def begin_epoch(
     Once this returns, earlier epochs can store nothing more: load the entries afterwards.
 
     If another node id wrote the database, this node takes it over with all entries and logs that:
-    an operator may rename a node.
+    an operator may rename a node. But it may also have a copy of another cluster's database. So
+    under another id or `cluster` name it forgets the stored members, and keeps the entries.
     """
     with _reading(alias), transaction.atomic(using=alias, durable=True):
         nodes = NodeRow.objects.using(alias)
@@ -175,6 +177,13 @@ def begin_epoch(
         epoch = max(before.epoch, after_epoch) + 1
         nodes.filter(pk=NodeRow.ONLY).update(node_id=node_id, incarnation=incarnation, epoch=epoch)
         sync_status = begin_sync_status(alias, before, incarnation)
+        renamed = replace_cluster(alias, cluster) or before.node_id != node_id
+        forgotten = PeerRow.objects.using(alias).all().delete()[0] if renamed else 0
+    if forgotten:
+        detail = (
+            "NODE_ID, identity.pem or GOSSIP_CLUSTER has changed; only bootstrap peers are dialed"
+        )
+        log.warning("members_forgotten", count=forgotten, detail=detail)
     if before.node_id != node_id:
         log.warning("node_id_changed", before=before.node_id, now=node_id)
     return Epoch(incarnation, epoch, sync_status)

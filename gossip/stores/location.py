@@ -31,6 +31,17 @@ def database_name(alias: str = "default") -> str:
     return f"postgres://{host}{port and f':{port}'}/{database['NAME']}"
 
 
+def unsupported(alias: str) -> str | None:
+    """Return why a node cannot keep its state in this kind of database, if that is so."""
+    if (connection := connections[alias]).vendor in {"sqlite", "postgresql"}:
+        return None
+    # Not `display_name`, for which MySQL's backend connects.
+    return (
+        f"DATABASES[{alias!r}] is {connection.vendor}, and a node needs SQLite or PostgreSQL:"
+        " remove it, and the node keeps an SQLite file in its data directory"
+    )
+
+
 def external_database(data_dir: Path) -> str | None:
     """Return the server's database that has the state of this directory's node, if any."""
     try:

@@ -13,7 +13,9 @@ from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.migrations.executor import MigrationExecutor
 
+from gossip.core.errors import ConfigurationError
 from gossip.stores.errors import database_error
+from gossip.stores.location import unsupported
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -25,6 +27,8 @@ def prepare_database(*, alias: str = "default") -> None:
     Raises `ConfigurationError` if the database cannot be used or the operator has to migrate it.
     """
     connection = connections[alias]
+    if why := unsupported(alias):
+        raise ConfigurationError(why)
     try:
         if connection.vendor == "postgresql":
             _check_server(connection)

@@ -4,6 +4,8 @@
     withheld      the keys that release 0.3.0 withheld, which needs this row even if it is empty
     incarnation   of the last start that knew this table, which earlier releases do not
 
+A fourth row, `cluster`, has the cluster name of the last start. Releases up to 0.4.0 ignore it.
+
 The functions that write need a transaction of their caller.
 """
 
@@ -55,6 +57,13 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
     write_sync_status(alias, sync_status)
     _write(alias, incarnation=incarnation)
     return sync_status
+
+
+def replace_cluster(alias: str, name: str) -> bool:
+    """Store the cluster name of this start. Returns whether another one was stored."""
+    before = _parts(alias, "cluster").get("cluster")
+    _write(alias, cluster=name)
+    return before not in {None, msgspec.json.encode(name)}
 
 
 def is_complete(alias: str) -> bool:

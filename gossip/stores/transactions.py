@@ -12,7 +12,7 @@ from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
 
 from gossip.core.replica.entries import Entry
-from gossip.runtime.ports import EpochOver
+from gossip.runtime.ports import DatabaseLost, EpochOver
 from gossip.stores import sqlite
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged
@@ -22,6 +22,7 @@ from gossip.stores.rows import (
     insert_records,
     lock_epoch,
     stored_epoch,
+    stored_node_id,
     upsert_entries,
     upsert_peers,
 )
@@ -32,18 +33,20 @@ from gossip.stores.tombstone_hashes import append_hashes
 class Transactions:
     """Writes for one epoch. Call all methods from one thread: Django gives each its connection."""
 
-    def __init__(self, alias: str, epoch: int) -> None:
+    def __init__(self, alias: str, epoch: int, node_id: str | None = None) -> None:
+        """`node_id`: ours, by which another node is told from another process of this one."""
         self.in_doubt = False
         """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
         self._alias = alias
         self._epoch = epoch
+        self._node_id = node_id
         self._committing: Any = None
         """The driver's connection, once only the commit is left to do."""
 
     def commit(self, written: Sequence[Entry], learned: BacklogBatch) -> None:
         """Store local writes and a part of the backlog, all or none.
 
-        Raises `django.db.Error`, or `EpochOver` if another process has taken over.
+        Raises `django.db.Error`, or `TakenOver` if another process has taken over.
         """
         connection = connections[self._alias]
         before = connection.connection
@@ -101,6 +104,9 @@ class Transactions:
         with transaction.atomic(using=self._alias, durable=True):
             # First, to lock the node's row: we wait for a takeover, and later ones wait for us.
             if not lock_epoch(self._alias, self._epoch):
+                owner = stored_node_id(self._alias)
+                if self._node_id and owner and owner != self._node_id:
+                    raise DatabaseLost(owner)
                 raise EpochOver(self._epoch, stored_epoch(self._alias))
             self._upsert(list(learned.entries.values()))
             if learned.dropped:

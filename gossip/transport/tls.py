@@ -6,6 +6,7 @@ Both follow their files, so that a renewed certificate needs no restart.
 import asyncio
 import ssl
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import cached_property, partial
 from pathlib import Path
@@ -19,6 +20,7 @@ from gossip.core.health import Problem
 from gossip.runtime.config_reload import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger
+from gossip.utils.secrecy import named_file
 
 WARN_SHARE: Final = 0.1
 """The last part of a certificate's lifetime, in which health warns. Tools renew when a third is
@@ -37,10 +39,35 @@ _log = get_logger()
 
 
 class _Loaded(NamedTuple):
-    """A context, and the certificate that it presents, if any."""
+    """A context, and the certificates that it presents: its own, then those of the issuers."""
 
     context: ssl.SSLContext
-    certificate: x509.Certificate | None
+    chain: list[x509.Certificate]
+
+    @property
+    def warning(self) -> str:
+        """Why clients refuse the chain, or soon will; empty if all is well."""
+        now = datetime.now(UTC)
+        # One that is invalid matters more than one that only expires soon.
+        invalid = [each for each in self.chain if not _is_valid(each)]
+        for certificate in invalid or self.chain:
+            which = "it" if certificate is self.chain[0] else "an issuer in it"
+            start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+            if now < start:
+                return f"{which} is not valid before {start:%Y-%m-%d at %H:%M} UTC"
+            if end - now <= min((end - start) * WARN_SHARE, WARN_BEFORE):
+                verb = "expires" if now < end else "expired"
+                return f"{which} {verb} on {end:%Y-%m-%d at %H:%M} UTC; renew it"
+        return ""
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether each certificate of the chain is valid now."""
+        return all(map(_is_valid, self.chain))
+
+
+def _is_valid(certificate: x509.Certificate) -> bool:
+    return certificate.not_valid_before_utc <= datetime.now(UTC) < certificate.not_valid_after_utc
 
 
 class FollowedTls:
@@ -51,7 +78,16 @@ class FollowedTls:
     ) -> None:
         """`name`: the variable and the file of our certificate. Raises `ConfigurationError`."""
         self._name = name
-        self._files = WatchedFiles([path for path in paths if path], load)
+        self._in_use: _Loaded | None = None
+        self._files = WatchedFiles([path for path in paths if path], partial(self._renew, load))
+
+    def _renew(self, load: Callable[[], _Loaded]) -> _Loaded:
+        """Load the files, unless that would replace a valid certificate by an invalid one."""
+        new = load()
+        if self._in_use is not None and self._in_use.is_valid and not new.is_valid:
+            raise ConfigurationError(f"{self._name}: {new.warning}")
+        self._in_use = new
+        return new
 
     @property
     def context(self) -> ssl.SSLContext:
@@ -60,7 +96,8 @@ class FollowedTls:
 
     def problems(self) -> tuple[str, ...]:
         """Return why changed files are not used, and whether the certificate expires soon."""
-        found = self._files.problem, self._expiry_warning()
+        warning = self._files.content.warning
+        found = self._files.problem, warning and f"{self._name}: {warning}"
         return tuple(Problem.CERTIFICATE.reason(problem) for problem in found if problem)
 
     async def follow(self) -> None:
@@ -78,16 +115,6 @@ class FollowedTls:
                 await asyncio.sleep(POLL_INTERVAL)
         finally:
             unregister_problems(self.problems)
-
-    def _expiry_warning(self) -> str:
-        if (certificate := self._files.content.certificate) is None:
-            return ""
-        start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-        left = end - datetime.now(UTC)
-        if left > min((end - start) * WARN_SHARE, WARN_BEFORE):
-            return ""
-        verb = "expires" if left > timedelta() else "expired"
-        return f"{self._name}: it {verb} on {end:%Y-%m-%d at %H:%M} UTC; renew it"
 
 
 class PeerTls:
@@ -131,19 +158,20 @@ def server_tls(certificate: Path, key: Path | None) -> FollowedTls:
 
 
 def _load_for_server(certificate: Path, key: Path | None) -> _Loaded:
-    certificate_name = f"GOSSIP_TLS_CERT_FILE={certificate}"
-    key_name = f"GOSSIP_TLS_KEY_FILE={key}" if key else certificate_name
+    certificate_name = named_file("GOSSIP_TLS_CERT_FILE", certificate)
+    key_name = named_file("GOSSIP_TLS_KEY_FILE", key) if key else certificate_name
     # `load_cert_chain` does not say which file is at fault, so read the certificate first.
     _read_certificates(certificate, certificate_name)
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError as error:
+        _refuse_wrong_order(certificate, certificate_name)
         fault = _KEY_FAULTS.get(error.reason, "there is no key without a password (PEM) in it")
         raise ConfigurationError(f"{key_name}: {fault}") from None
     except OSError as error:
         raise ConfigurationError(f"{key_name}: it cannot be read ({error.strerror})") from None
-    return _Loaded(context, _own_certificate(certificate))
+    return _Loaded(context, _chain(certificate))
 
 
 def _load_for_peers(authorities: Path | None, certificate: Path | None) -> _Loaded:
@@ -151,23 +179,35 @@ def _load_for_peers(authorities: Path | None, certificate: Path | None) -> _Load
         _context_with_authorities(authorities) if authorities else ssl.create_default_context()
     )
     if certificate is None:
-        return _Loaded(context, None)
+        return _Loaded(context, [])
     _load_client_certificate(certificate, context)
-    return _Loaded(context, _own_certificate(certificate))
+    return _Loaded(context, _chain(certificate))
 
 
-def _own_certificate(file: Path) -> x509.Certificate | None:
-    """Return the first certificate of a file that OpenSSL has accepted. Its chain follows."""
+def _chain(file: Path) -> list[x509.Certificate]:
+    """Return the certificates of a file that OpenSSL has accepted."""
     try:
-        return x509.load_pem_x509_certificate(file.read_bytes())
+        with suppress(ValueError, x509.InvalidVersion):
+            return x509.load_pem_x509_certificates(file.read_bytes())
+        # Perhaps only an issuer cannot be read.
+        return [x509.load_pem_x509_certificate(file.read_bytes())]
     except (OSError, ValueError, x509.InvalidVersion):
         # OpenSSL reads more forms than `cryptography` does, and we serve them all the same.
         _log.warning("tls_problem", detail=f"{file}: cannot tell when its certificate expires")
-        return None
+        return []
+
+
+def _refuse_wrong_order(file: Path, name: str) -> None:
+    """OpenSSL compares the key with the first certificate, and blames the key for an issuer."""
+    with suppress(OSError, ValueError, x509.InvalidVersion):
+        first, *others = x509.load_pem_x509_certificates(file.read_bytes())
+        if any(each.issuer == first.subject != each.subject for each in others):
+            why = "its certificates are in the wrong order; put the node's own first"
+            raise ConfigurationError(f"{name}: {why}") from None
 
 
 def _context_with_authorities(authorities: Path) -> ssl.SSLContext:
-    context = _read_certificates(authorities, f"GOSSIP_CA_FILE={authorities}")
+    context = _read_certificates(authorities, named_file("GOSSIP_CA_FILE", authorities))
     # A context that is created with a file does not load the system's authorities.
     context.load_default_certs()
     return context
@@ -189,11 +229,12 @@ def _read_certificates(file: Path, name: str) -> ssl.SSLContext:
 
 
 def _load_client_certificate(certificate: Path, context: ssl.SSLContext) -> None:
-    name = f"GOSSIP_CLIENT_CERT_FILE={certificate}"
+    name = named_file("GOSSIP_CLIENT_CERT_FILE", certificate)
     try:
         # If no password is given, OpenSSL asks for one at the terminal.
         context.load_cert_chain(certificate, password="")
     except ssl.SSLError:
+        _refuse_wrong_order(certificate, name)
         raise ConfigurationError(
             f"{name}: it must hold a certificate and its key, without a password (PEM)"
         ) from None

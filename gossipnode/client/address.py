@@ -10,6 +10,7 @@ import httpx
 
 from gossip import __version__
 from gossip.utils.loopback import is_loopback
+from gossip.utils.secrecy import without_secrets
 from gossipnode.client.errors import BadRequest
 
 URL: Final = "GOSSIP_URL"
@@ -64,12 +65,14 @@ def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
 
 
 def _url(text: str) -> httpx.URL:
+    # A token may stand in place of the URL.
+    shown = without_secrets(text)
     try:
         url = httpx.URL(text)
     except httpx.InvalidURL as error:
-        raise BadRequest(f"{text!r} is no URL of a node: {error}") from None
+        raise BadRequest(f"{shown!r} is no URL of a node: {error}") from None
     if url.scheme not in {"http", "https"} or not url.host or url.query or url.fragment:
-        raise BadRequest(f"{text!r} is no URL of a node, such as {DEFAULT}")
+        raise BadRequest(f"{shown!r} is no URL of a node, such as {DEFAULT}")
     return url
 
 

@@ -190,5 +190,11 @@ def test_the_client_needs_no_django(node: NodeProcess) -> None:
         text=True,
         timeout=60,
     )
-    loaded = ["gossip.version", "gossip.utils", "gossip.utils.integrity", "gossip.utils.loopback"]
+    loaded = [
+        "gossip.version",
+        "gossip.utils",
+        "gossip.utils.integrity",
+        "gossip.utils.loopback",
+        "gossip.utils.secrecy",
+    ]
     assert done.stdout == f"1\n{loaded}\n"

@@ -130,7 +130,7 @@ def test_a_certificate_makes_the_default_urls_secure() -> None:
 
 def test_a_private_key_needs_its_certificate() -> None:
     assert refusal(GOSSIP_TLS_KEY_FILE="/key.pem") == (
-        "GOSSIP_TLS_KEY_FILE='/key.pem' must come with GOSSIP_TLS_CERT_FILE"
+        "GOSSIP_TLS_KEY_FILE must come with GOSSIP_TLS_CERT_FILE"
     )
 
 
@@ -205,7 +205,7 @@ def test_a_valid_cluster_name_is_accepted(name: str) -> None:
     assert settings(GOSSIP_CLUSTER=name).cluster == name
 
 
-@pytest.mark.parametrize("text", ["a b", "a:b", "a/b", "é", "a" * 65])
+@pytest.mark.parametrize("text", ["a b", "a:b", "a/b", "é", "a" * 61 + ".org"])
 def test_an_invalid_cluster_name_is_refused(text: str) -> None:
     assert refusal(GOSSIP_CLUSTER=text) == (
         f"GOSSIP_CLUSTER='{text}' must be at most 64 letters, digits and -_."
@@ -217,7 +217,7 @@ def test_an_invalid_cluster_name_is_refused(text: str) -> None:
 )
 def test_a_cluster_key_in_the_wrong_variable_is_refused_and_not_shown(name: str) -> None:
     line = refusal(**{name: write_key(new_key())})
-    assert line.startswith(f"{name}='gossipkey_…' must be ")
+    assert line == f"{name} contains a key, which belongs in a file"
 
 
 INTEGERS = [
@@ -517,7 +517,7 @@ def test_a_short_token_warns() -> None:
 def test_secrets_appear_in_no_refusal_and_no_repr() -> None:
     assert set(SECRET_NAMES) == {
         *("DATABASE_URL", "DJANGO_SECRET_KEY", "DJANGO_SUPERUSER_PASSWORD"),
-        *("GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_REDIS_URL"),
+        *("GOSSIP_API_TOKENS", "GOSSIP_READ_ACCESS", "GOSSIP_READ_TOKENS", "GOSSIP_REDIS_URL"),
     }
     for name in SECRET_NAMES:
         line = refusal(**{name: "hush h"})
@@ -547,7 +547,7 @@ def test_an_invalid_redis_url_is_refused_in_one_line() -> None:
     assert line.isprintable()
 
 
-@pytest.mark.parametrize("text", ["a b", "{a}", "a/b", "é", "a" * 65])
+@pytest.mark.parametrize("text", ["a b", "{a}", "a/b", "é", "a" * 61 + ".org"])
 def test_an_invalid_redis_prefix_is_refused(text: str) -> None:
     assert refusal(GOSSIP_REDIS_PREFIX=text) == (
         f"GOSSIP_REDIS_PREFIX='{text}' must be at most 64 letters, digits and -_.:"

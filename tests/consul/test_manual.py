@@ -138,6 +138,11 @@ def test_the_shop_returns_with_its_password_after_its_node_restarts(stage: Stage
     assert Client(stage.ports["8000"]).get("/").status == 401
 
 
+def test_no_tag_of_the_example_has_the_hash_of_a_password(stage: Stage) -> None:
+    peers = stage.cluster.clients[2].get("/gossip/peers").body.decode()
+    assert ("basicauth" in peers, "$apr1$" in peers) == (True, False)
+
+
 def test_a_shop_that_stops_is_taken_out_before_its_tag_would_expire(stage: Stage) -> None:
     stage.jobs["python3"].close()
     eventually(lambda: stage.greetings() == {"404 page not found"}, within=20)

@@ -163,3 +163,30 @@ def test_a_complete_node_that_lacks_room_stays_ready() -> None:
     cluster.run(LONG)
     node = cluster.hosts["n001"].node
     assert (node.ready, node.caught_up, node.stale) == (True, True, "behind")
+
+
+@pytest.mark.parametrize("size", [2, 3])
+def test_a_full_node_knows_that_it_lacks_keys_after_their_holder_has_gone(size: int) -> None:
+    cluster = Cluster(1, size)
+    _, small, *_ = hosts = list(cluster.hosts.values())
+    for host in hosts[1:]:
+        host.config = replace(host.config, max_state_bytes=QUOTA)
+    cluster.start(apart=5.0)
+    write_all(cluster, "n000", KEYS)
+    cluster.run(30)
+    cluster.stop("n000")
+    cluster.run(300)
+    assert (small.node.stale, small.node.ready) == ("behind", True)
+    write_all(cluster, "n001", KEYS, None)
+    cluster.wait_for(lambda: small.node.stale is None, within=200, every=1)
+
+
+def test_a_young_node_without_room_stays_ready_when_it_meets_a_far_fuller_peer() -> None:
+    cluster = uneven()
+    write_all(cluster, "n000", [f"more {number}" for number in range(30)])
+    cluster.kill("n001")
+    cluster.restart("n001")
+    small = cluster.hosts["n001"].node
+    for _ in range(20):
+        cluster.run(0.5)
+        assert (small.ready, small.stale, small.unsure("absent")) == (True, "behind", None)

@@ -7,8 +7,10 @@ from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
+from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster, url_of
+from gossip.sim.host import EPOCH
 from tests.simulation.observations import denied, value, words
 from tests.support.meeting import KEY, rules
 
@@ -266,3 +268,22 @@ def test_the_dropped_delete_of_an_owned_key_works_without_its_owner(lifetime: in
     cluster.run(40)
     assert [value(host, key) for host in cluster.up] == [None] * 2
     assert cluster.equal()
+
+
+def test_a_node_that_returns_with_many_deleted_keys_does_not_fill_the_quota() -> None:
+    count, day = 2_700, 86_400_000
+    cluster = Cluster(1, 2, settings={"max_state_bytes": 2_000_000})
+    stayed, away = cluster.hosts.values()
+    stayed.disk.sync_status = SyncStatus(floor=EPOCH - 3 * day, contact=EPOCH, inherited=0)
+    away.disk.sync_status = SyncStatus(contact=EPOCH - WEEK, inherited=0)
+    for number in range(count):
+        stayed.disk.dropped.append(Entry(f"old/{number}", EPOCH - 6 * day + number, None))
+        stayed.disk.upsert(Entry(f"live/{number}", EPOCH - day, b"1"))
+        away.disk.upsert(Entry(f"old/{number}", EPOCH - WEEK, b"1"))
+    cluster.start(apart=5.0)
+    cluster.run(90)
+    for name in cluster.hosts:
+        cluster.write(name, f"new at {name}", b"1")
+    cluster.run(1)
+    assert not cluster.world.ledger.refused
+    assert not [it for it in away.node.entries() if it.key.startswith("old/") and it.value]

@@ -15,6 +15,8 @@ UNENCRYPTED = "d9bb923b"
 """Version 0.2.0, which has cluster keys and encrypts no link."""
 WITHHOLDING = "5e61b347"
 """Version 0.3.0, which withholds the old keys of a node that was away."""
+LARGE_MESH = "1c074e5d"
+"""Version 0.4.0, which does not store the name of its cluster."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:

@@ -212,6 +212,51 @@ def test_the_last_tenth_of_a_lifetime_is_reported_but_at_most_thirty_days(
     assert found == ([f"certificate: GOSSIP_TLS_CERT_FILE={file}: it {verb}"] if verb else [])
 
 
+def chain(folder: Path, own: tuple[int, int], issuer: tuple[int, int], order: int = 1) -> Path:
+    """Write a key, its certificate and that of the issuer, each with its age and its hours left."""
+    now, texts = dt.datetime.now(dt.UTC), []
+    signer, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
+    authority, name = map(x509.Name.from_rfc4514_string, ("CN=issuer", "CN=localhost"))
+    for subject, its_key, (age, left) in (name, key, own), (authority, signer, issuer):
+        times = ((now + dt.timedelta(hours=at)).replace(tzinfo=None) for at in (-age, left))
+        made = x509.CertificateBuilder(authority, subject, its_key.public_key(), 1, *times)
+        texts.append(made.sign(signer, hashes.SHA256()).public_bytes(serialization.Encoding.PEM))
+    form = serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    private = key.private_bytes(serialization.Encoding.PEM, *form)
+    (file := folder / "chain.pem").write_bytes(private + b"".join(texts[::order]))
+    return file
+
+
+VALID = (DAY, 90 * DAY)
+INVALID = {
+    "it expired": ((90 * DAY, -DAY), VALID),
+    "it is not valid before": ((-DAY, 90 * DAY), VALID),
+    "an issuer in it expired": (VALID, (90 * DAY, -DAY)),
+}
+
+
+@pytest.mark.parametrize("fault", INVALID)
+async def test_an_invalid_chain_is_reported_and_replaces_no_valid_one(
+    tmp_path: Path, fault: str
+) -> None:
+    tls = PeerTls(certificate=chain(tmp_path, *INVALID[fault]))
+    async with following(tls):
+        await until(lambda: fault in str(process_problems()))
+        chain(tmp_path, VALID, VALID)
+        await until(lambda: not process_problems())
+        good = tls.context
+        chain(tmp_path, *INVALID[fault])
+        await until(lambda: fault in str(process_problems()))
+        assert tls.context is good
+
+
+def test_a_chain_in_the_wrong_order_is_not_blamed_on_the_key(tmp_path: Path) -> None:
+    file = chain(tmp_path, VALID, VALID, order=-1)
+    for load in (lambda: server_tls(file, file)), (lambda: PeerTls(certificate=file)):
+        with pytest.raises(ConfigurationError, match=r"CERT_FILE=.*in the wrong order"):
+            load()
+
+
 async def test_an_expiry_is_logged_once_and_reported_until_the_renewal(tmp_path: Path) -> None:
     tls = PeerTls(certificate=certified("client", tmp_path, age=100))
     with capture_logs() as logs:

@@ -183,7 +183,7 @@ class FailureDetector:
     @property
     def timeout(self) -> float:
         """Seconds that a response may take now: at least half a period."""
-        # Unlike forwarding, patience costs no work, so it does not matter who has delayed the ack.
+        # Any late ack makes us wait longer, even if we were the late one: waiting costs no work.
         lately = self._context.now.monotonic - self._late_ack[1] < LOSSY_FOR
         factor = LOSSY_FACTOR if lately else 1
         return self._interval / 2 * (self.self_doubt + 1) * factor
@@ -401,8 +401,9 @@ class FailureDetector:
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:
             (other, then), self._late_ack = self._late_ack, (node_id, now)
-            # One member may merely be slow. In a large cluster, all its peers would forward each
-            # write to a dozen others for that. A small one has too few late acks to await another.
+            # One member may merely be slow, and in a large cluster all its peers would forward each
+            # write to a dozen others for that. So there it takes late acks of two members. A small
+            # cluster sends fewer pings, and would see the second too late.
             if not self._table.large or (other != node_id and now - then < LOSSY_FOR):
                 self._context.lossy_until = now + LOSSY_FOR
 

@@ -358,7 +358,7 @@ class MemberTable(MemberList):
             self._changed(member, "no peer responds")
 
     def _on_heard_again(self, heard: Member) -> None:
-        """Ease the isolation, if there is one, at the first frame of a member."""
+        """List a member as active at its first frame, and end our isolation if enough respond."""
         self._clear_unheard(heard)
         if not self.isolated:
             return

@@ -97,7 +97,7 @@ class CatchUp:
         self._together = context.sync_status.together
         if context.sync_status.complete:
             context.phase = Phase.COMPARING
-            self._check_room()
+            self._announce()
             self._poll_comparison(context.now.monotonic + COMPARE_TIMEOUT)
         else:
             context.phase = Phase.SEARCHING
@@ -112,7 +112,7 @@ class CatchUp:
     @property
     def stale(self) -> Mark | None:
         """`provisional` or `behind`, unless this node has the state."""
-        if self._context.phase.complete:
+        if self._replica.complete:
             return None
         return Mark.PROVISIONAL if self._context.sync_status.contact is None else Mark.BEHIND
 
@@ -126,7 +126,7 @@ class CatchUp:
         context.phase = phase
         if trigger in (Trigger.SOURCE, Trigger.FULLER, Trigger.FOUND):
             self._since, self._sources = context.now.monotonic, {}
-            context.remember(complete=phase.complete, contact=context.now.wall)
+            context.remember(complete=phase.caught_up, contact=context.now.wall)
         self._announce()
 
     def _announce(self) -> None:
@@ -162,7 +162,8 @@ class CatchUp:
         if theirs.equals(self._state.root):
             self._replica.quota.clear_shortfall()
         self._on(Trigger.SOURCE)
-        if met and self._together < ESTABLISHED and theirs.n > 2 * len(self._state):
+        fuller = theirs.n > 2 * len(self._state) and not self._replica.quota.has_shortfall
+        if met and self._together < ESTABLISHED and fuller:
             self._on(Trigger.FULLER)
         if self._is_fetching:
             self._sources.setdefault(link.id, _Source(0)).entries = theirs.n
@@ -176,7 +177,9 @@ class CatchUp:
     def _poll_comparison(self, deadline: float) -> None:
         context = self._context
         responds = any(map(_is_complete, context.links.native()))
-        if context.now.monotonic >= deadline or not (responds or self._reconnector.starting):
+        # Without room no pull can succeed, and an operator must be able to delete keys.
+        hopeless = context.now.monotonic >= deadline or self._replica.quota.has_shortfall
+        if hopeless or not (responds or self._reconnector.starting):
             self._on(Trigger.COMPARED)
         if context.phase is Phase.COMPARING:
             context.set_timer("compare", STEP, partial(self._poll_comparison, deadline))
@@ -280,15 +283,11 @@ class CatchUp:
         if self._is_fetching:
             self._check_progress()
             self._fetch()
-        self._check_room()
         self._announce()
         if self._together < ESTABLISHED and self._is_in_touch():
             self._together += 1
             if self._together % _STORE_EVERY == 0:
                 self.store()
-
-    def _check_room(self) -> None:
-        self._on(Trigger.NO_ROOM if self._replica.quota.has_shortfall else Trigger.ROOM)
 
     def _check_progress(self) -> None:
         context = self._context

@@ -187,7 +187,7 @@ class LocalWrites:
             raise WriteRefused(reason, unsure_text(reason, key), key)
         if self._replica.quota.has_shortfall:
             raise WriteRefused("behind", "this node lacks entries of peers that did not fit", key)
-        if not self._context.phase.complete:
+        if not self._context.phase.caught_up:
             raise WriteRefused("behind", "this node may lack the state of its cluster", key)
         if not only_if.holds(held, wall):
             why = "has a value" if only_if in _NEW_ONLY else "does not have the expected version"
@@ -202,7 +202,7 @@ class LocalWrites:
             raise WriteRefused(reason, unsure_text(reason, key), key)
         # A delete is how an operator gets rid of a damaged key that no peer has. And it must reach
         # a key that only this node lacks.
-        return reason is None and self._context.phase.complete
+        return reason is None and self._replica.complete
 
     def _version_above(self, held: Entry | None) -> int:
         """Return the least version that beats this entry and all that nodes may derive from it.

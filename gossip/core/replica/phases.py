@@ -1,7 +1,8 @@
 """Does this node have the state of its cluster? Its phase is the one answer.
 
 `catch_up` notices what happens, and moves the phase by `TRANSITIONS`. Everything that clients,
-probes and peers are told follows from the phase. docs/internals/state.md explains it in prose.
+probes and peers are told follows from the phase, and from whether the quota has refused entries
+(`Replica.complete`). docs/internals/state.md explains it in prose.
 """
 
 from enum import Enum, auto
@@ -26,8 +27,6 @@ class Phase(Enum):
     COMPARING = auto()
     """It has restarted with the state, and fetches what it missed meanwhile."""
     COMPLETE = auto()
-    OVER_QUOTA = auto()
-    """It had the state, and has refused entries of peers since."""
 
     @property
     def searching(self) -> bool:
@@ -45,19 +44,14 @@ class Phase(Enum):
     @property
     def caught_up(self) -> bool:
         """Whether the node has had the whole state, so that it may report a key as absent."""
-        return self in (Phase.COMPLETE, Phase.COMPARING, Phase.OVER_QUOTA)
-
-    @property
-    def complete(self) -> bool:
-        """Whether the node knows of no entry that it lacks."""
         return self in (Phase.COMPLETE, Phase.COMPARING)
 
     @property
     def stage(self) -> Stage:
         """What the root tells peers. Nobody should wait for a fetch that has stalled."""
-        if self.complete:
+        if self.caught_up:
             return Stage.COMPLETE
-        return Stage.FETCHING if self in (Phase.FETCHING, Phase.OVER_QUOTA) else Stage.SEARCHING
+        return Stage.FETCHING if self is Phase.FETCHING else Stage.SEARCHING
 
 
 class Trigger(Enum):
@@ -78,8 +72,6 @@ class Trigger(Enum):
     """All that it has fetched is on its disk."""
     COMPARED = auto()
     """It has pulled from a peer, no peer responds, or it has waited long enough."""
-    NO_ROOM = auto()
-    ROOM = auto()
 
 
 _FROM_SEARCH: Final = {
@@ -96,13 +88,8 @@ TRANSITIONS: Final[dict[Phase, dict[Trigger, Phase]]] = {
     Phase.PROVISIONAL: _FROM_SEARCH,
     Phase.FETCHING: {Trigger.STALL: Phase.STALLED, Trigger.STORED: Phase.COMPLETE},
     Phase.STALLED: {Trigger.PROGRESS: Phase.FETCHING, Trigger.STORED: Phase.COMPLETE},
-    Phase.COMPARING: {
-        Trigger.COMPARED: Phase.COMPLETE,
-        Trigger.FULLER: Phase.FETCHING,
-        Trigger.NO_ROOM: Phase.OVER_QUOTA,
-    },
-    Phase.COMPLETE: {Trigger.FULLER: Phase.FETCHING, Trigger.NO_ROOM: Phase.OVER_QUOTA},
-    Phase.OVER_QUOTA: {Trigger.ROOM: Phase.COMPLETE},
+    Phase.COMPARING: {Trigger.COMPARED: Phase.COMPLETE, Trigger.FULLER: Phase.FETCHING},
+    Phase.COMPLETE: {Trigger.FULLER: Phase.FETCHING},
 }
 """A trigger that a phase does not list changes nothing."""
 

@@ -54,7 +54,8 @@ class Quota:
 
     def tick(self, *, cut_off: bool) -> None:
         """Store whether we lack entries. `cut_off`: no peer could offer them again now."""
-        if cut_off and self.has_shortfall:
+        # While we are full, silence does not mean that we have them: their holder may be away.
+        if self.has_shortfall and (cut_off or self.used >= 1):
             self._refused_at = self._context.now.monotonic
         self._context.remember(shortfall=self.has_shortfall)
 

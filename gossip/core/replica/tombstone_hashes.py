@@ -89,7 +89,7 @@ class TombstoneHashes:
             del self._queue[:2]
 
     def get(self, key: str) -> Entry | None:
-        """The greatest dropped tombstone of this key. Unless it is signed, it has no timestamp."""
+        """The greatest dropped tombstone of this key. Unsigned, its timestamp is its version."""
         wanted, version = _hash_of(key), 0
         bucket = self._buckets.get(_bucket_of(wanted), b"")
         at = bucket.find(wanted)
@@ -101,7 +101,8 @@ class TombstoneHashes:
         signed = self._signed.get(key)
         if signed is not None and signed.version >= version:
             return signed
-        return Entry(key, version, None) if version else None
+        # Without a timestamp, a legacy node would stamp it anew, and give it back as a young one.
+        return Entry(key, version, None, timestamp=version) if version else None
 
     def covering(self, entry: Entry) -> Entry | None:
         """The dropped tombstone that beats or equals this entry, if any."""

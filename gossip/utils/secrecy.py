@@ -1,0 +1,30 @@
+"""Keeps a secret out of messages, if an operator has put it into the wrong variable.
+
+A secret can look like anything, so a long word is shown only if it looks like a number, an address
+or a file. That hides some harmless values too, but the message still names its variable.
+"""
+
+import os
+import re
+from pathlib import Path
+from typing import Final
+
+HIDDEN: Final = "***"
+
+_LONG_WORD: Final = re.compile(r"[^\s,=]{16,}")
+_HARMLESS: Final = re.compile(r"^\d+$|://|(\.[a-z]{2,8}|:\d{1,5})($|[:/])")
+
+
+def without_secrets(text: str) -> str:
+    """Return the text with `HIDDEN` for each word that may be a secret."""
+    return _LONG_WORD.sub(lambda it: it[0] if _HARMLESS.search(it[0]) else HIDDEN, text)
+
+
+def named_file(variable: str, path: Path) -> str:
+    """Return `VARIABLE=path` for a message. A part that does not exist may be a file's content."""
+    # `Path.exists` raises an error for a name that is too long.
+    there = next((each for each in (path, *path.parents) if os.path.exists(each)), Path())  # noqa: PTH110
+    missing = str(path.relative_to(there))
+    # What stands before an @ may be the password in a URL.
+    hidden = "@" in missing or without_secrets(missing) != missing
+    return f"{variable}={there / HIDDEN if hidden else path}"

@@ -1,0 +1,153 @@
+"""A secret in the wrong variable, and what a platform puts into the environment."""
+
+import base64
+import os
+import random
+import subprocess
+import sys
+import uuid
+from pathlib import Path
+
+import pytest
+
+from gossip.conf import load
+from gossip.conf.admission_files import AdmissionFiles
+from gossip.conf.cluster_key import new_key, write_key
+from gossip.conf.tokens import tokens_file
+from gossip.conf.variables import VARIABLES
+from gossip.core.errors import ConfigurationError
+from gossip.stores.identity import resolve
+from gossip.transport.tls import PeerTls, server_tls
+from gossipnode.client import BadRequest, Client
+from tests.support.certificate import certified
+from tests.support.process import ROOT
+
+RNG = random.Random(1)
+BODY = base64.b64encode(RNG.randbytes(120)).decode()
+PEM = f"-----BEGIN PRIVATE KEY-----\n{BODY[:64]}\n{BODY[64:]}\n-----END PRIVATE KEY-----"
+KEYS = {
+    "PEM": PEM,
+    "PEM with spaces": PEM.replace("\n", " "),
+    "PEM with escapes": PEM.replace("\n", "\\n"),
+    "cluster key": write_key(new_key()),
+}
+TOKENS = {
+    "PEM in Base64": base64.b64encode(PEM.encode()).decode(),
+    "hexadecimal": RNG.randbytes(24).hex(),
+    "Base64 with slashes": "q/Zx+mK/pLw8/RtY+bn/Vc3dQe/fGh1=",
+    "words": "correct-horse-battery-staple",
+    "Django's": "django-insecure-k2$v(x!9@b_w#z&c%8+q^m)r*t-1y3u5i7o0p4a6s",
+    "UUID": str(uuid.UUID(bytes=RNG.randbytes(16))),
+}
+
+
+def complaints(directory: Path, environ: dict[str, str]) -> str:
+    """Read the settings and all files that they name, as a start does; return what it says."""
+    try:
+        node = load(environ, directory)
+        AdmissionFiles(node)
+        PeerTls(node.ca_file, node.client_cert_file)
+        if node.tokens_file:
+            tokens_file(node)
+        if node.tls_cert_file:
+            server_tls(node.tls_cert_file, node.tls_key_file)
+        resolve(node.node_id, node.node_state_file, directory)
+    except ConfigurationError as error:
+        return str(error)
+    return " ".join(node.warnings)
+
+
+@pytest.mark.parametrize("kind", KEYS | TOKENS)
+def test_no_variable_repeats_a_secret_in_its_error(kind: str, tmp_path: Path) -> None:
+    secret = (KEYS | TOKENS)[kind]
+    pieces = [
+        secret[at : at + 10] for at in range(10, len(secret) - 10) if " " not in secret[at:][:10]
+    ]
+    beside = {"GOSSIP_TLS_CERT_FILE": str(certified("localhost", tmp_path))}
+    for variable in VARIABLES:
+        for others in {}, beside:
+            said = complaints(tmp_path, others | {variable.name: secret})
+            assert not [piece for piece in pieces if piece in said], said
+            if variable.name.endswith("_FILE") or (kind in KEYS and not variable.secret):
+                assert variable.name in said
+
+
+def test_a_secret_among_the_peers_or_for_the_clients_url_is_not_repeated(tmp_path: Path) -> None:
+    for secret in KEYS["cluster key"], TOKENS["hexadecimal"]:
+        said = complaints(tmp_path, {"GOSSIP_BOOTSTRAP_PEERS": f"ws://a.example/ws,{secret}"})
+        with pytest.raises(BadRequest) as refused:
+            Client(secret)
+        assert said.startswith("GOSSIP_BOOTSTRAP_PEERS")
+        assert secret[-20:] not in said + str(refused.value)
+
+
+def test_a_url_in_place_of_a_file_does_not_show_its_password(tmp_path: Path) -> None:
+    said = complaints(tmp_path, {"GOSSIP_TOKENS_FILE": "postgres://me:hunter@db:5432/node"})
+    assert (said.startswith("GOSSIP_TOKENS_FILE="), "hunter" in said) == (True, False)
+
+
+@pytest.mark.parametrize(
+    "peer", ["ws://gossipnode01.internal:3001", "a1b2c3d4e5f6:3001/ws", "application2.example.com"]
+)
+def test_a_wrong_address_is_still_shown(peer: str, tmp_path: Path) -> None:
+    assert peer in complaints(tmp_path, {"GOSSIP_BOOTSTRAP_PEERS": peer})
+
+
+def test_any_word_in_place_of_the_word_token_is_hidden(tmp_path: Path) -> None:
+    said = complaints(tmp_path, {"GOSSIP_READ_ACCESS": "hunter"})
+    assert said == "GOSSIP_READ_ACCESS must be one of open, token"
+
+
+def test_a_missing_file_is_still_named_even_below_a_random_directory(tmp_path: Path) -> None:
+    (directory := tmp_path / TOKENS["hexadecimal"]).mkdir()
+    file = directory / "secrets" / "cluster-2026.keys"
+    assert f"={file}: " in complaints(tmp_path, {"GOSSIP_CLUSTER_KEYS_FILE": str(file)})
+
+
+def links(service: str) -> dict[str, str]:
+    """What Kubernetes sets for a Service with one named port."""
+    address, port = "tcp://10.96.0.7:3001", f"{service}_PORT_3001_TCP"
+    return {
+        f"{service}_SERVICE_HOST": "10.96.0.7",
+        f"{service}_SERVICE_PORT": "3001",
+        f"{service}_SERVICE_PORT_HTTP": "3001",
+        f"{service}_PORT": address,
+        port: address,
+        f"{port}_PROTO": "tcp",
+        f"{port}_PORT": "3001",
+        f"{port}_ADDR": "10.96.0.7",
+    }
+
+
+@pytest.mark.parametrize("service", ["GOSSIP", "GOSSIP_WORKER", "P2P"])
+def test_the_variables_of_a_service_in_kubernetes_change_nothing(service: str) -> None:
+    assert load(links(service), ROOT) == load({}, ROOT)
+
+
+def test_a_variable_of_ours_is_not_ignored_for_resembling_them(tmp_path: Path) -> None:
+    assert load(links("GOSSIP_WORKER") | {"GOSSIP_WORKER_PORT": "7"}, ROOT).worker_port == 7
+    assert "must be an integer" in complaints(tmp_path, {"GOSSIP_WORKER_PORT": "tcp://a:7"})
+    assert "GOSSIP_PORT is not" in complaints(tmp_path, links("GOSSIP") | {"GOSSIP_PORT": "7"})
+
+
+def test_umlauts_survive_a_python_that_does_not_read_utf8(tmp_path: Path) -> None:
+    """These options make Python behave as it does within uWSGI under the C locale."""
+    program = """
+import os, pathlib
+from gossip.conf import load
+node = load(os.environ, pathlib.Path.cwd())
+node.data_dir.mkdir()
+print(ascii([node.node_name, node.tags["city"]]))
+"""
+    environ = {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
+    environ |= {"GOSSIP_NODE_NAME": "Köln", "GOSSIP_TAGS": "city=Köln", "GOSSIP_DATA_DIR": "Köln"}
+    done = subprocess.run(
+        [sys.executable, "-c", program],
+        env={name: text.encode() for name, text in environ.items()} | {"PYTHONPATH": str(ROOT)},
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.stdout.strip() == ascii(["Köln", "Köln"]), done.stderr
+    assert os.listdir(bytes(tmp_path)) == ["Köln".encode()]  # noqa: PTH208

@@ -1,0 +1,118 @@
+"""A node starts on a copy of another's disk, or on the very database of another."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support.ports import free_port
+from tests.support.postgres import Postgres
+from tests.support.process import NodeProcess
+from tests.support.project import Project
+from tests.support.released import LARGE_MESH, checkout, run_from
+from tests.support.serving import running
+from tests.support.waiting import eventually
+
+
+def members(node: NodeProcess) -> list[str]:
+    return [peer["nodeId"] for peer in node.client.get("/gossip/peers").json["peers"][1:]]
+
+
+@pytest.mark.parametrize("changed", [{"GOSSIP_CLUSTER": "staging"}, {"NODE_ID": "copy"}, {}])
+def test_a_disk_under_another_name_or_id_keeps_its_keys_and_dials_no_stored_member(
+    tmp_path: Path, changed: dict[str, str]
+) -> None:
+    with NodeProcess(free_port(), tmp_path / "first") as first:
+        # Nobody dials the moved disk, since it gets another port.
+        joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}
+        with NodeProcess(free_port(), tmp_path / "second", settings=joins) as second:
+            second.client.set("k", 1)
+            eventually(lambda: members(second))
+            assert second.stop() == 0
+        with NodeProcess(free_port(), second.data_dir, settings=changed) as copy:
+            # A node is ready only once its first dials have ended.
+            assert (copy.client.data(), bool(members(copy))) == ({"k": 1}, not changed)
+            assert ("members_forgotten" in copy.tail()) == bool(changed)
+
+
+@pytest.mark.full
+def test_a_store_of_0_4_keeps_its_members_on_the_way_here_and_back(tmp_path: Path) -> None:
+    old, named = checkout(tmp_path / "code", LARGE_MESH), {"GOSSIP_CLUSTER": "production"}
+    with NodeProcess(free_port(), tmp_path / "first", settings=named) as first:
+        first.client.set("k", 1)
+        joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}
+        for code in old, None, old, None:
+            node = NodeProcess(free_port(), tmp_path / "second", settings=named | joins)
+            run_from(node, code)
+            with node:
+                assert (node.client.data(), members(node)) == ({"k": 1}, [first.client.node_id()])
+                assert node.stop() == 0
+            joins = {}
+
+
+SITE = {
+    "asgi.py": """
+from django.core.asgi import get_asgi_application
+import gossip
+application = gossip.embed(get_asgi_application())
+""",
+    "urls.py": """
+from django.urls import include, path
+urlpatterns = [path("", include("gossip.urls"))]
+""",
+}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("server", ["django rungossip", "uvicorn shop.asgi:application"])
+def test_a_node_that_loses_its_database_to_another_says_so_and_leaves_it_alone(
+    tmp_path: Path, postgres_server: Postgres, server: str
+) -> None:
+    url = postgres_server.url(postgres_server.new_database())
+    database = f"""
+from gossip.conf.databases import postgres, settings_of
+DATABASES["gossip"] = settings_of(postgres().parse({url!r}), BASE_DIR)
+GOSSIP = {{"GOSSIP_API_TOKENS": "a-token-of-this-test"}}
+"""
+    loser, winner = (Project(tmp_path / name, SITE | {"settings.py": database}) for name in "ab")
+    assert loser.python("-m", "django", "migrate", "--database", "gossip")[0] == 0
+    port = ["--port", str(loser.port)] * ("uvicorn" in server)
+    write = "POST", "/gossip/data", b'{"key": "k", "value": 1}'
+    headers = {"Authorization": "Bearer a-token-of-this-test", "Content-Type": "application/json"}
+    with running([sys.executable, "-m", *server.split(), *port], loser.environment()) as process:
+        eventually(loser.client.is_ready, within=60)
+        with winner:
+            assert loser.client.request(*write, **headers).status == 503
+            for path in "/readyz", "/gossip/health":
+                eventually(
+                    lambda path=path: b"a database of its own" in loser.client.get(path).body
+                )
+                answer = loser.client.get(path)
+                assert (answer.status, b"a restart takes" in answer.body) == (503, True)
+            # A site's node would try again after a second.
+            with pytest.raises(AssertionError):
+                eventually(loser.client.is_ready, within=3)
+            assert winner.client.request(*write, **headers).status == 201
+            assert loser.client.get("/healthz").status == 200
+        assert process.text.count("a database of its own") >= 1
+        assert process.stop() in {0, -15}
+
+
+OTHER_KIND = """
+from django.db.backends.sqlite3 import base
+class DatabaseWrapper(base.DatabaseWrapper):
+    vendor = "mysql"
+"""
+
+
+@pytest.mark.parametrize("alias", ["gossip", "default"])
+def test_only_the_nodes_own_database_must_not_be_mysql(tmp_path: Path, alias: str) -> None:
+    settings = f"DATABASES[{alias!r}] = {{'ENGINE': 'shop.other', 'NAME': BASE_DIR / 'other.db'}}"
+    project = Project(tmp_path, {"settings.py": settings, "other/base.py": OTHER_KIND})
+    commands = ["check", f"migrate --skip-checks --database {alias}"]
+    for command in commands + ["rungossip --skip-checks"] * (alias == "gossip"):
+        code, output = project.python("-m", "django", *command.split())
+        refused = "DATABASES['gossip'] is mysql, and a node needs SQLite or PostgreSQL" in output
+        assert (code, refused, "Traceback" in output) == (alias == "gossip", code == 1, False), (
+            output
+        )

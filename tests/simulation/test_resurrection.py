@@ -271,14 +271,15 @@ def test_the_dropped_delete_of_an_owned_key_works_without_its_owner(lifetime: in
 
 
 def test_a_node_that_returns_with_many_deleted_keys_does_not_fill_the_quota() -> None:
-    count, day = 2_700, 86_400_000
+    day = 86_400_000
     cluster = Cluster(1, 2, settings={"max_state_bytes": 2_000_000})
     stayed, away = cluster.hosts.values()
     stayed.disk.sync_status = SyncStatus(floor=EPOCH - 3 * day, contact=EPOCH, inherited=0)
     away.disk.sync_status = SyncStatus(contact=EPOCH - WEEK, inherited=0)
-    for number in range(count):
-        stayed.disk.dropped.append(Entry(f"old/{number}", EPOCH - 6 * day + number, None))
+    for number in range(3_500):
         stayed.disk.upsert(Entry(f"live/{number}", EPOCH - day, b"1"))
+    for number in range(3_900):
+        stayed.disk.dropped.append(Entry(f"old/{number}", EPOCH - 6 * day + number, None))
         away.disk.upsert(Entry(f"old/{number}", EPOCH - WEEK, b"1"))
     cluster.start(apart=5.0)
     cluster.run(90)

@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from pathlib import Path
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.many import Watchers, started
@@ -51,9 +52,9 @@ def limited(nodes: Sequence[NodeProcess], cores: list[float]) -> Iterator[None]:
         governor.join()
 
 
-def shortage(size: int = 50) -> Values:
+def shortage(size: int = 50, checkout: Path | None = None) -> Values:
     """Measure what the idle nodes need, and give them a part of that, then twice as much."""
-    with started(size, 10) as (cluster, _):
+    with started(size, 10, checkout) as (cluster, _):
         return asyncio.run(measure(cluster.nodes))
 
 

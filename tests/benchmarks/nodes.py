@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from gossip.core.members.failure_detector import LOSSY_FOR
+from gossip.core.context import LATE_FOR
 from tests.support.cluster import Cluster
 from tests.support.process import Launch, NodeProcess
 from tests.support.waiting import eventually
@@ -17,9 +17,9 @@ TICK = 0.002
 """Seconds between two checks of a condition that is timed."""
 PATIENCE = 300
 """Seconds after which a case gives up waiting."""
-REST = LOSSY_FOR + 5
-"""Seconds to wait after many nodes have started. Their start overloads the cores, and they take
-that for a loss of packets."""
+REST = LATE_FOR + 5
+"""Seconds to wait after many nodes have started. Their start overloads the cores, and a node that
+was late is more patient with its peers."""
 
 _LIBC = ctypes.CDLL(None)
 

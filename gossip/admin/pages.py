@@ -86,7 +86,7 @@ def members(request: HttpRequest, site: AdminSite) -> HttpResponse:
         return {**found, "rows": rows, "lost": lost, "me": me}
 
     stored = reverse("admin:gossip_peerrow_changelist", current_app=site.name)
-    return _render(request, site, MEMBERS, context, links=[("Stored peers", stored)])
+    return _render(request, site, MEMBERS, context, links=[("Stored members", stored)])
 
 
 def forget(request: HttpRequest, site: AdminSite) -> HttpResponse:

@@ -16,6 +16,10 @@ from gossip.models import NodeRow, PeerRow
 
 __all__ = ["NodeAdmin", "NodeRow", "PeerAdmin", "PeerRow"]
 
+# The admin shows these names. In the model's `Meta` they would need a migration.
+_options = PeerRow._meta  # noqa: SLF001  (documented)
+_options.verbose_name, _options.verbose_name_plural = "stored member", "stored members"
+
 
 class _ReadOnly(LargeTableAdmin):
     actions = None

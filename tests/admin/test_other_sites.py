@@ -60,7 +60,7 @@ def browse(client: Client, name: str, *texts: str) -> str:
 
 def test_a_lost_member_can_be_forgotten(client: Client, port: FakePort, name: str) -> None:
     port.know("0xa", "lost")
-    address = link(browse(client, name, "Peers", "Members"), "Forget…")
+    address = link(browse(client, name, "Stored members", "Members"), "Forget…")
     assert 'name="node_id" value="0xa"' in client.get(address).text
     page = client.post(address, follow=True).text
     assert "Forgotten: 0xa" in page
@@ -84,16 +84,16 @@ def test_the_live_pages_need_no_database_of_the_node(
 
     monkeypatch.setattr(BoundedPaginator, "count", property(count))
     port.know("0xa", region="north")
-    assert "north" in browse(client, "admin", "Peers", "Members")
+    assert "north" in browse(client, "admin", "Stored members", "Members")
 
 
 def test_a_user_who_may_only_view_cannot_forget(client: Client, port: FakePort) -> None:
     port.know("0xa", "lost")
-    address = link(browse(client, "admin", "Peers"), "Forget members")
+    address = link(browse(client, "admin", "Stored members"), "Forget members")
     clerk = User.objects.create_user("clerk", is_staff=True)
     clerk.user_permissions.add(Permission.objects.get(codename="view_peerrow"))
     client.force_login(clerk)
-    assert "Forget" not in browse(client, "admin", "Peers")
+    assert "Forget" not in browse(client, "admin", "Stored members")
     assert client.post(address, {"node_id": "0xa"}).status_code == 403
     client.logout()
     assert "/login/" in client.post(address, {"node_id": "0xa"})["Location"]

@@ -231,6 +231,6 @@ def test_the_pages_of_members_link_to_each_other(
     clerk = User.objects.create_user("clerk", is_staff=True)
     clerk.user_permissions.add(Permission.objects.get(codename="view_peerrow"))
     client.force_login(clerk)
-    assert 'href="/admin/gossip/peerrow/">Stored peers' in client.get("/admin/now/members/").text
+    assert 'href="/admin/gossip/peerrow/">Stored members' in client.get("/admin/now/members/").text
     assert '<li><a href="/admin/now/members/">' in client.get("/admin/gossip/peerrow/").text
     assert client.get("/admin/gossip/").status_code == 200

@@ -67,8 +67,8 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
     assert node.client.data()["by/hand"] == {"a": [1, 2]}
     page.get_by_role("link", name="Members").first.click()
     expect(page.get_by_role("cell", name="this node")).to_be_visible()
-    page.get_by_role("link", name="Stored peers").click()
-    expect(page.get_by_text("0 peers")).to_be_visible()
+    page.get_by_role("link", name="Stored members").click()
+    expect(page.get_by_text("0 stored members")).to_be_visible()
 
 
 @pytest.mark.parametrize("path", ["now/members/", "now/history/"])

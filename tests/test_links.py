@@ -8,10 +8,7 @@ import pytest
 from tests.support.manual import PAGES, ROOT, name_of
 
 INDEX = ROOT / "docs" / "README.md"
-FORMER = {
-    ROOT / "docs" / f"{name}.md"
-    for name in ("admission", "clients", "configuration", "deployment", "django", "operations")
-}
+FORMER = {ROOT / "docs" / f"{name}.md" for name in ("admission", "configuration", "deployment")}
 """Pages that earlier releases name in logs, errors, help and alerts. They only point onwards."""
 SOURCES = ("gossip", "gossipnode", "devtools", "docs", "tests")
 SUFFIXES = {".py", ".html", ".js", ".json", ".yml", ".yaml", ".conf", ".env", ".service", ".sh", ""}

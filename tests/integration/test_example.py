@@ -1,4 +1,4 @@
-"""The example project of docs/django/install.md: an ordinary Django site that embeds a node."""
+"""The example project of docs/django/serve.md: an ordinary Django site that embeds a node."""
 
 import re
 import sqlite3

@@ -71,7 +71,8 @@ def typed(server: str) -> str:
     if server == "wsgi":
         return "gunicorn -b 127.0.0.1:8001 -w 2 shop.wsgi:application"
     pattern = rf"^(?:PORT=8001 )?((?:python manage.py )?{server} .*)$"
-    [line] = re.findall(pattern, text_of("docs/django/serve.md"), re.MULTILINE)[:1]
+    pages = text_of("docs/django/serve.md", "docs/reference/servers.md")
+    [line] = re.findall(pattern, pages, re.MULTILINE)[:1]
     return line
 
 

@@ -1,4 +1,4 @@
-"""The example project of docs/django/install.md as a real process, under any server for Django."""
+"""The example project of docs/django/serve.md as a real process, under any server for Django."""
 
 import sys
 from collections.abc import Mapping

@@ -89,6 +89,8 @@ def test_a_node_refuses_writes_while_its_database_server_is_down(
 def test_a_second_process_on_the_same_database_takes_the_node_over(
     node: NodeProcess, other: NodeProcess
 ) -> None:
+    # With another id it would be another node: see test_copied_nodes.py.
+    node.settings["NODE_ID"] = other.settings["NODE_ID"] = "the-same"
     node.bring_up()
     node.client.set("before", 1)
     other.bring_up()

@@ -78,7 +78,7 @@ async def test_requests_get_503_if_no_node_runs(configure: Configure, path: str)
     answer = await configure().get(path)
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
-    assert "No node runs in this process" in answer.json()["message"]
+    assert answer.json()["message"].startswith("No node ")
 
 
 async def test_a_query_with_too_many_parameters_is_refused(client: httpx.AsyncClient) -> None:

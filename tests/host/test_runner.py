@@ -23,6 +23,7 @@ from gossip.host.embedded import EmbeddedApplication
 from gossip.host.runner import NodeFailed, Runner
 from gossip.host.workers import connect
 from gossip.host.workers.election import Role
+from gossip.models import NodeRow
 from gossip.runtime import registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import EpochOver, NodePort
@@ -113,12 +114,17 @@ async def test_a_restarted_node_keeps_its_identity_and_its_state(settings: NodeS
     assert lock_is_free(settings)
 
 
+def take_over():
+    """Do what another process of the same node does at its start."""
+    return begin_epoch(NodeRow.objects.get().node_id, 1)
+
+
 async def test_a_node_that_is_taken_over_ends_and_loses_no_acknowledged_write(
     settings: NodeSettings,
 ) -> None:
     async with started(settings) as task:
         written = (await port().write("k", b"1")).result
-        life = await asyncio.to_thread(begin_epoch, "me", 1)
+        life = await asyncio.to_thread(take_over)
         with pytest.raises(
             WriteRefused, match=f"the epoch is {life.epoch}, ours was {life.epoch - 1}"
         ):
@@ -144,7 +150,7 @@ async def test_a_guest_starts_its_node_again_after_a_failure(
                 while running() is None:
                     await asyncio.sleep(0.01)
             first = running()
-            await asyncio.to_thread(begin_epoch, "me", 1)
+            await asyncio.to_thread(take_over)
             with pytest.raises(WriteRefused):
                 await port().write("k", b"1")
             await until(lambda: running() not in (None, first))

@@ -111,6 +111,7 @@ def test_workers_share_the_lock_of_a_data_directory(tmp_path: Path) -> None:
         "since": "",
         "shared": True,
         "url": "",
+        "development": False,
     }
     second.release()
     first.release()

@@ -58,6 +58,9 @@ class OldKeyChecker:
         if write is None or not write.bit & state.memories[node][key].now.old:
             return
         span = absent_at, state.now + _LOGGED_WITHIN
+        if write.invoked.ttl is not None and faults.during(node, *span, FaultKind.CLOCK):
+            # An expired key returns if the clock is set back, and no log names that.
+            return
         # The line may die with the process that took the value.
         killed = faults.during(node, *span, FaultKind.KILLED)
         if not (killed or faults.lost_disk(node, key, *span)):

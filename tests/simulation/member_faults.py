@@ -57,7 +57,7 @@ class Trial:
             seed, size, conditions=conditions, unreachable=self.hidden, keep_notices=()
         )
         self.complaints: list[str] = []
-        """What is wrong beyond the findings of the judge."""
+        """The errors that the judge does not look for."""
         self.names = list(self.cluster.hosts)
         self.judge = MemberJudge(self.cluster.world.history)
         self.cluster.world.noticed = self.judge.noticed

@@ -1,10 +1,10 @@
 """The state that the components of a node share: its record, links, timers and effects.
 
-A node's own lateness never causes more work, and never accuses a peer. A node that lacks processor
-time sees what silent peers and lost packets would show: acks come late, and links seem quiet. If it
-answered with more pings, dials and copies, the overload would outlast its cause. So the runtime
-serves a timer only after the frames that were waiting, a timer that is late sets `stalled_at`, and
-every rule that reads something into a delay asks `late`, `lossy` or `waited`.
+When a node runs late, it must neither do extra work nor accuse a peer. To a node that lacks CPU
+time, it looks as if peers were silent and packets were lost: acks come late, and links seem quiet.
+If it reacted with more pings, dials and copies, the overload would outlast its cause. So the
+runtime fires a timer only after it has delivered the waiting frames, and a late timer sets
+`stalled_at`. Every rule that draws a conclusion from a delay uses `late`, `lossy` or `waited`.
 """
 
 from collections import deque
@@ -36,10 +36,10 @@ from gossip.core.user_messages import CAPABILITY
 from gossip.core.wire.encoding import Encoder
 
 LATE_FOR = 60.0
-"""Seconds after a late timer in which we put delays down to ourselves. It equals `LOSSY_FOR`, so
-that an ack which we took late never counts as packet loss."""
+"""Seconds after a late timer during which this node blames delays on itself. It equals `LOSSY_FOR`,
+so that an ack which we read late never counts as packet loss."""
 MOST_PATIENCE = 10
-"""How many times as long as usual a node that is late again and again waits for a dead peer."""
+"""The factor by which a node that keeps running late may extend its wait for a dead peer."""
 
 
 class CloseCode:
@@ -119,10 +119,10 @@ class Context:
         return self.now.monotonic - self.stalled_at < LATE_FOR
 
     def waited(self, since: float) -> float:
-        """Return the seconds since this instant that count against a peer.
+        """Return how many of the seconds after `since` count as a peer's delay.
 
-        They begin anew when this node is late. A tenth of all (`MOST_PATIENCE`) always counts, so
-        that a node which is always late still closes a dead link.
+        The count restarts whenever this node runs late. A tenth of the whole time (`MOST_PATIENCE`)
+        always counts, so that a node which is always late still closes a dead link.
         """
         now = self.now.monotonic
         return max(now - max(since, self.stalled_at), (now - since) / MOST_PATIENCE)
@@ -182,7 +182,7 @@ class Context:
         if self._tasks:
             self.work(self._tasks.popleft())
         if self._tasks:
-            # Others may wait, even if this one is over.
+            # Other tasks may be waiting, even if this one has finished.
             self._effects.append(ScheduleResume())
 
     @property

@@ -1,7 +1,7 @@
 """The client history: requests, responses and injected faults, in order of time.
 
-It names no version, so a simulation and a test of real nodes can both write one. Times are seconds
-of true time. `gossip.sim.judge` reads it.
+It records no entry versions, so both a simulation and a test of real nodes can write one. Times are
+seconds of true time. `gossip.sim.judge` reads it.
 """
 
 from collections.abc import Mapping

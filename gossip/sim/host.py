@@ -103,7 +103,7 @@ class Host:
     def batch(
         self, *writes: KeyWrite, copies: Copies = 1, then: Callable[[], None] | None = None
     ) -> RequestId | None:
-        """The same for different keys, all or none. Calls `then` after the reply."""
+        """Like `write`, for several different keys, all or none. Calls `then` after the reply."""
         if self.process is None or not self.up:
             return None
         batch = (Request(write.key, write.value, self.node.get(write.key)) for write in writes)
@@ -118,7 +118,7 @@ class Host:
             self.process.stall(seconds)
 
     def kill(self, *, dark: bool) -> None:
-        """End the process, or if `dark` the power of the host."""
+        """Kill the process. `dark`: cut the host's power instead."""
         if self.process is not None and self.process.alive:
             self._record(FaultKind.KILLED)
             self.process.kill(dark=dark)

@@ -1,12 +1,17 @@
 """Schedules outgoing connections (dials), with backoff and at most one at a time for each URL.
 
-Theory of operation. A member is dialed again at its latest address, however often that changes. A
-`DialTarget` is an address that comes from no member row. A bootstrap URL is dialed for ever: less
-and less often while its dials fail, and now and then after one succeeded. Its name may stand for
-many nodes, or for the other half of a cluster that was split for days. The other targets are hints.
-Each is dialed until a node joins there. One that only a peer named is dropped after a failure, and
-a stored one after a few: its member is listed as lost, and `Overlay` goes on dialing those. An
-overdue member (see `missing`) is not listed, so its address is dialed here until it is forgotten.
+Theory of operation. A member is redialed at its latest address, however often that changes. A
+`DialTarget` is an address that does not come from a member row:
+
+- A bootstrap URL is dialed for ever: with backoff while its dials fail, and now and then after a
+  success. Its host name may lead to many nodes, or to the other half of a cluster that was split
+  for days.
+- Any other target is dialed only until a node joins there.
+- An address that only a peer named is dropped after one failure.
+- A stored address is dropped after a few failures. Its member is listed as lost, and `Overlay`
+  keeps dialing lost members.
+- An overdue member (see `missing`) is not listed, so its address is dialed here until the member
+  is forgotten.
 """
 
 from collections.abc import Iterable
@@ -31,7 +36,7 @@ _MAX_CAUSES = 8
 _STORED_TRIES = 5
 """Dials of a stored address, within a few seconds: nodes that start together find each other."""
 _MAX_URLS = 100
-"""URLs remembered that lead to this node itself, and as many that refuse it."""
+"""The most URLs that each of `own_urls` and `refused` holds."""
 
 
 class AddressSource(IntEnum):
@@ -83,8 +88,8 @@ class DialScheduler:
         self._in_flight: dict[str, bool] = {}
         """URLs that are being dialed, each with whether the new link replaces older ones."""
         self._members: dict[str, float] = {}
-        """The members to dial again, by id, with the due time in monotonic seconds. Those that
-        nobody can dial are suspected then."""
+        """The members to redial, by id, with the due time in monotonic seconds. A member without a
+        dialable address is suspected at that time instead."""
         self._targets: dict[str, DialTarget] = {}
         self._booked: dict[AddressSource, float] = {}
         """The rate limit of each kind of address: the monotonic seconds at which its last dial is
@@ -246,7 +251,8 @@ class DialScheduler:
             return
         config, context = self._config, self._context
         overdue = len(self._overdue) if target.kind is AddressSource.OVERDUE else 0
-        # No cluster is founded until each node has reached its bootstrap peers itself.
+        # All nodes share the retries, so each waits longer in a large cluster. Not while searching:
+        # no cluster is founded until each node has reached its bootstrap peers itself.
         sharing = 1 if context.phase.searching else max(1, len(self._table.active()) + overdue)
         longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)
         wait = backoff(config.dial_backoff, target.failures, longest)
@@ -285,7 +291,7 @@ class DialScheduler:
                 target.due, target.visits = min(target.due, due), 0
 
     def tick(self) -> None:
-        """Dial what is due, and drop the stored addresses once we have met the others."""
+        """Dial what is due, and drop the stored addresses once a link has lasted `SETTLED`."""
         links = self._links.best()
         if links and self._context.now.monotonic - links[0].opened >= SETTLED:
             self._drop(AddressSource.STORED)
@@ -304,7 +310,7 @@ class DialScheduler:
         self._targets = {url: held for url, held in self._targets.items() if held.kind is not kind}
 
     def untried(self) -> bool:
-        """Whether the first dial of a target has neither failed nor led to a `join` yet."""
+        """Whether some target's first dial has no result yet: neither a failure nor a `join`."""
         return any(
             not each.failures and (each.kind is not AddressSource.BOOTSTRAP or each.node_id is None)
             for each in self._targets.values()

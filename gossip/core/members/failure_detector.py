@@ -58,7 +58,8 @@ packet loss makes few living members suspected."""
 ISOLATION_PENALTY = 3
 """Added to the self-doubt if all helpers are silent as well."""
 _SEEK_CHANCE = 0.1
-"""The share of periods in which an isolated node dials a member. Each failure accuses one more."""
+"""The share of periods in which an isolated node dials a member. It is low because each failed dial
+accuses one more member."""
 MAX_SELF_DOUBT = 8
 """The greatest self-doubt (Lifeguard)."""
 ROUND_TRIPS = 4
@@ -183,7 +184,7 @@ class FailureDetector:
     @property
     def timeout(self) -> float:
         """Seconds that a response may take now: at least half a period."""
-        # Any late ack makes us wait longer, even if we were the late one: waiting costs no work.
+        # Any late ack extends the timeout, even if this node caused the delay: waiting is free.
         lately = self._context.now.monotonic - self._late_ack[1] < LOSSY_FOR
         factor = LOSSY_FACTOR if lately else 1
         return self._interval / 2 * (self.self_doubt + 1) * factor
@@ -224,7 +225,7 @@ class FailureDetector:
             if silent is not None:
                 self._begin(silent)
             elif not late:
-                # All members send something without being pinged.
+                # No member needed a ping: that counts as a successful probe.
                 self._adjust_self_doubt(-1)
             self._schedule.plan(self.self_doubt + 1)
             self._seek_way_out()
@@ -289,7 +290,8 @@ class FailureDetector:
         for each in self._links.to(ping.target):
             if each.timing.relayed_at < max(each.received, self._context.stalled_at):
                 each.timing.relayed_at = self._context.now.monotonic
-        # Our ping may wait behind much else. A frame that came while the asker waited is as good.
+        # Our ping may be queued behind other frames. A frame that the target sent while the asker
+        # was waiting proves just as well that it is alive.
         waited = max(self._interval / 2, self._allowance(ping.target))
         if self._received_since(ping.target, self._context.now.monotonic - waited):
             self._send(link.peer or "", Ack(target=ping.target))
@@ -326,7 +328,7 @@ class FailureDetector:
             del self._probes[node_id]
         elif self._received_since(node_id, probe.sent_at):
             if not probe.helpers and any(link.closing for link in probe.links):
-                # The ack went with a link that the member replaced.
+                # The ack was lost with a link that the member replaced.
                 probe.excused = True
             self._on_success(node_id, probe)
         elif self._is_excused(node_id, probe):
@@ -353,7 +355,7 @@ class FailureDetector:
         if member.status is Status.ACTIVE and not member.doubt:
             self._context.stats.probes_failed += 1
             # Only acks count: other frames may have come after a partition healed. So a peer that
-            # we did not ask is a doubt too.
+            # we did not ask for help also makes the suspicion doubtful.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
             silent = peers - probe.acked - {member.record.node_id}
             # Members without a link to us may be on the other side of a partition as well.
@@ -375,7 +377,8 @@ class FailureDetector:
         return alive and bool(helping) and all(map(self._slow_links.lags, helping))
 
     def _probe_indirectly(self, node_id: str, probe: _Probe) -> None:
-        # SWIM asks a few. In a cluster of hundreds, only a few of ours are linked to this member.
+        # SWIM asks only a few helpers. We ask more: in a cluster of hundreds, only a few of our
+        # peers have a link to this member.
         helpers = [
             member.record.node_id
             for link in self._links.native()
@@ -401,9 +404,9 @@ class FailureDetector:
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:
             (other, then), self._late_ack = self._late_ack, (node_id, now)
-            # One member may merely be slow, and in a large cluster all its peers would forward each
-            # write to a dozen others for that. So there it takes late acks of two members. A small
-            # cluster sends fewer pings, and would see the second too late.
+            # One member may merely be slow. In a large cluster, all its peers would then forward
+            # each write to a dozen others. So a large cluster counts as lossy only after late acks
+            # from two members. A small one sends fewer pings, and would see the second too late.
             if not self._table.large or (other != node_id and now - then < LOSSY_FOR):
                 self._context.lossy_until = now + LOSSY_FOR
 

@@ -56,7 +56,10 @@ class JoinHandler:
             self._send_join(link)
 
     def on_authenticated(self, link: Link, signed: Join | None) -> None:
-        """Continue after the proofs. `signed`: what counts of the dialer's only `join`."""
+        """Continue the handshake after authentication.
+
+        `signed`: the signed part of the dialer's `join`, if the dialer sends no second one.
+        """
         if link.joined:
             return
         if link.dialed is not None:
@@ -100,8 +103,8 @@ class JoinHandler:
         new = self._table.get(node_id) is None
         context.links.identify(link, node_id)
         link.native = True
-        # Every release with this capability announces its long frames. Without that knowledge, we
-        # would take each late response for a long frame, and tell all peers that we are busy.
+        # Every release with `MESH` announces its long frames. Unless we note that here, we would
+        # blame each late response on a long frame, and tell all peers that we are busy.
         link.timing.announces = MESH in join.record.capabilities
         try:
             self._table.introduced(link, join.row or b"")
@@ -123,8 +126,8 @@ class JoinHandler:
             return
         survivor = self._context.links.settle_duplicates(node_id, self._context.config.node_id)
         if survivor is not None:
-            # Send a frame on it at once, so that the others can close. Comparing roots also finds
-            # what was lost with them.
+            # Send a frame on the surviving link at once, so that its duplicates can close.
+            # Comparing roots also finds the updates that were lost with them.
             self._data.send_root(survivor)
         if (member := self._table.get(node_id)) is not None:
             self._table.send_verdict(member)

@@ -43,7 +43,7 @@ UNREACHABLE_INTERVAL = 10.0
 """Average seconds between two dials to a member that is alive, but that we cannot reach. If there
 are more than ten, they share one dial a second."""
 TOPOLOGY_MAX_LINKS = 50
-"""Links from which we request no link lists: a graph of so many members shows nothing."""
+"""A node with this many links requests no link lists: so large a graph is unreadable."""
 TOPOLOGY_INTERVAL = 10.0
 """Seconds between two requests for links, however many users view the graph."""
 TOPOLOGY_TTL = 30.0
@@ -115,7 +115,7 @@ class Overlay:
                 self._dials.dial_member(member)
 
     def _dial_unheard(self) -> None:
-        """Find out who else is there, a dozen at a time, once a peer has broken our isolation."""
+        """Dial the unheard members, a dozen at a time, once a peer responds during isolation."""
         if self._table.isolated and self._table.active():
             members = self._candidates(self._table.unheard())
             for member in members[: max(0, SPARSE_DEGREE - len(self._dials))]:
@@ -181,7 +181,7 @@ class Overlay:
             self._context.close(link, CloseCode.ENOUGH, "enough links")
 
     def make_room(self) -> None:
-        """Close one link, since we have the most allowed: one without a `join`, or a spare one."""
+        """Close one link at the link limit: one that has not joined, or else a surplus one."""
         strangers = (link for link in self._links if link.dialed is None and not link.joined)
         stranger = next(strangers, None)
         strict = self._context.rules.mode is Admission.REQUIRE

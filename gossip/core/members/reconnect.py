@@ -18,13 +18,13 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.members.overlay import UNREACHABLE_INTERVAL
 
 REDIAL_JITTER = 0.05
-"""Seconds over which redials are spread. They double each time that a new link breaks soon."""
+"""Seconds over which redials are spread. The spread doubles whenever a new link breaks early."""
 RECONNECT_TIMEOUT = 6.0
-"""Seconds for a node that nobody can dial to open another link: its first try may take five."""
+"""Seconds that a member which nobody can dial has to reconnect: its first try may take five."""
 START_TIMEOUT = 2.0
 """Seconds after a start for which a node waits for its first dials."""
 _START_POLL_INTERVAL = 0.025
-"""Seconds between two checks whether they have settled."""
+"""Seconds between two checks whether the first dials have finished."""
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _OURSELVES = "this node itself answers there"
@@ -90,9 +90,10 @@ class Reconnector:
     ) -> None:
         """Suspect the members that have this address, unless we have a link to them.
 
-        `but`: the node that is there. If several nodes share an address, each of the others refutes
-        this once. `proven`: see `MemberTable.suspect`. A connection that closes before a `join`
-        proves nothing: a proxy or a web process does that for a node that is only paused.
+        `but`: the id of the node that answered there, which is not suspected. If several nodes
+        share an address, each of the others refutes the suspicion once. `proven`: see
+        `MemberTable.suspect`. A connection that closes before a `join` proves nothing: a proxy or a
+        web process also closes it if the node is only paused.
         """
         for member in self._table.at(url):
             node_id = member.record.node_id
@@ -108,7 +109,8 @@ class Reconnector:
                 self._table.suspect(member, why, proven=proven, doubtful=not proven)
             if member.doubt or member.status not in (Status.ACTIVE, Status.LOST):
                 config = self._config
-                # While a set timeout runs, a pause between two dials would count as silence.
+                # While a configured `suspicion_timeout` runs, redial quickly: a long pause between
+                # two dials would count as the member's silence.
                 longest = config.dial_backoff if member.doubt else config.dial_backoff_max
                 wait = backoff(config.dial_backoff, member.failures, longest)
                 self._dials.again(node_id, self._context.rng.uniform(0, wait))
@@ -116,9 +118,9 @@ class Reconnector:
     def _is_between_keys(self, member: Member) -> bool:
         """Whether we share no cluster key with a member, but a third one shares one with both.
 
-        That happens while the keys of a cluster change. The third member sees whether this one is
-        alive. Otherwise a node that is expelled would accuse all that have the new key to all that
-        still have both.
+        That happens during a key rotation. The third member can tell whether the member is alive,
+        so we do not suspect it. Otherwise an expelled node would accuse every node that has only
+        the new key, and the nodes that still have both keys would hear the accusation.
         """
         rules, theirs = self._context.rules, set(member.record.cluster_keys)
         if not theirs or rules.accepted(member.record.cluster_keys):
@@ -146,7 +148,7 @@ class Reconnector:
     def follow_redirect(self, link: Link, url: str, node_id: str) -> None:
         """Dial a node at its own URL, since we reached it at another address that we dialed.
 
-        A node that we found like this may not redirect us again: that might never end.
+        A node that we reached through a redirect may not redirect us again: that could loop.
         """
         if not (self._links.linked(node_id) or self._dials.is_hint(link.dialed or "")):
             self._dials.hint(url, node_id, loopback=link.loopback)
@@ -175,7 +177,7 @@ class Reconnector:
 
         `code`: the close code of the other end, even if it only echoed ours.
         """
-        # Some peers respond with another code than they got.
+        # Prefer the code that we sent: some peers respond with a different one.
         code = code if link.closed_with is None else link.closed_with
         if link.dialed is not None and not link.joined:
             self._closed_before_join(link, link.dialed, code)

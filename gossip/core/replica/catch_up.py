@@ -1,12 +1,14 @@
 """Initial sync: a new node fetches the state before it reports any key as missing.
 
-Theory of operation. A store is *complete* once it has pulled from the fullest complete peer, and
-that is durable. It remembers this. Every root says whether its store is complete; peers of earlier
-releases and legacy nodes count as complete. `phases` has the states of a node on that way.
+Theory of operation. A store is *complete* once it has pulled from the complete peer with the most
+entries, and has written them to disk. The store keeps this mark across restarts. Every root says
+whether its store is complete; peers of earlier releases and legacy nodes count as complete.
+`phases` lists the states that a node goes through.
 
-A founder may be wrong: the cluster may only be out of reach. So a young store catches up again when
-it meets a far fuller one. No clock says which is older. An established store stays ready whatever
-joins it.
+A node that founds a cluster may be wrong: a cluster may exist and only be out of reach. So a
+*young* store, one that has spent less than `ESTABLISHED` among complete peers, catches up again
+when it meets one with more than twice as many entries. No wall clock decides which store is older.
+An established store stays ready whatever joins it.
 
 A node whose fetch makes no progress for a minute serves what it has, says so, and keeps trying.
 """
@@ -49,8 +51,8 @@ _FAILURES = 2
 class _Source(msgspec.Struct):
     """A peer that was complete when we met it.
 
-    It stays a source if it begins to catch up itself, or two nodes that each lack something of the
-    other would wait for each other.
+    It stays a source even if it begins to catch up itself. Otherwise two nodes that each lack some
+    of the other's entries would wait for each other.
     """
 
     entries: int
@@ -92,7 +94,10 @@ class CatchUp:
         """Whether a pull or a fetch of ours is under way."""
 
     def start(self) -> None:
-        """Search, unless the store is complete. With nowhere to search, that founds at once."""
+        """Search for the state, unless the store is complete.
+
+        A node without any peer to ask founds a cluster at once.
+        """
         context = self._context
         self._together = context.sync_status.together
         if context.sync_status.complete:
@@ -130,7 +135,7 @@ class CatchUp:
         self._announce()
 
     def _announce(self) -> None:
-        """Send the peers our root, if it has to say something new about the phase."""
+        """Send our root to the peers if the stage or the wait reason in it has changed."""
         state, phase = self._state, self._context.phase
         stage, waits = phase.stage, ""
         if phase.searching:
@@ -235,7 +240,7 @@ class CatchUp:
         if not wanted:
             self._end()
             return
-        # Stay with a source once we have pulled from it: under writes, each is the fullest in turn.
+        # Prefer a source that we have pulled from: during writes, the fullest one keeps changing.
         link, source = max(wanted, key=lambda it: (-it[1].failures, it[1].pulls, it[1].entries))
         self._pulling = True
         self._anti_entropy.pull_from(link, partial(self._fetched, link, source))
@@ -250,7 +255,8 @@ class CatchUp:
             self._read_legacy(due[0][0], partial(self._fetched, *due[0]))
             return
         read = [it.pulls > 0 for _, it in sources]
-        # One that stays unreadable keeps its health reason, and is read in turns like the others.
+        # After a stall, one readable node is enough. An unreadable one keeps its health reason,
+        # and is retried in turn with the other legacy nodes.
         stalled = self._context.phase is Phase.STALLED
         if any(read) and (stalled or (all(read) and not self._dials.untried())):
             self._end()
@@ -268,7 +274,7 @@ class CatchUp:
         source.failed_at = self._context.now.monotonic
 
     def _end(self) -> None:
-        # Only now, or the log would name all old keys of the cluster as suspect.
+        # Adopt the peers' floors only now, or the log would warn of every old key that we fetched.
         for link in filter(_is_complete, self._context.links.native()):
             self._replica.tombstones.on_peer_root(link.data_root.floor)
         self._context.remember(complete=True)

@@ -5,9 +5,9 @@ becomes an entry, and one refusal refuses them all. The entries wait until the j
 them together. Only then are they merged, pushed and acknowledged, within one event. A batch that
 needs copies is acknowledged later: see `copies`.
 
-A write never loses to one that it follows: its version is above the one that this node holds,
-whatever the clock says. So a version from the future is overwritten like any other, and no version
-is ever changed because of a clock. An imported entry keeps its version instead.
+A write always beats the entry that it replaces: it gets a higher version than the one that this
+node holds, whatever the clock says. So a version from the future is overwritten like any other, and
+no version is ever changed because of a clock. An imported entry keeps its own version instead.
 """
 
 from collections.abc import Iterable
@@ -112,7 +112,8 @@ class LocalWrites:
     def _new_entries(self, writes: tuple[KeyWrite | Entry, ...]) -> tuple[tuple[Entry, ...], int]:
         """Return the entries of a batch, and the bytes that they add."""
         self._check_node(len(writes))
-        # If our clock and most others disagree, no lease ends early: neither ours nor another's.
+        # Our clock may disagree with the majority's. Check expiries by the earlier time, and set
+        # them by the later one, so that no lease ends early: neither ours nor another node's.
         earlier, later = sorted((self._context.now.wall, self._clocks.majority_time()))
         entries: list[Entry] = []
         total = 0
@@ -124,7 +125,7 @@ class LocalWrites:
                 entry = self._written(write, held, earlier, later)
             if entry is None:
                 continue
-            # A delete passes even a full state. An imported tombstone of a new key does not.
+            # The quota never refuses a delete. It may refuse an imported tombstone of a new key.
             if entry is write or not entry.deleted:
                 growth = max(0, size_of(entry) - size_of(held))
                 self._replica.quota.check_write(entry.key, growth, self._pending_growth + total)

@@ -1,8 +1,8 @@
-"""Does this node have the state of its cluster? Its phase is the one answer.
+"""The phases of a node's initial sync: the one record of whether it has its cluster's state.
 
-`catch_up` notices what happens, and moves the phase by `TRANSITIONS`. Everything that clients,
-probes and peers are told follows from the phase, and from whether the quota has refused entries
-(`Replica.complete`). docs/internals/state.md explains it in prose.
+`catch_up` turns events into triggers, and changes the phase according to `TRANSITIONS`. Everything
+that clients, probes and peers are told follows from the phase, and from whether the quota has
+refused entries (`Replica.complete`). docs/internals/state.md explains it in prose.
 """
 
 from enum import Enum, auto
@@ -37,7 +37,7 @@ class Phase(Enum):
     def catching_up(self) -> bool:
         """Whether a read of a missing key fails even on the HTTP routes of the specification.
 
-        In the other phases before `caught_up`, those routes answer with a mark instead.
+        In the other phases before `caught_up`, those routes respond, and mark the result as stale.
         """
         return self in (Phase.SEARCHING, Phase.REFUSED, Phase.FETCHING)
 
@@ -48,7 +48,7 @@ class Phase(Enum):
 
     @property
     def stage(self) -> Stage:
-        """What the root tells peers. Nobody should wait for a fetch that has stalled."""
+        """The stage that our root reports. `STALLED` reports searching, so no peer waits for us."""
         if self.caught_up:
             return Stage.COMPLETE
         return Stage.FETCHING if self is Phase.FETCHING else Stage.SEARCHING

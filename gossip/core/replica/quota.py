@@ -1,10 +1,10 @@
 """The quota: bounds the memory of the state.
 
-Theory of operation. Clients' writes may grow the values up to the quota. Tombstones have room of
-their own beside it, and may also take what the values leave free. So an operator who deletes keys
-can write others at once. Entries of peers pass beyond both bounds: nodes accept writes at the same
-time, and must still become equal. What does not grow the state always passes. Nothing is evicted to
-make room, since a dropped tombstone would revive its key.
+Theory of operation. Clients' writes may grow the values up to the quota. Tombstones have extra room
+beside the quota, and may also use what the values leave free. So an operator who deletes keys can
+write others at once. Entries from peers may exceed both bounds by a margin: nodes accept writes
+concurrently, and must still converge. An update that does not grow the state is always accepted.
+Nothing is evicted to make room, since a dropped tombstone would revive its key.
 """
 
 from collections.abc import Iterator
@@ -42,7 +42,10 @@ class Quota:
         self._refused_at = -inf
 
     def start(self) -> None:
-        """Leave room above a state that grew before there was a quota, unless one is set."""
+        """Restore a stored shortfall, and raise a default quota above an inherited state.
+
+        An inherited state is one that grew under a release without a quota.
+        """
         if self._context.sync_status.shortfall and self._context.sync_status.complete:
             self._refused_at = self._context.now.monotonic
         inherited = self._context.sync_status.inherited
@@ -54,7 +57,8 @@ class Quota:
 
     def tick(self, *, cut_off: bool) -> None:
         """Store whether we lack entries. `cut_off`: no peer could offer them again now."""
-        # While we are full, silence does not mean that we have them: their holder may be away.
+        # A full node keeps its shortfall even if nobody offers the entries: their holder may be
+        # away.
         if self.has_shortfall and (cut_off or self.used >= 1):
             self._refused_at = self._context.now.monotonic
         self._context.remember(shortfall=self.has_shortfall)

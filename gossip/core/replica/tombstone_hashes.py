@@ -42,7 +42,7 @@ def _bucket_of(record: bytes | bytearray) -> int:
 
 
 class TombstoneHashes:
-    """The latest dropped tombstones. When it is full, the one that came first goes."""
+    """The most recently dropped tombstones. When it is full, it evicts the oldest record."""
 
     def __init__(self, most: int) -> None:
         """`most`: the number of records. Signed tombstones get as much memory again."""
@@ -101,7 +101,8 @@ class TombstoneHashes:
         signed = self._signed.get(key)
         if signed is not None and signed.version >= version:
             return signed
-        # Without a timestamp, a legacy node would stamp it anew, and give it back as a young one.
+        # Without a timestamp, a legacy node would add the current time, and send the tombstone back
+        # as a recent one.
         return Entry(key, version, None, timestamp=version) if version else None
 
     def covering(self, entry: Entry) -> Entry | None:

@@ -3,9 +3,10 @@
 A node that has a link to every addressee sends a plain frame: the link identifies the sender.
 Otherwise it adds its id, the time and its signature, and others forward the frame.
 
-A few trailers follow the last frame of a stream. A partition that outlasts them makes one side
-suspect the other. So they begin again when a member returns that may have missed them, or when we
-refute a suspicion.
+A *trailer* is a frame without messages that repeats the number of a stream's last frame, so that a
+receiver can detect a loss at the end. A few trailers follow the last frame. A partition that
+outlasts them makes one side suspect the other. So the trailers start again when a member returns
+that may have missed them, or when we refute a suspicion.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -44,11 +45,11 @@ _LABEL = b"gossipnode post 1"
 _SEEN = 16_384
 """Signed frames that we remember, so that we forward each once: some seconds of a flood."""
 _CLOCKS_DIFFER = 2.0
-"""Seconds by which the time of most clocks may differ between two nodes."""
+"""Seconds by which two nodes' estimates of the majority's time may differ."""
 _ADVERTISE_EVERY = 1.0
 """Seconds between two trailers that only advertise the route to us."""
 _NAMES = 2_048
-"""Bytes of a frame for two node ids, which escapes may make six times as long."""
+"""Bytes of a frame reserved for two node ids. JSON escapes may make an id six times as long."""
 
 _item = msgspec.json.Decoder(PostItem).decode
 
@@ -100,7 +101,7 @@ class OutboundStreams:
 
     def pop_due(self) -> list[str]:
         """Return the destinations that get a trailer now. Called once a second."""
-        # Even without streams: the ids of all members that ever changed would pile up.
+        # Call this even without streams, or the ids of changed members would pile up.
         self._detect_returns()
         now, streams = self._context.now.monotonic, self._streams
         trailing = self._trailing.items()
@@ -363,7 +364,7 @@ class UserMessages:
     def _take(
         self, member: Member, post: Post, messages: tuple[DeliveredMessage, ...], age: float
     ) -> None:
-        # Clocks that differ must not hide a loss, so an age counts only beyond their difference.
+        # Subtract the possible clock difference from the age, so that skew cannot hide a loss.
         before_us = post.idle / 1000 + max(0.0, age - _CLOCKS_DIFFER) > self._uptime
         previous = post.n - bool(messages)
         self._inbound.take(member, post, messages, before_us=previous if before_us else 0)

@@ -5,14 +5,14 @@ follows the notices, and needs the lists themselves only a few times in a run. I
 
     suspected   a node showed another as silent, though both ran and could reach each other
     unlisted    half a minute after the last fault, a node does not list one that runs as active
-    named       then a health reason names one that runs
+    named       at that time, a health reason still names a node that runs
     ghost       a node lists one as active that has been down or cut off for half a minute
-    unisolated  the same for a node that reaches nobody, after `ISOLATED_WITHIN`
-    untold      the notices of a node do not add up to its list
+    unisolated  a node that has reached nobody for `ISOLATED_WITHIN` still lists an active member
+    untold      a node's list of active members differs from what its notices have reported
 
 A fault excuses a suspicion only between the nodes that it affects, and only for half a minute after
-its end. Packet loss excuses all. A shortage of processor time excuses a suspicion of the node that
-has it, but none by that node. The rules assume the default timeouts.
+its end. Packet loss excuses every suspicion. If a node lacks processor time, others may suspect it,
+but it may not suspect them. The rules assume the default timeouts.
 """
 
 import re

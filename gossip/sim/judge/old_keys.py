@@ -23,7 +23,8 @@ class OldKeyChecker:
     def __init__(self, state: CheckerState) -> None:
         self._state = state
         self._absent: dict[str, dict[str, float]] = defaultdict(dict)
-        """By node and key: when it last called the key absent, if it has been caught up since."""
+        """By node and key: when the node last reported the key as absent. Cleared whenever the node
+        is not caught up."""
         self._returned: list[Finding] = []
         self._log = ""
 
@@ -61,7 +62,7 @@ class OldKeyChecker:
         if write.invoked.ttl is not None and faults.during(node, *span, FaultKind.CLOCK):
             # An expired key returns if the clock is set back, and no log names that.
             return
-        # The line may die with the process that took the value.
+        # The warning may be lost if the process that took the value is killed before it logs.
         killed = faults.during(node, *span, FaultKind.KILLED)
         if not (killed or faults.lost_disk(node, key, *span)):
             text = f"it shows {write}, whose delete is forgotten, and no log names the key"

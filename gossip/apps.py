@@ -22,7 +22,7 @@ class GossipConfig(AppConfig):
         super().__init__(app_name, app_module)
         # Here, before any app loads its models, which may use the databases.
         django_project.configure(settings)
-        # Likewise: a module of models may read a key.
+        # Also before the models load: a models module may read a key at import.
         registry.set_fallback(Lookup())
 
     def ready(self) -> None:

@@ -170,7 +170,7 @@ def cached_pages(**_: Any) -> list[CheckMessage]:
 
 
 def default_cache(**_: Any) -> list[CheckMessage]:
-    """Return W006 if the default cache is a `GossipCache`: no check sees all that uses it."""
+    """Return W006 if the default cache is a `GossipCache`: no check can find all its users."""
     if not _is_replicated("default"):
         return []
     text = (
@@ -204,13 +204,13 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
 
 
 def old_constance(**_: Any) -> list[CheckMessage]:
-    """Return E005 if our backend is to serve a django-constance that fails with it."""
+    """Return E005 if our backend is configured and django-constance is too old for it."""
     try:
         installed = metadata.version("django-constance")
     except metadata.PackageNotFoundError:
         return []
     too_old = tuple(map(int, re.findall(r"\d+", installed)[:3])) < _OLDEST_CONSTANCE
-    # By its name, because the backend cannot be imported with the oldest versions.
+    # Compare the name, because the backend cannot be imported with the oldest versions.
     if not too_old or getattr(settings, "CONSTANCE_BACKEND", "") != _OUR_BACKEND:
         return []
     text = f"django-constance {installed} is too old for {_OUR_BACKEND}: it fails, or loses values."
@@ -234,7 +234,7 @@ def layer_timeouts(**_: Any) -> list[CheckMessage]:
         )
         for index, timeout in enumerate(_socket_timeouts(backend, layer.get("CONFIG", {}))):
             if isinstance(timeout, int | float) and timeout <= blocks:
-                # By its index, because the address may contain a password.
+                # Name the host by its index, because its address may contain a password.
                 text = (
                     f"Consumers on the channel layer {alias!r} fail after {timeout:g} quiet"
                     f" seconds: the socket of hosts[{index}] times out while the layer waits."

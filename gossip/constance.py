@@ -29,11 +29,18 @@ _log = get_logger()
 
 
 class NoEngineWhilePreparing(services.NoEngine, OperationalError):
-    """Sites guard their imports and migrations against a missing table with `OperationalError`."""
+    """`NoEngine` for a read during a site's imports or migrations.
+
+    It is also an `OperationalError`, which sites catch there in case a table is missing.
+    """
 
 
 class UnavailableWhilePreparing(services.Unavailable, OperationalError):
-    """Likewise. A request or a task gets neither: the same guard would give it a default."""
+    """`Unavailable` for a read during a site's imports or migrations.
+
+    Requests and tasks get neither of these two errors: a site's `except OperationalError` would
+    silently give them a default.
+    """
 
 
 class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
@@ -41,7 +48,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
 
     def __init__(self) -> None:
         self._logged: dict[str, object] = {}
-        """The last undecodable value of each setting, which each request would log again."""
+        """The last undecodable value of each setting, so that not every request logs it again."""
 
     def mget(self, keys: Iterable[str]) -> dict[str, Any]:
         """Return the values of those settings that have one."""
@@ -62,7 +69,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
 
     def get(self, key: str) -> Any:
         """Return the value of a setting, or its default."""
-        # After a miss constance would write the default, over a value that is on its way here.
+        # Never report a miss: constance would write the default over a value not yet replicated.
         return self.mget([key]).get(key, _default(key))
 
     def set(self, key: str, value: Any) -> None:
@@ -71,7 +78,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         # constance writes a default of None at every read.
         if old is None and value is None:
             return
-        # A tuple comes back as a list either way, but only a list gets the mark `_ENCODED`.
+        # A tuple is read back as a list anyway, and only a list is encoded with `_ENCODED`.
         text = codecs.dumps(list(value) if isinstance(value, tuple) else value)
         _cache().set(PREFIX + key, text, None)
         signals.config_updated.send(config, key=key, old_value=old, new_value=value)
@@ -89,7 +96,8 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         """Return the value that this JSON stands for; None if it cannot be decoded."""
         if not isinstance(data, str):
             return data
-        # Any other setting takes a text for JSON: as a text, "false" would switch a flag on.
+        # Only text settings accept a plain string. For the others, parse it as JSON: the string
+        # "false" would switch a flag on.
         if isinstance(_default(key), str | Promise | None) and not data.startswith(_ENCODED):
             return data
         try:
@@ -114,5 +122,5 @@ def _default(key: str) -> Any:
 
 
 def _cache() -> BaseCache:
-    """Return the site's cache of the state if it has one: its options decide on keys and copies."""
+    """Return the site's cache "gossip" if there is one, so that its key and copy options apply."""
     return caches[_ALIAS] if _ALIAS in settings.CACHES else GossipCache("", {})

@@ -1,4 +1,4 @@
-"""Decides what answers a read and a write in this process. The first row that fits applies.
+"""Decides what serves reads and writes in this process. The first row that matches applies.
 
     where the code runs             a read                            a write
     a test                          what the test wrote               memory, until the test ends
@@ -11,8 +11,9 @@
 Every function of the services that is not a read of keys counts as a write. `Lookup.running` is the
 third row, and the other rows are in `Lookup.reader` and `Lookup.writer`.
 
-Outside tests and development, nothing here makes up a result: a key that cannot be read may have a
-value on another machine. Only `gossip.constance` softens the error, while a site loads.
+Outside tests and development, this module never invents an empty result: a key that cannot be read
+may have a value on another machine. Only `gossip.constance` falls back to defaults, and only while
+a site loads.
 
 The imports are in the functions, because they need our models, and most commands never need them.
 """
@@ -51,7 +52,7 @@ class _EmptyState:
         return {}
 
     async def entries(self, _prefix: str, _after: str) -> AsyncIterator[list[Entry]]:
-        # The services leave empty steps out.
+        # The services skip empty steps.
         yield []
 
 
@@ -59,11 +60,11 @@ _EMPTY: Final = cast("NodePort", _EmptyState())
 
 
 class Lookup(registry.Fallback):
-    """The rules of a Django project."""
+    """Implements the table above for a Django project."""
 
     def __init__(self) -> None:
         self._connected: dict[int, RemoteNode | None] = {}
-        """By process id. It spares each read an import, which would be a fifth of its time."""
+        """The connection by process id. Without it, an import would take a fifth of each read."""
 
     def running(self) -> NodeHandle | None:
         if is_tested():
@@ -124,8 +125,8 @@ class Lookup(registry.Fallback):
 def _in_development() -> "Contents | None":
     """Return what the node's database holds if the site is in development, and else None.
 
-    `DEBUG` alone is not enough. A node that knows of others must not join them from a shell, and
-    its disk may lack what they have written.
+    `DEBUG` alone is not enough. A node that knows other members must not join them from a shell,
+    and its database may lack what they have written.
     """
     node = settings.GOSSIP
     if not (settings.DEBUG and node.embedded) or node.bootstrap_peers or node.redis_url:

@@ -33,8 +33,8 @@ from gossip.services import dispatch
 from gossip.utils.escaping import literal, visible
 
 MAX_ROWS: Final = 1_000
-"""Rows that the pages of one list reach. Others need a prefix or a first key, because the database
-reads all rows that an offset skips."""
+"""The most rows that all pages of one list show together. Later rows need a search prefix or a
+start key, because the database reads all rows that an offset skips."""
 JUMPS: Final = 1_000
 """The most queries with which a search looks for the prefix in another case. A prefix of n letters
 has 2^n such variants."""
@@ -77,7 +77,10 @@ def case_variants(prefix: str) -> list[str]:
 
 
 def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
-    """Return the variant with which the key begins, and the next text at which one may begin."""
+    """Return the key's prefix that matches `folded`, and the next text at which to seek a match.
+
+    Each is None if there is none.
+    """
     start = None
     for place in range(len(key) + 1):
         if not folded:
@@ -134,7 +137,7 @@ def first_keys(
 
 
 def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> QuerySet[EntryRow]:
-    # One lower bound only: of two, SQLite may begin at the lesser.
+    # Pass only one lower bound: given two, SQLite may start its scan at the lower one.
     bounds = {"gt": after} if after >= prefix else {"gte": prefix}
     if (end := prefix_end(prefix)) is not None:
         bounds["lt"] = end
@@ -210,8 +213,8 @@ class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generi
     show_facets = admin.ShowFacets.NEVER
 
     lookups: tuple[str, ...] = ()
-    """Lookups that a URL may name. Django takes any: a regular expression would hold the
-    interpreter's lock, and so block the node."""
+    """The lookups that a URL may name. By default Django allows any, and a regular expression would
+    hold the GIL and so block the node."""
 
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
@@ -311,7 +314,7 @@ class WriterFilter(_ChoiceFilter):
     title = parameter_name = "writer"
 
     def options(self) -> Options:
-        """Return two groups: a list of all writers would read the table for each page."""
+        """Return two groups only: listing all writers would scan the table for every page."""
         here = Q(origin__in=NodeRow.objects.values("node_id"))
         return {"here": ("This node", here), "others": ("Other nodes", ~here)}
 

@@ -1,7 +1,7 @@
 """Admin pages of what the node has in memory: members, history, refused input.
 
-They work in any `AdminSite`. That of a standalone node lists them on its index; in others they are
-below the tables of `gossip.admin.stored`.
+They work in any `AdminSite`. The admin of a standalone node lists them on its index page. Other
+sites link to them from the change lists of `gossip.admin.stored`.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -27,7 +27,7 @@ from gossip.utils.escaping import literal
 
 PER_PAGE: Final = 100
 FORGET_AT_ONCE: Final = 500
-"""Members in one form; Django takes 1,000 fields."""
+"""The most members in one form: Django accepts at most 1,000 fields in a request."""
 
 T = TypeVar("T")
 
@@ -176,7 +176,7 @@ def _search_context(
 ) -> dict[str, Any]:
     """Return the template's context: one page of the items that match search and filter."""
     wanted, only = request.GET.get("q", "").strip(), request.GET.get("only", "")
-    # Bookmarks of earlier releases have the other name.
+    # Earlier releases called this filter "inactive", and bookmarks still do.
     only = "left" if only == "inactive" else only
     if only and only not in filters:
         messages.warning(request, "The address names a filter that this page does not have.")

@@ -28,7 +28,7 @@ class _ReadOnly(LargeTableAdmin):
     """The pages that show the same subject as it is now. The list has a button for each."""
 
     def get_urls(self) -> list[URLPattern]:
-        """Return the URLs of the related pages, then Django's, which take any path for an id."""
+        """Return the related pages' URLs first: Django's patterns treat any path as an id."""
         # The admin of a standalone node has URLs of its own for them.
         pages = () if isinstance(self.admin_site, NodeAdminSite) else self.related_pages
         return [*(page.pattern(self.admin_site) for page in pages), *super().get_urls()]

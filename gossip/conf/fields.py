@@ -49,7 +49,7 @@ class Variable(Generic[T_co]):
         """Return its value or its default. Raises `ConfigurationError`."""
         text = text_of(environ, self.name) or self.default.replace("<PORT>", str(port))
         if not self.secret and (reveals_key(text) or "PRIVATE KEY-----" in text):
-            # As a name or a tag it would be valid, and get into logs and to all members.
+            # A key would be a valid node name or tag, and would then reach logs and all members.
             raise variable_error(self.name, None, "contains a key, which belongs in a file")
         try:
             return self.parser.parse(text)

@@ -18,7 +18,7 @@ LONGEST: Final = 16 * 1024 * 1024
 
 
 class UnusableFile(Exception):
-    """Why a file cannot be used, without quoting it."""
+    """A file cannot be used. The message says why, and never quotes the file's content."""
 
 
 class WatchedFiles(Generic[T]):

@@ -26,7 +26,7 @@ _CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 _SERVICE_LINK: Final = re.compile(
     r"(\w+?)_(SERVICE_(HOST|PORT\w*)=|PORT_\d+_(TCP|UDP|SCTP)\w*=|PORT=(tcp|udp|sctp)://)"
 )
-"""How the variables begin that Kubernetes sets for each Service, such as one named `gossip`."""
+"""Matches the variables that Kubernetes sets for each Service, such as one named `gossip`."""
 
 
 def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
@@ -68,7 +68,7 @@ def load_given(given: Mapping[str, object], environ: Mapping[str, str], cwd: Pat
 
 
 def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:
-    """Leave out what Kubernetes has set. `GOSSIP_WORKER_PORT` may be its variable or ours."""
+    """Drop the Service variables of Kubernetes: `GOSSIP_WORKER_PORT` may be one, or may be ours."""
 
     def is_link(name: str, text: str) -> bool:
         found = _SERVICE_LINK.match(f"{name}={text}")
@@ -78,7 +78,7 @@ def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:
 
 
 def _implied(environ: Mapping[str, str], port: int) -> dict[str, str]:
-    """Return the defaults that other variables change."""
+    """Return the defaults that depend on other variables."""
     implied = {}
     if text_of(environ, "GOSSIP_TLS_CERT_FILE"):
         implied["PUBLIC_URL"] = f"https://localhost:{port}"
@@ -108,7 +108,7 @@ def _as_text(value: object) -> str:
 
 
 def _other_peers(node: NodeSettings) -> tuple[str, ...]:
-    """Return the bootstrap peers without the node itself: operators give all the same list."""
+    """Return the bootstrap peers except this node: operators give every node the same list."""
     own = node.gossip_public_url
     return tuple(url for url in node.bootstrap_peers if own is None or place(url) != place(own))
 

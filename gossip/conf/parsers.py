@@ -40,7 +40,7 @@ _LABEL = re.compile(r"[A-Za-z0-9._-]{1,64}", re.ASCII)
 # Only segments that every proxy passes on unchanged: no `.` and `..`, which it would resolve.
 _BASE_PATH = re.compile(r"(/(?!\.{1,2}(/|$))[A-Za-z0-9._~-]+)*/?", re.ASCII)
 _OWN_PATHS = ("/admin/", "/static/", "/gossip/data/", "/gossip/aside/")
-"""Paths of the node below which anything may follow, even another of these paths."""
+"""Path prefixes of the node after which any text may follow, even another of these prefixes."""
 _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
 _EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
 _MAX_DIGITS = 18
@@ -216,7 +216,7 @@ def base_url() -> Parser[str]:
         if url is None or not node_js_takes(text) or not _BASE_PATH.fullmatch(url.path):
             raise InvalidValue(text)
         if f"{url.path}/".startswith(_OWN_PATHS):
-            # One could not tell whether a proxy strips the path or passes it on.
+            # The node could not tell whether the proxy strips this prefix or passes it on.
             raise InvalidValue(text)
         return origin().parse(f"{url.scheme}://{url.netloc}") + url.path.removesuffix("/")
 
@@ -248,7 +248,7 @@ def endpoint() -> Parser[str]:
         url = in_ascii(text)
         if gossip_url(url, Limits()) is None or not node_js_takes(url):
             raise InvalidValue(text)
-        # DNS allows no name with a part that is empty or longer.
+        # DNS allows no label that is empty or longer than 63 characters.
         if not all(1 <= len(part) <= _MAX_DNS_LABEL for part in place(url).host.split(".")):
             raise InvalidValue(text)
         return url

@@ -430,7 +430,8 @@ class NodeSettings:
     max_ttl_given: bool = False
     heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False
-    """Whether these were set. Each then promises more than its default does: see `Config`."""
+    """Whether these three were set. Setting one changes how the node behaves, even if the value
+    equals the default: see `Config`."""
     offline: str = ""
     """In offline mode (no peers, no writes), the data directory whose copy is served."""
     embedded: bool = False

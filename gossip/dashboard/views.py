@@ -107,7 +107,7 @@ def _page(
     status: int = 200,
     headers: dict[str, str] | None = None,
 ) -> HttpResponse:
-    # Not at the top: only nodes whose pages are read pay for it.
+    # Imported here, so that a node whose pages nobody opens never loads the templates.
     from django.template.loader import get_template
 
     shared = {
@@ -132,7 +132,7 @@ class HistoryPage(NamedTuple):
     def began(self) -> dict[str, int]:
         """When each kind of unresolved problem began."""
         over = {end.subject: end.number for end in self.ends[::-1]}
-        # The newest beginning counts: a node that crashed recorded no end of the one before.
+        # The latest start counts: after a crash, an earlier problem has no recorded end.
         troubles = self.troubles[::-1]
         lasting = (each for each in troubles if each.number > over.get(each.subject, 0))
         return {trouble.subject: trouble.at for trouble in lasting}
@@ -199,7 +199,7 @@ async def _read_history(query: PageParams) -> HistoryPage | None:
 
 async def _read_keys(query: PageParams, now: Overview) -> folders.KeysPage:
     """Return one page of keys, or why there is none: the rest of the page matters more."""
-    # The listing would wait for seconds before it says the same.
+    # The listing would wait for seconds, and then fail for the same reason.
     if now.problems.keys() & {Problem.CATCHING_UP, Problem.REFUSED}:
         return folders.KeysPage(refusal="this node is catching up")
     try:
@@ -223,7 +223,8 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "clock": clock(seen.now),
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
-        # The headline's own reasons get no notice. It names lost members without their reason.
+        # The reasons behind the headline are shown as its details, not as separate notices. Lost
+        # members get no details, because the headline already names them.
         "details": [reason for reason, word in reasons if word == head.word != texts.LOST],
         "reasons": [(reason, word) for reason, word in reasons if word != head.word],
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),

@@ -69,7 +69,7 @@ class EngineBuilder:
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
 
     def build(self, last_epoch: int) -> tuple[Engine, "DatabaseState"]:
-        """Migrate the tables and assemble the engine. Only the winner of the election may."""
+        """Migrate the tables and assemble the engine. Only the election's winner may call this."""
         settings, files = self._settings, self._files
         prepare_tables(settings)
         identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
@@ -126,7 +126,7 @@ def _keep_files_private(settings: NodeSettings) -> None:
     names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
     keep_private(*(settings.data_dir / name for name in names))
     if connections[settings.database_alias].vendor != "sqlite":
-        # Opening a SQLite file does this, but nobody opens it after the move to a server.
+        # Opening a SQLite file makes it private, but nobody opens it after a move to PostgreSQL.
         keep_private(*files_of(settings.data_dir / SQLITE_FILE))
 
 

@@ -36,7 +36,7 @@ _threads: Final[dict[int, "_NodeThread"]] = {}
 
 
 def start() -> registry.NodeHandle:
-    """Return the node, once this process or a quicker one runs it. Raises `Unavailable`."""
+    """Start a node here unless another process is quicker, and return it. Raises `Unavailable`."""
     pid, deadline = os.getpid(), time.monotonic() + START_WITHIN
     error: GossipError | None = None
     while (node := registry.running()) is None:
@@ -47,7 +47,7 @@ def start() -> registry.NodeHandle:
                 thread = _threads[pid] = _NodeThread()
                 thread.start()
         thread.join(_POLL)
-        # The process that has the directory may be about to serve, or to end.
+        # Retry after `DirectoryTaken`: the lock's holder may be about to serve, or to exit.
         if (error := thread.error or error) and not isinstance(error, DirectoryTaken):
             raise Unavailable(f"the node cannot start: {error}") from error
     return node
@@ -74,7 +74,8 @@ class _NodeThread(Thread):
         except GossipError as error:
             self.error = error
         else:
-            # A server may have asked for the lock. The next write must not be quicker than that.
+            # A server may have requested the lock. Give it time to take the lock before the next
+            # write starts another node here.
             self.ending.wait(2 * POLL_INTERVAL)
 
     async def _run(self) -> None:
@@ -85,7 +86,7 @@ class _NodeThread(Thread):
         while not (running.done() or runner.started.is_set() or self.ending.is_set()):
             await asyncio.wait((running,), timeout=_POLL)
         if runner.started.is_set():
-            # A warning, because a new project shows nothing less.
+            # A warning, because a new Django project shows no lower log level.
             detail = "DEBUG is on and no node runs, so this process runs one, without peers"
             _log.warning("development_node", data_dir=str(node.data_dir), detail=detail)
             lock = EngineLock(node.data_dir)

@@ -88,7 +88,10 @@ class OwnDatabase:
 
 
 def _refuse_unsupported(*, using: str, **_: Any) -> None:
-    """A system check says the same, but `call_command` and `--skip-checks` leave those out."""
+    """Stop `migrate` on an unsupported database.
+
+    Check E006 reports the same, but `call_command` and `--skip-checks` skip the system checks.
+    """
     if using == ALIAS and (why := unsupported(using)):
         raise CommandError(why)
 

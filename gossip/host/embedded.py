@@ -38,7 +38,7 @@ def embed(site: Application) -> Application:
     application = EmbeddedApplication(site)
     developing = runserver_command.is_running(sys.argv) and apps.is_installed("daphne")
     if not (developing or is_tested()):
-        # `runserver` has shown them with its system checks.
+        # Under `runserver`, the system checks have already shown these warnings.
         log_warnings()
     if developing or daphne_command.is_running():
         daphne_command.with_reactor(application.run_until)
@@ -147,12 +147,15 @@ async def _end_streams_at_stop(listener: process.Listener) -> None:
     """End streams and the links of peers once the server begins to wait for its connections."""
     found = await listener.end_streams_once_closed()
     if not found and not settings.GOSSIP.drain_time:
-        # The signal shows at least a stop, though not recycling. A drain ends the streams itself.
+        # Fall back to the stop signal, which misses only a worker that its server recycles. With a
+        # drain time, the drain ends the streams.
         process.chain_stop_handler(STREAMS.end)
 
 
 async def _detect_stop_once_tagged(runner: Runner) -> None:
-    """Watch for stop signals, which recycling lacks. Without tags, leave the handlers alone.
+    """Once this process holds tags, watch for stop signals, to tell a stop from recycling.
+
+    Recycling sends no signal. A process without tags leaves the signal handlers alone.
 
     A signal that came before the tags is missed, so that stop may wait for `REPLACED_WITHIN`.
     """

@@ -22,9 +22,10 @@ Without Redis, all of these processes stand for election. With Redis, only worke
 others stay clients. Outside development, shells, commands and WSGI processes run no `Runner`: they
 are always clients (`gossip.host.workers.connect`).
 
-A start takes these steps. A stop first serves on for `GOSSIP_DRAIN_TIME`, unless this is a worker,
-and then undoes them from the last to the first; it may come at any step. A process that its server
-recycles first waits until another one has the tags (`gossip.runtime.shared_tags`).
+A start takes the steps below. A stop may come at any step. It first keeps serving for
+`GOSSIP_DRAIN_TIME`, unless this is a worker, and then undoes the steps in reverse order. A process
+that its server recycles first waits until another one holds the node's run-time tags
+(`gossip.runtime.shared_tags`).
 
     1. Stand for election. If it loses, a worker stands by, and any other process serves as a
        client; both stand again, and carry the tags of the node meanwhile.
@@ -37,8 +38,9 @@ recycles first waits until another one has the tags (`gossip.runtime.shared_tags
        Publish changes on the channel layer (`gossip.layer`): beside the engine if the layer is
        shared, beside the jobs if it is in memory.
 
-If the engine fails, a standalone process exits, and an embedded node tries again. Only one that
-has lost its database to another node stays down, in a process that goes on saying so.
+If the engine fails, a standalone process exits, and an embedded node tries again. The exception is
+a node that has lost its database to another node: it stays down, and its process keeps running and
+reports why.
 """
 
 import asyncio
@@ -67,7 +69,7 @@ from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
 
 STOP_WITHIN: Final = 4.5
-"""Seconds for a stop after the drain time, of the five for the end of the process."""
+"""Seconds that a stop may take after the drain time. The process must exit within five."""
 MIN_BACKOFF: Final = 1.0
 """Seconds before an embedded node tries again; doubles with each failure to start."""
 MAX_BACKOFF: Final = 60.0
@@ -129,8 +131,8 @@ class Runner:
         self._stop_requested.set()
 
     def recycle(self) -> None:
-        """Like `stop`, if the server ends this process by itself, as after so many requests."""
-        # With Redis, the tags outlast all web processes in a worker.
+        """Like `stop`, for a process that its server replaces, such as after `max_requests`."""
+        # With Redis, a worker holds the tags, so a web process has none to hand over.
         self._recycled = self._settings.redis_url is None
         self._stop_requested.set()
 
@@ -227,8 +229,8 @@ class Runner:
             try:
                 await self._lead(election, builder, remote, tags)
             except DatabaseLost as lost:
-                # A retry, or an exit and a restart, would take the database from the other node,
-                # and so on for ever. A file lock stays ours, which holds our other processes back.
+                # A retry, or an exit and a restart, would take the database back, and the two nodes
+                # would alternate for ever. We keep a file lock, so our other processes stay out.
                 registry.give_up(str(lost))
                 await self._wait(asyncio.Event().wait())
 
@@ -285,8 +287,8 @@ class Runner:
         return self._settings.published_prefixes, self._settings.published_topics
 
     async def _leave(self, engine: Engine, election: Election) -> None:
-        # Also if it is not ready yet: a process may take the node over while its server stops. A
-        # peer that has just got its `join` would miss the `leave`.
+        # Wait for a link even if the node is not ready yet: a process may take the node over while
+        # its server stops, and a peer that has just got its `join` would miss the `leave`.
         if self._role is Role.EMBEDDED and engine.error is None:
             await _wait_for_a_link(engine)
         # If a standby goes on with this node, the cluster need not notice.
@@ -364,7 +366,7 @@ async def _wait_for_a_link(engine: Engine) -> None:
                 # Another process of the server may still carry a link, and close it at any moment.
                 await engine.close_accepted_links()
             while True:
-                # Also at first: the node may not have noticed yet that its links are closed.
+                # Sleep before the first check too: the node may not have seen its links close yet.
                 await asyncio.sleep(0.05)
                 active = await _active(engine)
                 if not active or any(view.linked for view in active):

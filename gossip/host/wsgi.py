@@ -112,7 +112,7 @@ _senders: Final[dict[int, _Sender]] = {}
 
 
 async def _warn_without_node() -> None:
-    # In development this starts the node.
+    # In development, `writer()` starts the node.
     node = registry.running() or registry.fallback().writer()
     if node is None or not node.port.ready:
         detail = "signals begin once `manage.py rungossip` is ready, with the same settings"
@@ -126,7 +126,7 @@ def _until_exit(job: background.Job) -> background.Job:
         try:
             await job()
         except RuntimeError as error:
-            # Pools of threads refuse work from then on, and have no error class for that.
+            # At exit, thread pools refuse work with a plain `RuntimeError`: only its text tells.
             if "shutdown" not in str(error):
                 raise
 

@@ -69,7 +69,7 @@ class RpcClient:
         """Set while the node responds."""
         self._last_response_at = monotonic()
         self._listed_after: Overview | None = None
-        """The last overview before the cached members."""
+        """The last overview received before the cached member list was fetched."""
         self._cached: dict[Callable[..., object], tuple[float, msgspec.Raw]] = {}
         self._open: WeakSet[ClientConnection] = WeakSet()
         self._tasks = Tasks()
@@ -253,7 +253,7 @@ class RpcClient:
                 self._outage.end()
 
     def _is_deferred(self, method: Callable[..., object]) -> bool:
-        """Whether the members can wait: they are as before, or the node would hold them back."""
+        """Whether to skip refreshing the members: they are unchanged, or the call would block."""
         if method is not RemotePort.members:
             return False
         then, now = self._listed_after, self.last(RemotePort.overview)
@@ -352,7 +352,7 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
         "additional_headers": {"Authorization": authorization(address.secret)},
         "compression": None,
         "max_size": None,
-        # The library counts messages. What a slow reader has not taken must wait at the worker.
+        # `max_queue` counts messages, not bytes. A slow reader's backlog must stay at the worker.
         "max_queue": 1 if path == protocol.STREAM else 16,
         "open_timeout": None,
         "close_timeout": CONNECT_WITHIN,

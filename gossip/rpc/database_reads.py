@@ -31,8 +31,8 @@ KEYS: Final = 32
 class StoredEntries:
     """Reads in one thread and on one connection, because a server allows few.
 
-    All calls raise `Unavailable` at a damaged row, and where the database may lack a key. They
-    always do without an `alias`: this process does not have the database of that node.
+    All calls raise `Unavailable` at a damaged row, and where the database may lack a key. Without
+    an `alias` every call raises it, because this process does not have that node's database.
     """
 
     def __init__(self, alias: str | None) -> None:
@@ -46,7 +46,7 @@ class StoredEntries:
         """Refuse the reads that wait and all later ones, and end the thread."""
         self._closed = True
         if self._used:
-            # The last read may have seen others wait, and left the connection to them.
+            # The last read may have kept the connection open for other reads that were waiting.
             # After an earlier `close`, or while Python exits, the thread takes no more work.
             with suppress(RuntimeError):
                 self._thread.submit(self._disconnect)

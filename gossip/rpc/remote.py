@@ -188,7 +188,8 @@ class RemoteNode:
         self._require_connection()
         if (session := self.client.session) is not self._cache[0]:
             self._cache, requested_at = (session, None), monotonic_ns()
-            # A worker of an earlier release refuses. The caller may give up, but others follow.
+            # A worker of an earlier release refuses this call. If our caller is cancelled, reset
+            # the cache, so that the next read asks again.
             with suppress(Unavailable):
                 try:
                     location = await self.client.call(RemotePort.counters)

@@ -53,7 +53,7 @@ class StoredState(Protocol):
         """Return all entries, in slices that the node handles in a few milliseconds."""
 
     def hashes(self) -> Iterator[Restored]:
-        """Return what stays of the dropped tombstones, likewise in slices."""
+        """Return the hashes of dropped tombstones, and the signed ones whole, also in slices."""
 
     def sync_status(self) -> SyncStatus:
         """Return what the store remembers about itself."""
@@ -272,7 +272,7 @@ class Engine:
         if task.cancelled() or (error := task.exception()) is None:
             return
         if isinstance(self.error, TakenOver):
-            # Several parts notice that.
+            # Several tasks notice a takeover; report it only once.
             return
         if isinstance(error, TakenOver):
             _log.error("taken_over", detail=str(error))

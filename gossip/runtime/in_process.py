@@ -147,7 +147,7 @@ class InProcessPort:
 
     async def _wait_while(self, condition: Callable[[], bool], within: float) -> None:
         deadline = self._loop.time() + within
-        # At a stop, the server will not wait for the response.
+        # Stop waiting once a stop begins: the server would not wait for the response.
         while condition() and self._driver.accepting and self._loop.time() < deadline:  # noqa: ASYNC110  # no event says so
             await asyncio.sleep(_POLL)
 
@@ -172,9 +172,10 @@ class InProcessPort:
 
     async def _steps(self, entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:
         for step in in_steps(entries, STEP, STEP_BYTES):
-            # The step is taken before the wait, so that no batch falls into it.
+            # Read the step before waiting for a turn, or a batch that is committed during the wait
+            # would get into it.
             await self._turns.acquire()
-            # Not after the `yield`, where a client that does not read would keep its turn.
+            # Release the turn now: after the `yield`, a client that does not read would keep it.
             self._loop.call_soon(self._turns.release)
             yield step
             await asyncio.sleep(0)

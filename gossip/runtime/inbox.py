@@ -1,15 +1,15 @@
 """The node's event queue, with priorities and fair scheduling.
 
     urgent    commits, failed dials, flow control: few, bounded by what the node asked for
-    timers    as few; each waits for as many events of links as were waiting when it fired
+    timers    few as well; each waits for as many link events as were queued when it fired
     writes    of local clients: bounded by `Limits.pending_writes`
     links     each with a bounded queue of its own (see `connections`)
 
 Urgent events go first. Writes and links alternate, and the links are served round-robin, one event
 each, so that neither a flooding peer nor a busy client delays the others.
 
-Timers wait so that a node with a backlog does not take its own unread frames for the silence of its
-peers. It also does its periodic work less often, and finds that it is late (`gossip.core.context`).
+Timers wait so that a node with a backlog does not mistake its unread frames for silent peers. Such
+a node also does its periodic work less often, and notices that it is late (`gossip.core.context`).
 """
 
 import asyncio
@@ -97,7 +97,7 @@ class Inbox:
         self._served = None
         if source.enlisted:
             self._ready.remove(source)
-        # It stays set, so that the source cannot enlist itself.
+        # `enlisted` stays set, so that the held source cannot enlist itself again.
         source.enlisted = True
         self._held.append(source)
 

@@ -173,7 +173,7 @@ class Unsure(Unavailable):
 class Incomplete(Unsure):
     """The node has not caught up, and does not expect to soon: it is provisional, or stalled.
 
-    The reads of the specification respond all the same, with `Gossip-Stale`.
+    The HTTP read routes of the specification still respond, with the header `Gossip-Stale`.
     """
 
 
@@ -224,10 +224,13 @@ class NodePort(Protocol):
         """Return the entry of this key, even a tombstone; None for a key never written."""
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
-        """Like `get`, for the first of 1 to `STEP` keys, and as many more as fit into one step."""
+        """Like `get`, for 1 to `STEP` keys. May return entries for only the first ones.
+
+        It always reads the first key, and then as many as fit into one step.
+        """
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
-        """Like `get`, for all these keys, and a caller in `loop` that cannot await. It may block.
+        """Like `get` for all these keys, for a caller in `loop` that cannot await. It may block.
 
         It does not wait for the node to catch up.
         """
@@ -242,7 +245,7 @@ class NodePort(Protocol):
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
         """Like `peek`: the entries that have a value; None unless all keys are certain.
 
-        A mixture with `get` could show only a part of a batch.
+        It is all or nothing, because mixing its result with `get` could show only part of a batch.
         """
 
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:

@@ -1,7 +1,7 @@
 """Where services find the node: in this process, or in another one on this machine.
 
 An engine is registered here while it serves. A process without one, such as a job or a shell, asks
-its `Fallback`. That of a Django project is in `gossip.lookup`.
+its `Fallback`. `gossip.lookup` has the fallback of a Django project.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ class NodeHandle(Protocol):
 
 
 class Fallback:
-    """What a process has while no node is registered in it. Without a Django project, nothing."""
+    """Finds a node for a process in which none is registered. This base class finds nothing."""
 
     def running(self) -> NodeHandle | None:
         """Return a node that runs already, as in another process."""
@@ -39,7 +39,7 @@ class Fallback:
         return None
 
     def writer(self) -> NodeHandle | None:
-        """Return a node for all other calls although none runs; None if this process gets none."""
+        """Return a node for calls other than reads although none runs; None if there is none."""
         return None
 
     def why_no_node(self) -> str:
@@ -113,7 +113,7 @@ def register(node: NodeHandle) -> None:
 
 
 def register_guest(node: NodeHandle) -> None:
-    """Make `guest` return this node. Unlike `register`, this leaves the choice to the fallback."""
+    """Make `guest` return this development node. `running` finds it only through the fallback."""
     _lookup.guest = node
 
 

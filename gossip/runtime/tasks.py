@@ -55,7 +55,10 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
 
 
 def outside_the_loop(call: Callable[[], T]) -> T:
-    """Block until a short query returns. Django refuses it in the thread of an event loop."""
+    """Run a short query and block until it returns.
+
+    In an event loop it runs in another thread, because Django refuses queries in the loop's thread.
+    """
     if running_loop() is None:
         return call()
     with ThreadPoolExecutor(1) as thread:

@@ -2,8 +2,8 @@
 
 The API, the commands and host applications use these functions only. Those that wait for the node
 have two forms: `aget`, `aset` and so on are coroutines for any event loop; `get`, `set` and so on
-are for threads. The latter, but for `get` and `get_many`, raise `RuntimeError` in the node's own
-event loop, where waiting would stop the node that they wait for.
+are for threads. Except for `get` and `get_many`, the forms for threads raise `RuntimeError` in the
+node's own event loop, where blocking would stop the node that they wait for.
 
     GossipError
     ├── NoEngine         no node runs in this process, and none responds in another

@@ -52,7 +52,7 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """`overview.reasons`. This and the next three are the client's spelling."""
+        """`overview.reasons`. This property and the next three match `gossipnode.client`."""
         return self.overview.reasons
 
     @property

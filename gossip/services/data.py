@@ -30,7 +30,8 @@ from gossip.services.validation import (
 )
 
 _NO_KEY: Final = ""
-"""No node has this key, so one that reports it as absent vouches for all that it lacks."""
+"""A key that no node has. A node that reports it as absent has caught up, so reading it tests
+whether a listing would be complete."""
 
 
 class Listing(NamedTuple):
@@ -41,14 +42,15 @@ class Listing(NamedTuple):
     limit: int | None = None
     tombstones: bool = False
     partial: bool = False
-    """Whether the caller takes what a provisional or stalled node has, and infers no absence."""
+    """Whether the caller accepts the incomplete listing of a provisional or stalled node. Such a
+    caller must not conclude that a key is absent."""
 
 
 async def aget(key: str) -> Entry | None:
     """Return the entry of this key, or None if it has no value.
 
     Raises `Unavailable` rather than return None until the node has caught up, or if the stored row
-    of the key is damaged. While the node of another process is down, its database responds.
+    of the key is damaged. While the process that runs the node is down, it reads the database.
     """
     port = reading_port()
     # This saves a round trip to the node's loop, which takes many times as long.
@@ -109,7 +111,8 @@ async def aset(
     `value` is a Python object that JSON can represent, or JSON text as `msgspec.Raw`. The key
     expires `ttl` seconds from now; each node compares that time with its own clock. If this node's
     entry does not satisfy `only_if`, raises `WriteRefused("condition")`. `if_absent` and
-    `if_version` are the client's spelling of `Absent()` and `AtVersion`; version 0 means absent.
+    `if_version` are shorthands for `Absent()` and `AtVersion`, as in `gossipnode.client`; version 0
+    means absent.
 
     `copies` is the number of nodes that must have stored the write, this one included, or `"all"`;
     the default is `GOSSIP_COPIES`. With too few peers, raises `WriteRefused("copies")` and writes
@@ -316,7 +319,7 @@ def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
 
 
 async def _steps_if_caught_up(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    # Before the listing: afterwards the node may have caught up, with keys that it did not list.
+    # Check before listing: a node could pass a later check with keys that its listing lacked.
     await port.get(_NO_KEY)
     async for step in _steps(port, wanted._replace(partial=True)):
         yield step

@@ -35,7 +35,7 @@ log = get_logger()
 BATCH = 1_000
 """Most entries loaded at a time, so that the caller can pause in between."""
 AT_START = 5_000
-"""The same at a start, when no client waits: each step opens a connection."""
+"""`BATCH` at a start. It is larger because no client waits, and each step opens a connection."""
 
 
 class Epoch(NamedTuple):
@@ -68,7 +68,7 @@ def contents(*, alias: str = "default") -> Contents:
 
 
 def _is_missing(file: str | Path) -> bool:
-    """A file in a directory that is closed to us does not count as missing."""
+    """Whether the file surely does not exist; False if we may not look into its directory."""
     try:
         Path(file).stat()
     except OSError as error:
@@ -91,7 +91,7 @@ def restore_entries(
 
 
 def restore_hashes(*, alias: str = "default") -> Iterator[Restored]:
-    """Yield what stays of the dropped tombstones, oldest first. For a start."""
+    """Yield the hashes of dropped tombstones (signed ones whole), oldest first. For a start."""
     last = 0
     while True:
         with _reading(alias):
@@ -159,7 +159,8 @@ def begin_epoch(
 ) -> Epoch:
     """Store the next epoch and incarnation, and return them. `wall` is the time in milliseconds.
 
-    The epoch is greater than `after_epoch`, which others saw: this database may be a backup.
+    The new epoch is greater than `after_epoch`, the latest that other processes have seen. The
+    stored epoch may be lower than that if this database was restored from a backup.
 
     Once this returns, earlier epochs can store nothing more: load the entries afterwards.
 

@@ -35,7 +35,7 @@ def unsupported(alias: str) -> str | None:
     """Return why a node cannot keep its state in this kind of database, if that is so."""
     if (connection := connections[alias]).vendor in {"sqlite", "postgresql"}:
         return None
-    # Not `display_name`, for which MySQL's backend connects.
+    # Use `vendor`: MySQL's backend would connect to the server for `display_name`.
     return (
         f"DATABASES[{alias!r}] is {connection.vendor}, and a node needs SQLite or PostgreSQL:"
         " remove it, and the node keeps an SQLite file in its data directory"

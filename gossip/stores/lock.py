@@ -34,7 +34,7 @@ class LockHolder(msgspec.Struct, frozen=True):
     url: str = ""
     """The public URL of its node."""
     development: bool = False
-    """Whether it is a shell or the like, which gives the lock up at `EngineLock.request`."""
+    """Whether it runs a development node, which releases the lock after `EngineLock.request`."""
 
 
 class DirectoryTaken(ConfigurationError):

@@ -1,8 +1,8 @@
 """Stores the `SyncStatus` of a node, in three rows with a checksum each.
 
     standing      all fields but `withheld`
-    withheld      the keys that release 0.3.0 withheld, which needs this row even if it is empty
-    incarnation   of the last start that knew this table, which earlier releases do not
+    withheld      the keys that release 0.3.0 withheld; that release needs the row, even if empty
+    incarnation   that of the last start that wrote this table; earlier releases do not write it
 
 A fourth row, `cluster`, has the cluster name of the last start. Releases up to 0.4.0 ignore it.
 
@@ -46,8 +46,8 @@ def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
 def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
     """Store the sync status with which this start begins, and return it.
 
-    `before` is the node's row as the last run left it. The start overwrites that row, so a later
-    one could no longer tell a new store from that of an earlier release.
+    `before` is the node's row as the last run left it. This start overwrites that row, so the
+    status must be stored now: a later start could not tell a new store from an earlier release's.
     """
     try:
         sync_status = _load(alias, before)
@@ -78,7 +78,7 @@ def is_complete(alias: str) -> bool:
 
 
 def stored_sync_status(alias: str) -> SyncStatus:
-    """Return what the node stored last. Without a record, as after an import, nothing is amiss."""
+    """Return the stored sync status. Without one, as after an import, the store is complete."""
     try:
         parts = _parts(alias, "standing")
         return _decoded(parts, "standing", SyncStatus) if parts else SyncStatus()
@@ -102,7 +102,8 @@ def _load(alias: str, before: NodeRow) -> SyncStatus:
 def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
     """Return the content of those parts that exist; None for one that fails its checksum."""
     connection = connections[alias]
-    # SQLite stores any type in any column. The ORM cannot cast while models load, which may read.
+    # Cast, because SQLite stores any type in any column. Use raw SQL, because a models module may
+    # read a key at import, and the ORM cannot cast while the models load.
     cast = f"CAST(content AS {BinaryField().db_type(connection)})"
     wanted = f"part IN ({', '.join(['%s'] * len(names))})"
     with connection.cursor() as cursor:

@@ -34,7 +34,7 @@ class Transactions:
     """Writes for one epoch. Call all methods from one thread: Django gives each its connection."""
 
     def __init__(self, alias: str, epoch: int, node_id: str | None = None) -> None:
-        """`node_id`: ours, by which another node is told from another process of this one."""
+        """`node_id`: our id, to tell a takeover by another node from one by our own standby."""
         self.in_doubt = False
         """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
         self._alias = alias

@@ -16,6 +16,7 @@ register = Library()
 def static(path: str) -> str:
     """Return the URL of one of our files.
 
-    The site's storage may name another host, or hashed copies that only its web server has.
+    Under a site's `rungossip` it bypasses the site's static storage, which may name another host,
+    or hashed copies that only the site's web server has.
     """
     return OWN_STATIC_URL + path if settings.GOSSIP.beside_site else django_static.static(path)

@@ -1,9 +1,9 @@
-"""The node of tests that have not asked for one. It keeps the writes of each test from the next.
+"""The in-memory node for tests that have not asked for one. It isolates the writes of each test.
 
-No runner tells an app that a test begins or ends. So each call looks at the stack for its *scopes*:
-the module, the class and the test that run, or pytest's nodes. The first write in a scope saves the
-state, and the first call after that scope restores it. A write outside all scopes stays, as does
-the work of a data migration in the test database.
+No test runner tells an app that a test begins or ends. So each call looks at the stack for its
+*scopes*: the running module, class and test, or pytest's nodes. The first write in a scope saves
+the state, and the first call after that scope restores it. A write outside all scopes stays, as
+does the work of a data migration in the test database.
 """
 
 import os
@@ -25,7 +25,8 @@ class _Scopes(NamedTuple):
     running: list[object]
     """Outermost first."""
     writing: object
-    """The one whose end undoes a write. A fixture of a module runs within a test, but lasts."""
+    """The scope whose end undoes a write. It is not always the innermost: a module's fixture is
+    set up within a test, but outlasts it."""
 
 
 class Isolation:
@@ -58,7 +59,7 @@ class Isolation:
 
     def _enter(self, *, writing: bool) -> MemoryEngine:
         background, engine = self._started()
-        # In the node's own thread, a call only continues one that has come through here.
+        # A call in the node's own thread is part of an outer call, which has handled the scopes.
         if running_loop() is engine.port.loop or (scopes := _scopes()) is None:
             return engine
         with self._lock:

@@ -23,7 +23,7 @@ from gossip.utils.log import get_logger
 from gossip.utils.secrecy import named_file
 
 WARN_SHARE: Final = 0.1
-"""The last part of a certificate's lifetime, in which health warns. Tools renew when a third is
+"""The final fraction of a certificate's lifetime in which health warns. Tools renew when a third is
 left, so a fixed time would warn of every short-lived certificate."""
 WARN_BEFORE: Final = timedelta(days=30)
 """The longest time for which health warns before a certificate expires."""
@@ -198,7 +198,10 @@ def _chain(file: Path) -> list[x509.Certificate]:
 
 
 def _refuse_wrong_order(file: Path, name: str) -> None:
-    """OpenSSL compares the key with the first certificate, and blames the key for an issuer."""
+    """Raise a clear error if an issuer comes before the node's own certificate.
+
+    OpenSSL compares the key with the first certificate, and would blame the key.
+    """
     with suppress(OSError, ValueError, x509.InvalidVersion):
         first, *others = x509.load_pem_x509_certificates(file.read_bytes())
         if any(each.issuer == first.subject != each.subject for each in others):

@@ -1,4 +1,7 @@
-"""Facts about the running process that nobody tells an app. `gossip.lookup` acts on them."""
+"""Detects how this process runs: in tests, under gevent or uWSGI, or while Django loads.
+
+Django has no API for these facts. `gossip.lookup` acts on them.
+"""
 
 import inspect
 import multiprocessing
@@ -30,7 +33,10 @@ _PREPARING: Final = frozenset({"importlib._bootstrap", _MIGRATE, "django.db.migr
 
 
 def _is_runner() -> bool:
-    """Whether this process is a test runner. Both import the project before they set it up."""
+    """Whether this process is pytest or `manage.py test`.
+
+    Both import the project before they call `setup_test_environment`.
+    """
     if "pytest_django" in sys.modules:
         # pytest sets the variable while it runs. Child processes inherit it, but not the plugin.
         return "PYTEST_VERSION" in os.environ
@@ -38,7 +44,7 @@ def _is_runner() -> bool:
 
 
 _IS_RUNNER: Final = _is_runner()
-"""Decided once, because each read asks."""
+"""Computed once, because every read calls `is_tested`."""
 
 
 def is_tested() -> bool:
@@ -89,8 +95,9 @@ def _uwsgi_will_fork() -> bool:
 def command_is_loading() -> bool:
     """Whether the caller is a management command that has not begun its work.
 
-    Django has no signal for that beginning, so the innermost step on the stack decides. A request
-    or a task has no such step, or runs within the work of a command.
+    Django sends no signal when a command begins its work, so this inspects the stack, innermost
+    frame first. A request or a task has no loading step on its stack, or runs within a command's
+    `run_from_argv`, where the search ends.
     """
     importing, migrator = False, _MIGRATORS.get("".join(sys.argv[1:2]), "")
     frame = inspect.currentframe()

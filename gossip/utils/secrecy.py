@@ -21,7 +21,10 @@ def without_secrets(text: str) -> str:
 
 
 def named_file(variable: str, path: Path) -> str:
-    """Return `VARIABLE=path` for a message. A part that does not exist may be a file's content."""
+    """Return `VARIABLE=path` for a message, and hide a missing part that looks like a secret.
+
+    An operator may have put a file's content, such as a key, in place of its path.
+    """
     # `Path.exists` raises an error for a name that is too long.
     there = next((each for each in (path, *path.parents) if os.path.exists(each)), Path())  # noqa: PTH110
     missing = str(path.relative_to(there))

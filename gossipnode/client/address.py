@@ -28,7 +28,7 @@ def clients(kind: type[C], nodes: Sequence[dict[str, Any]]) -> list[C]:
     try:
         return [kind(**given) for given in nodes]
     except (ImportError, ValueError, httpx.InvalidURL) as error:
-        # Only the proxies are not checked yet. Those that speak SOCKS need another package.
+        # Only the proxy settings are unchecked so far. A SOCKS proxy needs another package.
         raise BadRequest(f"the proxy in the environment cannot be used: {error}") from None
 
 
@@ -50,7 +50,7 @@ def options(
 def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
     text = given if isinstance(given, str) else ",".join(given)
     if re.search(r"://[^/]*@", text):
-        # It would replace the token, and appear in messages.
+        # A login in the URL would replace the token, and appear in messages.
         raise BadRequest("the URL of a node has no login: give the token apart")
     parts: list[str] = []
     for part in filter(str.strip, text.split(",")):
@@ -65,7 +65,7 @@ def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
 
 
 def _url(text: str) -> httpx.URL:
-    # A token may stand in place of the URL.
+    # The user may have passed a token as the URL by mistake.
     shown = without_secrets(text)
     try:
         url = httpx.URL(text)

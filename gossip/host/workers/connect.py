@@ -1,8 +1,8 @@
 """Connects a process to the node that another one runs.
 
 A web process connects in its event loop. A program that serves nothing, such as a shell, a command
-or a WSGI process, connects in a thread when it first uses `gossip.services`. The functions
-for that, and for reading the node's database instead, serve `gossip.lookup`.
+or a WSGI process, connects in a thread when it first uses `gossip.services`. `gossip.lookup` calls
+the functions that open this connection, and those that read the node's database instead.
 """
 
 import asyncio
@@ -36,11 +36,11 @@ T = TypeVar("T")
 FIND_WITHIN: Final = 5.0
 """Seconds to find the node, which another process may be taking over."""
 _PROBE_TIMEOUT: Final = 0.5
-"""Seconds that one read a minute waits for a frozen node under gevent."""
+"""Seconds to wait for a node that may be frozen. Under gevent, one read a minute probes it."""
 
 _log = get_logger()
 _quiet_until = 0.0
-"""Monotonic time before which the log says no more that the node is missing."""
+"""Monotonic time until which the warning `node_missing` is not repeated."""
 _connections: Final[dict[int, "_Connection"]] = {}
 _connecting: Final[dict[int, threading.Lock]] = {}
 """Both by process id: no thread survives a fork, and uWSGI forks without Python's hooks."""
@@ -49,7 +49,8 @@ _connecting: Final[dict[int, threading.Lock]] = {}
 def startup_timeout(settings: NodeSettings) -> float:
     """Return the seconds that a web process waits for the node before it takes requests.
 
-    The holder of the lock is there, and may load a million entries. A worker may not be.
+    Without Redis, the lock's holder certainly exists, and may be loading a million entries. With
+    Redis, no worker may be running at all, so the wait is short.
     """
     return 10.0 if settings.redis_url is None else 2.0
 
@@ -61,10 +62,10 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
     not the project's node, so the project's database has other data.
     """
     alias = None if foreign else settings.database_alias
-    # In the log of a site, a worker is a process of its own server or task queue.
+    # A site's log avoids the name "worker", which there means a web or task queue worker.
     name = "node_connection" if settings.embedded else "worker"
     if django_settings.DEBUG:
-        # On a laptop, nodes come and go with shells and reloads.
+        # Log no outages: in development, nodes come and go with shells and reloads.
         name = ""
 
     async def find() -> Address | None:
@@ -123,10 +124,10 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
         with attached(settings.GOSSIP):
             services.set("jobs/last", job.id)
 
-    Services find the node of the project's settings by themselves; this waits for it, and takes
-    those of another node too. The connections run in a thread. Raises `ConfigurationError`,
-    `Unavailable` if no node is found `within` seconds, and `RuntimeError` if this process runs
-    another node or is attached to one.
+    The services find the project's own node without this. Use it to wait for that node, or to
+    connect with the settings of another node. The connections run in a thread. Raises
+    `ConfigurationError`, `Unavailable` if no node is found `within` seconds, and `RuntimeError` if
+    this process runs another node or is attached to one.
     """
     foreign = _identity(settings) != _identity(django_settings.GOSSIP)
     if settings.redis_url is None and not foreign:
@@ -182,9 +183,9 @@ class _Connection:
 
 
 def project_node() -> RemoteNode | None:
-    """Return this process's connection to the project's node; None if no process can run that."""
+    """Return the connection to the project's node; None if that has neither a socket nor Redis."""
     settings = django_settings.GOSSIP
-    # Without a socket or Redis there is none, and we need no thread.
+    # Without a socket or Redis no node is running, so we need not start a thread.
     if settings.redis_url or local_address(settings.data_dir):
         return _shared_connection().node
     return None
@@ -223,12 +224,12 @@ def _runs_elsewhere(settings: NodeSettings) -> bool:
 
 
 def _responds(settings: NodeSettings) -> bool:
-    """Ask the node without an event loop. Its socket proves nothing: a killed node leaves it."""
+    """Probe the node without an event loop. A killed node leaves its socket file behind."""
     if address := local_address(settings.data_dir):
         with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
             probe.settimeout(_PROBE_TIMEOUT)
             probe.connect(address.path)
-            # A whole request, which the node refuses quietly. It would log a silent connection.
+            # Send a whole request: the node refuses that quietly, but logs a silent connection.
             probe.sendall(b"GET / HTTP/1.1\r\n\r\n")
             return bool(probe.recv(1_024))
     return False

@@ -110,7 +110,8 @@ class _LockElection:
             self._lock.acquire(port, url=self._settings.public_url, development=development)
         except DirectoryTaken as taken:
             if development:
-                # It must not stand by: the node may have members by the time that it wins.
+                # A development node must not stand by: by the time it wins, the node may have
+                # members.
                 raise
             if self._gives_way(taken):
                 self._lock.request()
@@ -127,7 +128,7 @@ class _LockElection:
             # The node has workers with Redis, and `GOSSIP_REDIS_URL` is missing here.
             return False
         if holder.development:
-            # It would ignore our settings, such as the peers and the cluster keys.
+            # A development node would ignore our settings, such as peers and cluster keys.
             return False
         # A site may have two servers at once, on two ports, while it is deployed.
         if self._role in {Role.WORKER, Role.EMBEDDED} or holder.port == NO_PORT:

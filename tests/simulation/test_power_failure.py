@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.events import ForgetRequested
-from gossip.core.members.member_table import LEAST_SEARCH
+from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.sim.cluster import Cluster, url_of
 from tests.support.marks import mostly_full
 

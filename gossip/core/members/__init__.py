@@ -2,8 +2,11 @@
 
     record             the signed record with which a node describes itself
     member             one member: its row, verdict and status
-    member_table       merges rows; suspicion, death and removal
+    member_table       merges rows, and writes verdicts into them
     member_list        the base class of the table: queries, and notices of changes
+    timeouts           from suspected to lost, and from lost to removed
+    isolation          what a node shows while it hears nobody
+    reserved_ids       ids that belong to one node key
     unlisted           the rows of members that left or were forgotten
     own_record         publishes our record, and refutes suspicions
     tags               the tags in our record, and their expiry

@@ -346,7 +346,7 @@ class AdmissionControl:
             return _NO_KEY
         if not rules.allows(handshake.node_id, handshake.node_key):
             return _UNLISTED
-        if self._table.is_id_reserved(handshake.node_id, handshake.node_key):
+        if self._table.reserved_ids.belongs_to_another(handshake.node_id, handshake.node_key):
             return _ID_TAKEN
         return handshake.find_fault(role, proof, key)
 
@@ -411,7 +411,7 @@ class AdmissionControl:
             return "it proves nothing" if over else None
         if not self._rules.allows(proven.node_id, proven.node_key):
             return _UNLISTED
-        if self._table.is_id_reserved(proven.node_id, proven.node_key):
+        if self._table.reserved_ids.belongs_to_another(proven.node_id, proven.node_key):
             return _ID_TAKEN
         if not self._rules.keys or proven.cluster_key in self._rules.key_names:
             return None

@@ -25,8 +25,9 @@ from gossip.core.context import Context
 from gossip.core.effects import Dial, ForgetPeer, NoticeKind
 from gossip.core.links import SETTLED
 from gossip.core.members.member import Member
-from gossip.core.members.member_table import LEAST_SEARCH, MemberTable
+from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
+from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.wire import addresses
 
 MAX_BACKOFF = 300.0

@@ -237,7 +237,7 @@ class FailureDetector:
     def _seek_way_out(self) -> None:
         """While isolated, dial any member now and then: perhaps only our own peers are gone."""
         rng, suspected = self._context.rng, self._table.with_status(Status.SUSPECTED)
-        if self._table.isolated and suspected and rng.random() < _SEEK_CHANCE:
+        if self._table.isolation.isolated and suspected and rng.random() < _SEEK_CHANCE:
             member = rng.choice(list(suspected))
             if self._dials.may_dial(member):
                 self._dials.dial_member(member)

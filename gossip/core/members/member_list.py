@@ -1,7 +1,7 @@
 """The member list: queries by id and status, and the notices and stored rows for each change."""
 
 from collections import defaultdict
-from collections.abc import Iterator, ValuesView
+from collections.abc import Callable, Iterator, ValuesView
 from datetime import UTC, datetime
 from itertools import pairwise
 from math import inf
@@ -65,6 +65,8 @@ class MemberList:
         self._followers: list[dict[str, None]] = []
         self.heard_at = -inf
         """Monotonic seconds of the last frame of any member."""
+        self.doubted: Callable[[str], None] = lambda _: None
+        """Called with the id of a member that others find silent and that we have a link to."""
 
     def __iter__(self) -> Iterator[Member]:
         return iter(list(self._members.values()))
@@ -232,7 +234,7 @@ class MemberList:
         for changed in self._followers:
             changed[node_id] = None
 
-    def _changed(self, member: Member, why: str) -> None:
+    def changed(self, member: Member, why: str) -> None:
         """Emit a notice if the status or the tags of a member have changed."""
         self.index(member.record.node_id)
         self._notify_status(member, why)

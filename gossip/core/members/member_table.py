@@ -20,27 +20,21 @@ only its refutation.
 A partition makes each side accuse healthy members of the other, and the verdicts cross when it
 heals. So a *late* verdict, one that is some seconds old when it arrives, leaves an active member
 time to refute it. A node that may be behind a partition dates its verdicts back, so that they are
-late even if it heals in that moment. A node that hears nobody at all is *isolated*: it shows every
-member as suspected, and writes no rows for that. The isolation ends once several members respond.
-Until then each must respond itself, since the others may really have failed.
+late even if it heals in that moment.
 
     Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
 """
 
-from collections.abc import Callable, Iterable
-from math import inf
+from collections.abc import Iterable
 
 import msgspec
 
-from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
-from gossip.core.due_queue import DueQueue
 from gossip.core.effects import ForgetPeer, StorePeer
 from gossip.core.errors import EntryFault
-from gossip.core.events import Instant
 from gossip.core.links import Link
-from gossip.core.members.admission_rules import Admission
 from gossip.core.members.clock_skew import Clocks
+from gossip.core.members.isolation import Isolation
 from gossip.core.members.member import (
     Member,
     Status,
@@ -51,9 +45,10 @@ from gossip.core.members.member import (
     record_of,
     verdict_of,
 )
-from gossip.core.members.member_list import FEW_PEERS, MemberList
+from gossip.core.members.member_list import MemberList
 from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
-from gossip.core.members.record import NodeKey, PeerRecord, bound_id
+from gossip.core.members.record import NodeKey, PeerRecord
+from gossip.core.members.reserved_ids import ReservedIds, conflicts_with_live_member
 from gossip.core.members.row_delta import from_delta, to_delta
 from gossip.core.members.tags import OwnTags
 from gossip.core.members.unlisted import UnlistedRows
@@ -73,13 +68,6 @@ _BACKDATED = 3.0
 even at a node whose clock is a second behind."""
 _MOST_TRUST = 15.0
 """The most seconds that a member has to refute a late verdict: three rounds of anti-entropy."""
-_ISOLATION_PERIODS = 3
-"""Probe periods without any frame before a node is isolated, so that a hiccup changes no list."""
-_STARTUP_GRACE = 10.0
-"""Seconds after a start in which no restored member changes its status by itself."""
-LEAST_SEARCH = 3_600.0
-"""Seconds after a start for which we dial every stored member, whatever the clock says. The clock
-may be wrong, or the network and the other machines may still be starting."""
 _HOUR = 3_600_000
 """Milliseconds between two stores of the time when a legacy node was last seen."""
 RENEWED_WITHIN = 3 * RENEW_AFTER
@@ -103,19 +91,12 @@ class MemberTable(MemberList):
         self.own = OwnRecord(context, key, self.broadcaster, self._push)
         self.tags = OwnTags(context, self.own.renew)
         self.unlisted = UnlistedRows(context, self.broadcaster.state)
-        self._owned_until = BoundedDict[str, float](context.config.limits.members)
-        """Ids that are the hash of a key, with the monotonic seconds until which we remember that.
-        The end of a row is not signed, so any member could shorten it."""
-        self._touched = self.follow()
-        self._due = DueQueue()
-        """When `tick` must look at a member or an unlisted row again, by the wall clock."""
-        self._restored = Instant(-inf, 0)
-        """When this node listed the members of an earlier run."""
-        self.isolated = False
-        self._verdicts = Verdicts(context)
+        self.reserved_ids = ReservedIds(context, self, self.unlisted)
+        self.isolation = Isolation(context, self)
+        self.touched = self.follow()
+        """The ids of the members and unlisted rows that `MemberTimeouts` must schedule anew."""
+        self.verdicts = Verdicts(context)
         self.clocks = Clocks(context, self)
-        self.doubted: Callable[[str], None] = lambda _: None
-        """Called with the id of a member that others find silent and that we have a link to."""
 
     # Rows from peers
 
@@ -160,12 +141,11 @@ class MemberTable(MemberList):
             same = known is not None and known.record.node_key == record.node_key
             if not (same or rules.expels(row.key)):
                 return False
-        if self.is_id_reserved(row.key, record.node_key):
+        if self.reserved_ids.belongs_to_another(row.key, record.node_key):
             raise EntryFault("record")
-        if rules.mode is Admission.REQUIRE and row.key == bound_id(bytes.fromhex(record.node_key)):
-            self._owned_until[row.key] = self._context.now.monotonic + self._config.lost_for
+        self.reserved_ids.remember(record)
         if known is None:
-            until = self._verdicts.next_step(row, record)
+            until = self.verdicts.next_step(row, record)
             if until is not None and (until <= wall or rules.expels(row.key)):
                 self.broadcaster.state.merge(row)
                 self._unlist(row)
@@ -173,7 +153,7 @@ class MemberTable(MemberList):
                 return row.key in self.unlisted
             if not self._make_room(row):
                 return False
-        elif self._conflicts_with_live_member(record, known):
+        elif conflicts_with_live_member(record, known):
             raise EntryFault("record")
         sender = self._members.get(link.peer or "")
         who = link.peer if sender is None else sender.record.called
@@ -194,7 +174,7 @@ class MemberTable(MemberList):
         return member.trusted_until or now + min(age, _MOST_TRUST)
 
     def _unlist(self, row: Entry) -> None:
-        self.unlisted[row.key], self._touched[row.key] = row, None
+        self.unlisted[row.key], self.touched[row.key] = row, None
 
     def _make_room(self, row: Entry) -> bool:
         """Drop the member that was lost longest ago if the table is full. Returns whether it fits.
@@ -209,41 +189,6 @@ class MemberTable(MemberList):
             raise EntryFault("members-full")
         self.drop(min(lost, key=lambda member: member.silent_since))
         return True
-
-    @staticmethod
-    def _conflicts_with_live_member(record: PeerRecord, known: Member) -> bool:
-        """Whether a record with another key claims an id that is the hash of the known key.
-
-        Except as in `is_id_reserved`, it is accepted once the known node is silent: a node that
-        lost its disk has a new key. This rule holds in every admission mode.
-        """
-        return (
-            known.record.native
-            and known.record.node_key != record.node_key
-            and known.verdict is Verdict.ALIVE
-            and known.record.left is None
-            and known.record.node_id == bound_id(bytes.fromhex(known.record.node_key))
-        )
-
-    def is_id_reserved(self, node_id: str, node_key: str) -> bool:
-        """Whether this id is the hash of another key that we know, and proofs are required.
-
-        The id then stays reserved for that key even while its node is silent or gone.
-
-        The form of an id tells nothing: that of a legacy signer looks the same, and passes to its
-        replacement. With a members file, the operator says which keys may have an id.
-        """
-        rules = self._context.rules
-        if rules.mode is not Admission.REQUIRE or rules.members is not None:
-            return False
-        if (member := self._members.get(node_id)) is not None:
-            known = member.record.node_key
-        elif (row := self.unlisted.get(node_id)) is not None:
-            known = record_of(row).node_key
-        else:
-            remembered = self._owned_until.get(node_id, -inf) > self._context.now.monotonic
-            return remembered and node_id != bound_id(bytes.fromhex(node_key))
-        return known not in ("", node_key) and node_id == bound_id(bytes.fromhex(known))
 
     def introduced(self, link: Link, text: bytes) -> None:
         """Take the row that a node sends on its own link. Raises `EntryFault`."""
@@ -269,13 +214,15 @@ class MemberTable(MemberList):
         member.loopback = member.loopback or link.loopback
         self.on_frame(member)
 
+    # What this node observes
+
     def on_frame(self, member: Member) -> None:
         """Note a frame from a member itself: it has not failed."""
         self._seen(member)
         was_responsive, member.responsive = member.responsive, True
         member.mark_alive(self._context.now.monotonic)
         if member.unheard or not was_responsive:
-            self._on_heard_again(member)
+            self.isolation.on_heard_again(member)
         if was_responsive:
             return
         member.accused = member.unreachable = False
@@ -283,7 +230,7 @@ class MemberTable(MemberList):
             self.send_verdict(member)
         elif member.verdict is not Verdict.ALIVE:
             member.verdict, member.until = Verdict.ALIVE, None
-        self._changed(member, "")
+        self.changed(member, "")
 
     def _seen(self, member: Member) -> None:
         self.heard_at = self._context.now.monotonic
@@ -306,15 +253,15 @@ class MemberTable(MemberList):
     def unlinked(self, member: Member) -> None:
         """Note that the last link to a member is gone: from now on its row decides its status."""
         member.responsive, member.clock = False, None
-        self._changed(member, "")
+        self.changed(member, "")
 
     def suspect(
         self, member: Member, why: str, *, proven: bool = False, doubtful: bool = False
     ) -> None:
         """Suspect a silent member. It is dead after `cleanup_timeout`, unless it refutes that.
 
-        If the operator set `suspicion_timeout`, `tick` does so once the silence has lasted that
-        long. `proven`: its process is gone, so there is nothing to wait for. `doubtful`: a
+        If the operator set `suspicion_timeout`, the suspicion waits until the silence has lasted
+        that long. `proven`: its process is gone, so there is nothing to wait for. `doubtful`: a
         partition would explain the silence as well.
 
         Of two suspicions the one that ends first counts: the clock of the other node may be ahead.
@@ -324,61 +271,22 @@ class MemberTable(MemberList):
             self.index(member.record.node_id)
             return
         member.responsive, member.doubt, member.trusted_until = False, "", 0.0
-        alone = self._hears_nobody()
+        alone = self.isolation.hears_nobody()
         self._accuse(member, why, backdated=_BACKDATED if doubtful or alone else 0.0)
         if alone:
-            self._isolate()
+            self.isolation.begin()
 
     def _accuse(self, member: Member, why: str, *, backdated: float) -> None:
-        ends = self._verdicts.end_of_suspicion()
+        ends = self.verdicts.end_of_suspicion()
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
         # It may have failed since, together with all others that could reach it.
         alive = member.unreachable and self._context.now.monotonic - member.since < RENEWED_WITHIN
         if over or alive or (member.until is not None and member.until <= ends):
-            self._changed(member, why)
+            self.changed(member, why)
             return
         member.accused = member.record.native
         since = self._context.now.wall - round(backdated * 1000)
-        self._set_verdict(member, Verdict.SUSPECTED, since, ends, why)
-
-    def _hears_nobody(self) -> bool:
-        """Whether every peer has left a ping unanswered, and no frame has come for a while."""
-        config = self._config
-        patience = _ISOLATION_PERIODS * config.probe_interval
-        if config.suspicion_timeout_is_set:
-            patience = config.suspicion_timeout
-        return self._context.now.monotonic - self.heard_at >= patience and all(
-            link.doubted > link.received for link in self._context.links.best()
-        )
-
-    def _isolate(self) -> None:
-        self.isolated = True
-        for member in list(self.active()):
-            member.unheard, member.silent_since = True, self._context.now.wall
-            self._changed(member, "no peer responds")
-
-    def _on_heard_again(self, heard: Member) -> None:
-        """List a member as active at its first frame, and end our isolation if enough respond."""
-        self._clear_unheard(heard)
-        if not self.isolated:
-            return
-        over = sum(member.responsive for member in self.active()) >= FEW_PEERS
-        for member in self.unheard():
-            if self._context.links.linked(member.record.node_id) and not over:
-                self.doubted(member.record.node_id)
-            elif over or member.url is None or member.unreachable:
-                # No dial could tell us more. `Overlay` dials the others.
-                self._clear_unheard(member)
-
-    def unheard(self) -> list[Member]:
-        """The members that only our isolation makes suspected."""
-        suspected = self.with_status(Status.SUSPECTED)
-        return [each for each in suspected if each.unheard and each.verdict is Verdict.ALIVE]
-
-    def _clear_unheard(self, member: Member) -> None:
-        if member.unheard:
-            member.unheard = False
-            self._changed(member, "a peer responds again")
+        self.set_verdict(member, Verdict.SUSPECTED, since, ends, why)
 
     def _start_or_await_timeout(self, member: Member) -> bool:
         """Begin to count a set `suspicion_timeout`. Returns whether it is still running."""
@@ -389,16 +297,18 @@ class MemberTable(MemberList):
             member.silence_start = now
         return now - member.silence_start < self._config.suspicion_timeout
 
-    def _set_verdict(
+    # Changes of rows
+
+    def set_verdict(
         self, member: Member, verdict: Verdict, since: int, until: int, why: str = ""
     ) -> None:
         """Write a verdict into the row of a member, or only into our table if it has no row."""
         held = self.broadcaster.state.get(member.record.node_id)
         if held is None or not member.record.native:
             member.verdict, member.until, member.silent_since = verdict, until, since
-            self._changed(member, why)
+            self.changed(member, why)
             return
-        row = self._verdicts.with_verdict(held, verdict, since, until)
+        row = self.verdicts.with_verdict(held, verdict, since, until)
         self._merge(row, member.record, why=why)
         if verdict is Verdict.SUSPECTED:
             self._push(row, text=to_delta(row, held))
@@ -415,7 +325,7 @@ class MemberTable(MemberList):
             # A legacy node has no row: each node has its own list of them.
             self.drop(member)
             return
-        row = self._verdicts.forgotten(held)
+        row = self.verdicts.forgotten(held)
         if row.supersedes(held):
             self._merge(row, member.record, why="")
             self._push(row)
@@ -425,9 +335,7 @@ class MemberTable(MemberList):
         if held is not None and verdict_of(held) is not Verdict.FORGOTTEN:
             # It keeps its end, so that no node lists it again for a minute.
             wall = self._context.now.wall
-            row = self._verdicts.with_verdict(
-                held, Verdict.FORGOTTEN, wall, held.expires_at or wall
-            )
+            row = self.verdicts.with_verdict(held, Verdict.FORGOTTEN, wall, held.expires_at or wall)
             self.broadcaster.state.merge(row)
             self._unlist(row)
             self._push(row)
@@ -459,13 +367,13 @@ class MemberTable(MemberList):
         member.verdict = verdict_of(row)
         if member.verdict in (Verdict.ALIVE, Verdict.FORGOTTEN):
             member.trusted_until = 0.0
-        member.until = self._verdicts.next_step(row, record)
+        member.until = self.verdicts.next_step(row, record)
         if member.verdict is not Verdict.ALIVE:
             # The writer's clock may be ahead.
             member.silent_since = min(row.timestamp, now.wall)
         if changed:
             self._store(member, row)
-        self._changed(member, why)
+        self.changed(member, why)
         if member.responsive:
             self.send_verdict(member)
 
@@ -485,68 +393,6 @@ class MemberTable(MemberList):
         # Always forwarded: the members that it is about may not be linked to all, as after a split.
         self.broadcaster.push(row, links, self._most_hops(), text)
 
-    # Time
-
-    def tick(self) -> None:
-        """Apply the timeouts that are due. Every node does so by itself, with the same result."""
-        self.own.renew()
-        if self.isolated and self.active() and not self.unheard():
-            self.isolated = False
-        for node_id in self._touched:
-            self._schedule(node_id)
-        self._touched.clear()
-        wall = self._context.now.wall
-        for node_id in list(self._due.pop_due(wall)):
-            if (member := self._members.get(node_id)) is not None:
-                self._time_out(member)
-            if (row := self.unlisted.get(node_id)) is not None and (row.expires_at or 0) <= wall:
-                self.unlisted.discard(row)
-            self._touched[node_id] = None
-        self.unlisted.discard_surplus()
-
-    def _schedule(self, node_id: str) -> None:
-        member, row = self._members.get(node_id), self.unlisted.get(node_id)
-        times: list[float] = [] if row is None else [row.expires_at or 0]
-        if member is not None and (member.doubt or member.until is not None):
-            times.append(0 if member.doubt or member.trusted_until else member.until or 0)
-        elif member is not None and _is_hidden(member):
-            now, wall = self._context.now
-            times.append(wall + (member.since + RENEWED_WITHIN - now) * 1000)
-        if times:
-            self._due.add(node_id, min(times))
-        else:
-            self._due.drop(node_id)
-
-    def _time_out(self, member: Member) -> None:
-        now, wall = self._context.now
-        if member.doubt:
-            self.suspect(member, member.doubt, doubtful=True)
-        if 0 < member.trusted_until <= now:
-            member.trusted_until = 0.0
-            self._changed(member, "it did not refute the verdict of another node")
-        if member.until is None:
-            if _is_hidden(member) and now - member.since >= RENEWED_WITHIN:
-                self.suspect(member, "it did not renew its record")
-        elif member.until > wall or now - self._restored.monotonic < _STARTUP_GRACE:
-            # This node may have just started, and so may the member.
-            return
-        elif member.verdict is Verdict.SUSPECTED:
-            dead = member.until + self._verdicts.lost_for
-            self._set_verdict(member, Verdict.DEAD, member.silent_since, dead)
-        elif not member.responsive and (
-            member.status is not Status.LOST or self._has_passed(member.until)
-        ):
-            self.drop(member)
-
-    def _has_passed(self, time: int) -> bool:
-        """Whether this time has passed by the clocks of the peers, or by our time since the start.
-
-        So a jump of the clock cannot make a node forget the others while it is cut off.
-        """
-        uptime = self._context.now.monotonic - self._restored.monotonic
-        by_uptime = uptime >= LEAST_SEARCH and time <= self._restored.wall + uptime * 1000
-        return by_uptime or time <= self.clocks.confirmed_time()
-
     def drop(self, member: Member) -> None:
         """Remove a member from the list. Its row stays until it expires."""
         node_id = member.record.node_id
@@ -556,17 +402,19 @@ class MemberTable(MemberList):
         self.index(node_id)
         self._context.emit(ForgetPeer(node_id))
 
+    # Members of the last run
+
     def restore(self, peers: Iterable[PeerRecord]) -> None:
         """List the members again that were silent or gone when the last run ended."""
-        self._restored = now = self._context.now
+        now = self._context.now
         # If a row ends later, the clock was ahead or is behind. Its member could be lost for years.
-        latest = now.wall + 2 * (self._verdicts.cleanup + self._verdicts.lost_for)
+        latest = now.wall + 2 * (self.verdicts.cleanup + self.verdicts.lost_for)
         for peer in peers:
             self.clocks.expect_others()
             row, record = read_stored(peer)
             if row is None or peer.node_id == self._config.node_id:
                 continue
-            lasts = now.wall < self._verdicts.last_step(row) <= latest
+            lasts = now.wall < self.verdicts.last_step(row) <= latest
             if lasts and record.node_id not in self._members:
                 loopback = addresses.names_loopback(record.gossip_endpoint or "")
                 self._merge(row, record, loopback=loopback, why="")
@@ -584,9 +432,9 @@ class MemberTable(MemberList):
         if record.left is not None or self._context.rules.expels(peer.node_id):
             return False
         if row is None:
-            return not record.native and peer.last_seen + self._verdicts.lost_for <= wall
+            return not record.native and peer.last_seen + self.verdicts.lost_for <= wall
         silent = verdict_of(row) in (Verdict.SUSPECTED, Verdict.DEAD)
-        return silent and self._verdicts.last_step(row) <= wall
+        return silent and self.verdicts.last_step(row) <= wall
 
     def add_missing(self, record: PeerRecord, last_seen: int) -> None:
         """List a member of an earlier run as lost, without a row or an end (see `missing`)."""
@@ -599,7 +447,7 @@ class MemberTable(MemberList):
             last_seen=last_seen,
             loopback=addresses.names_loopback(record.gossip_endpoint or ""),
         )
-        self._changed(member, "")
+        self.changed(member, "")
 
     def publish_lost(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
         """Publish the stored row of a member with the verdict that it is lost for so long."""
@@ -615,9 +463,7 @@ class MemberTable(MemberList):
     def _lost_row(self, stored: Entry, seconds: float) -> Entry:
         wall, member = self._context.now.wall, self._members.get(stored.key)
         since = wall if member is None else member.silent_since
-        return self._verdicts.with_verdict(
-            stored, Verdict.DEAD, since, wall + round(seconds * 1000)
-        )
+        return self.verdicts.with_verdict(stored, Verdict.DEAD, since, wall + round(seconds * 1000))
 
     # Legacy nodes have no row: each node lists those that it sees itself
 
@@ -637,10 +483,10 @@ class MemberTable(MemberList):
         member.loopback, member.responsive, member.trusted_until = loopback, True, 0.0
         self._seen(member)
         member.mark_alive(now.monotonic)
-        self._on_heard_again(member)
+        self.isolation.on_heard_again(member)
         if changed:
             self._store(member)
-        self._changed(member, "")
+        self.changed(member, "")
         return True
 
     def _end_native(self, node_id: str) -> None:
@@ -649,20 +495,15 @@ class MemberTable(MemberList):
         if row is None:
             return
         if verdict_of(row) is not Verdict.FORGOTTEN:
-            row = self._verdicts.forgotten(row)
+            row = self.verdicts.forgotten(row)
             self.broadcaster.state.merge(row)
             self._push(row)
         self._unlist(row)
 
     def left(self, member: Member) -> None:
         """Note that a legacy node leaves."""
-        member.until = self._context.now.wall + self._verdicts.cleanup
+        member.until = self._context.now.wall + self.verdicts.cleanup
         member.record = msgspec.structs.replace(member.record, left=member.until)
         # The next start must not miss it.
         self._context.emit(ForgetPeer(member.record.node_id))
-        self._changed(member, "")
-
-
-def _is_hidden(member: Member) -> bool:
-    """Whether it has no link to us, and nobody can dial it to find out whether it is alive."""
-    return member.record.gossip_endpoint is None and member.record.native and not member.responsive
+        self.changed(member, "")

@@ -28,8 +28,9 @@ from gossip.core.effects import ForgetPeer
 from gossip.core.events import LinkId
 from gossip.core.links import SETTLED, Link
 from gossip.core.members.member import Status, Verdict, read_stored, row_version, verdict_of
-from gossip.core.members.member_table import LEAST_SEARCH, MemberTable
+from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
+from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest

@@ -116,8 +116,8 @@ class Overlay:
 
     def _dial_unheard(self) -> None:
         """Dial the unheard members, a dozen at a time, once a peer responds during isolation."""
-        if self._table.isolated and self._table.active():
-            members = self._candidates(self._table.unheard())
+        if self._table.isolation.isolated and self._table.active():
+            members = self._candidates(self._table.isolation.unheard())
             for member in members[: max(0, SPARSE_DEGREE - len(self._dials))]:
                 self._dials.dial_member(member)
 

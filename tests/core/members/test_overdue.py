@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from gossip.core.effects import Effect, StorePeer
 from gossip.core.events import DialFailed, Started
-from gossip.core.members.member_table import LEAST_SEARCH
 from gossip.core.members.record import PeerRecord
+from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from tests.support.core import Subject, dials, forgotten

@@ -1,0 +1,67 @@
+"""Isolation: what a node shows while it hears nobody at all.
+
+An isolated node shows every member as suspected. It writes no rows for that, because the fault is
+probably its own. The isolation ends once several members respond. Until then each must respond
+itself, since the others may really have failed.
+"""
+
+from gossip.core.context import Context
+from gossip.core.members.member import Member, Status, Verdict
+from gossip.core.members.member_list import FEW_PEERS, MemberList
+
+_ISOLATION_PERIODS = 3
+"""Probe periods without any frame before a node is isolated, so that a hiccup changes no list."""
+
+
+class Isolation:
+    """Marks the members as `unheard` while this node is isolated."""
+
+    def __init__(self, context: Context, table: MemberList) -> None:
+        self._context = context
+        self._table = table
+        self.isolated = False
+
+    def tick(self) -> None:
+        """End the isolation once a member is active and none is left unheard."""
+        if self.isolated and self._table.active() and not self.unheard():
+            self.isolated = False
+
+    def hears_nobody(self) -> bool:
+        """Whether every peer has left a ping unanswered, and no frame has come for a while."""
+        config = self._context.config
+        patience = _ISOLATION_PERIODS * config.probe_interval
+        if config.suspicion_timeout_is_set:
+            patience = config.suspicion_timeout
+        return self._context.now.monotonic - self._table.heard_at >= patience and all(
+            link.doubted > link.received for link in self._context.links.best()
+        )
+
+    def begin(self) -> None:
+        """Show every active member as suspected."""
+        self.isolated = True
+        for member in list(self._table.active()):
+            member.unheard, member.silent_since = True, self._context.now.wall
+            self._table.changed(member, "no peer responds")
+
+    def on_heard_again(self, heard: Member) -> None:
+        """List a member as active at its first frame, and end our isolation if enough respond."""
+        self._clear_unheard(heard)
+        if not self.isolated:
+            return
+        over = sum(member.responsive for member in self._table.active()) >= FEW_PEERS
+        for member in self.unheard():
+            if self._context.links.linked(member.record.node_id) and not over:
+                self._table.doubted(member.record.node_id)
+            elif over or member.url is None or member.unreachable:
+                # No dial could tell us more. `Overlay` dials the others.
+                self._clear_unheard(member)
+
+    def unheard(self) -> list[Member]:
+        """The members that only our isolation makes suspected."""
+        suspected = self._table.with_status(Status.SUSPECTED)
+        return [each for each in suspected if each.unheard and each.verdict is Verdict.ALIVE]
+
+    def _clear_unheard(self, member: Member) -> None:
+        if member.unheard:
+            member.unheard = False
+            self._table.changed(member, "a peer responds again")

@@ -1,0 +1,97 @@
+"""The timeouts of the member table: a suspected member becomes lost, and a lost one is removed.
+
+A row says when its verdict ends. So every node applies the timeouts by itself, with the same
+result.
+"""
+
+from math import inf
+
+from gossip.core.context import Context
+from gossip.core.due_queue import DueQueue
+from gossip.core.events import Instant
+from gossip.core.members.member import Member, Status, Verdict
+from gossip.core.members.member_table import RENEWED_WITHIN, MemberTable
+
+_STARTUP_GRACE = 10.0
+"""Seconds after a start in which no restored member changes its status by itself."""
+LEAST_SEARCH = 3_600.0
+"""Seconds after a start for which we dial every stored member, whatever the clock says. The clock
+may be wrong, or the network and the other machines may still be starting."""
+
+
+class MemberTimeouts:
+    """Keeps the next timeout of each member in a queue, so that no tick scans the table."""
+
+    def __init__(self, context: Context, table: MemberTable) -> None:
+        self._context = context
+        self._table = table
+        self._due = DueQueue()
+        """When `tick` must look at a member or an unlisted row again, by the wall clock."""
+        self._started = Instant(-inf, 0)
+
+    def start(self) -> None:
+        """Note the time at which this node lists the members of its last run."""
+        self._started = self._context.now
+
+    def tick(self) -> None:
+        """Apply the timeouts that are due."""
+        for node_id in self._table.touched:
+            self._schedule(node_id)
+        self._table.touched.clear()
+        wall = self._context.now.wall
+        for node_id in list(self._due.pop_due(wall)):
+            if (member := self._table.get(node_id)) is not None:
+                self._time_out(member)
+            row = self._table.unlisted.get(node_id)
+            if row is not None and (row.expires_at or 0) <= wall:
+                self._table.unlisted.discard(row)
+            self._table.touched[node_id] = None
+        self._table.unlisted.discard_surplus()
+
+    def _schedule(self, node_id: str) -> None:
+        member, row = self._table.get(node_id), self._table.unlisted.get(node_id)
+        times: list[float] = [] if row is None else [row.expires_at or 0]
+        if member is not None and (member.doubt or member.until is not None):
+            times.append(0 if member.doubt or member.trusted_until else member.until or 0)
+        elif member is not None and _is_hidden(member):
+            now, wall = self._context.now
+            times.append(wall + (member.since + RENEWED_WITHIN - now) * 1000)
+        if times:
+            self._due.add(node_id, min(times))
+        else:
+            self._due.drop(node_id)
+
+    def _time_out(self, member: Member) -> None:
+        now, wall = self._context.now
+        if member.doubt:
+            self._table.suspect(member, member.doubt, doubtful=True)
+        if 0 < member.trusted_until <= now:
+            member.trusted_until = 0.0
+            self._table.changed(member, "it did not refute the verdict of another node")
+        if member.until is None:
+            if _is_hidden(member) and now - member.since >= RENEWED_WITHIN:
+                self._table.suspect(member, "it did not renew its record")
+        elif member.until > wall or now - self._started.monotonic < _STARTUP_GRACE:
+            # This node may have just started, and so may the member.
+            return
+        elif member.verdict is Verdict.SUSPECTED:
+            dead = member.until + self._table.verdicts.lost_for
+            self._table.set_verdict(member, Verdict.DEAD, member.silent_since, dead)
+        elif not member.responsive and (
+            member.status is not Status.LOST or self._has_passed(member.until)
+        ):
+            self._table.drop(member)
+
+    def _has_passed(self, time: int) -> bool:
+        """Whether this time has passed by the clocks of the peers, or by our time since the start.
+
+        So a jump of the clock cannot make a node forget the others while it is cut off.
+        """
+        uptime = self._context.now.monotonic - self._started.monotonic
+        by_uptime = uptime >= LEAST_SEARCH and time <= self._started.wall + uptime * 1000
+        return by_uptime or time <= self._table.clocks.confirmed_time()
+
+
+def _is_hidden(member: Member) -> bool:
+    """Whether it has no link to us, and nobody can dial it to find out whether it is alive."""
+    return member.record.gossip_endpoint is None and member.record.native and not member.responsive

@@ -110,6 +110,8 @@ class Program:
         threading.Thread(target=_feed, args=(writing, given), daemon=True).start()
         # Outside the foreground group of a terminal, a program could not ask for a password.
         own_group = not _is_in_foreground()
+        # A signal that ended us inside `Popen` would leave the program running.
+        release_signals = _hold_signals()
         try:
             process = subprocess.Popen(  # noqa: S603  # the operator's own command
                 self._words,
@@ -119,11 +121,13 @@ class Program:
                 process_group=0 if own_group else None,
             )
         except OSError as error:
+            release_signals()
             line = f"--exec cannot run {self._words[0]!r}: {error.strerror}"
             raise Failure(line, ExitCode.FAILED) from error
         finally:
             os.close(reading)
         try:
+            release_signals()
             yield process
         except KeyboardInterrupt:
             # The terminal has interrupted the program too, which may want to clean up.
@@ -135,6 +139,27 @@ class Program:
             # What a program that has ended leaves behind, such as a daemon, is not ours to stop.
             if process.returncode is None:
                 _stop(process, own_group=own_group)
+
+
+def _hold_signals() -> Callable[[], None]:
+    """Put off the signals that end the command, until the returned function is called.
+
+    A signal mask would not do, because the program would inherit it.
+    """
+    held: list[int] = []
+    handlers = {
+        number: signal.signal(number, lambda received, _: held.append(received))
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+        if callable(signal.getsignal(number))
+    }
+
+    def release() -> None:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+        if held:
+            signal.raise_signal(held[0])
+
+    return release
 
 
 def _is_in_foreground() -> bool:

@@ -323,3 +323,34 @@ def test_changed_only_leaves_out_renewals(script: Script, node: NodeProcess, cur
         assert next(lines) == f"deleted\t{prefix}a\n"
         node.client.set(f"{prefix}a", True)
         assert next(lines) == f"set\t{prefix}a\ttrue\n"
+
+
+SIGNAL_DURING_START = """
+import runpy, signal, subprocess
+
+class Popen(subprocess.Popen):
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        print(self.pid, flush=True)
+        signal.raise_signal(signal.{name})
+
+subprocess.Popen = Popen
+# A shell ignores this signal for its background jobs.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+runpy.run_module("gossipnode", run_name="__main__")
+"""
+
+
+@pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 143), (signal.SIGINT, -2)])
+def test_a_signal_during_the_start_of_the_program_ends_it_too(script, node, number, status):
+    code = SIGNAL_DURING_START.format(name=number.name)
+    command = [sys.executable, "-c", code, "watch", "starting/", "--exec", "sleep 60"]
+    eventually(lambda: node.client.stats()["watchers"] == 0)
+    with subprocess.Popen(command, env=script.environment, stdout=subprocess.PIPE) as process:
+        try:
+            eventually(lambda: node.client.stats()["watchers"] > 0)
+            node.client.set("starting/a", number.name)
+            assert process.wait(30) == status
+            assert not Path(f"/proc/{int(process.stdout.readline())}").exists()
+        finally:
+            process.kill()

@@ -94,8 +94,12 @@ format: venv-dev ## Format, and repair what lint can repair
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
+# The nodes run in a plain installation. Libraries import optional packages that they find, so a
+# node takes more memory beside the tools for development.
+PLAIN := .venv-plain
 bench: venv-dev ## Measure for about half an hour, and write docs/benchmarks.md
-	@$(CLEAN) $(BIN)/python -m tests.benchmarks --write docs/benchmarks.md
+	@$(MAKE) --no-print-directory venv-runtime PYTHON=$(BIN)/python VENV=$(PLAIN)
+	@$(CLEAN) $(BIN)/python -m tests.benchmarks --python $(PLAIN)/bin/python --write docs/benchmarks.md
 
 SOAK_SECONDS ?= 1200
 soak: venv-dev ## Break eight real nodes on purpose for SOAK_SECONDS; ARGS are passed on

@@ -36,6 +36,7 @@ from tests.benchmarks import (
 )
 from tests.benchmarks.case import Values
 from tests.benchmarks.record import Record, measured_revision
+from tests.support.process import NodeProcess
 from tests.support.revision import ROOT
 
 KEPT = ROOT / ".benchmarks.jsonl"
@@ -69,6 +70,7 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := set(options.cases) - CASES.keys():
         parser.error(f"no such case: {', '.join(sorted(unknown))}")
+    NodeProcess.python = str(options.python.absolute())
     revision = measured_revision()
     if options.write:
         if revision.endswith("+changes"):
@@ -140,6 +142,12 @@ def _parser() -> argparse.ArgumentParser:
         type=Path,
         metavar="FILE",
         help="keep each result, and put the tables into this manual once all cases have one",
+    )
+    parser.add_argument(
+        "--python",
+        type=Path,
+        default=sys.executable,
+        help="the interpreter of standalone nodes (default: this one)",
     )
     return parser
 

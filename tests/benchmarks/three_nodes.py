@@ -6,7 +6,6 @@ Each load is a function of its own, so that `compare` can give it to several clu
 import asyncio
 import resource
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, closing, contextmanager
@@ -142,7 +141,7 @@ def watchers(nodes: Cluster) -> Cost:
 
 def command(nodes: Cluster, checkout: Path = ROOT) -> Cost:
     """Run `gossipnode get` of this checkout."""
-    line = [sys.executable, "-m", "gossipnode", "get", _FIRST_KEY, "--url", _url(nodes)]
+    line = [NodeProcess.python, "-m", "gossipnode", "get", _FIRST_KEY, "--url", _url(nodes)]
     used, began = _children_seconds(), time.perf_counter()
     printed = subprocess.check_output(line, cwd=checkout, env=clean_environment(), text=True)
     assert VALUE in printed, printed

@@ -33,16 +33,16 @@ class Launch(Enum):
     DAPHNE = "daphne"
     UVICORN = "uvicorn"
 
-    def command(self, port: int) -> list[str]:
+    def command(self, port: int, python: str = sys.executable) -> list[str]:
         """The command line for this port; `PORT` is in the environment as well."""
         match self:
             case Launch.RUNGOSSIP:
-                return [sys.executable, "manage.py", "rungossip"]
+                return [python, "manage.py", "rungossip"]
             case Launch.DAPHNE:
-                return [sys.executable, "-m", "daphne", "-p", str(port), _APPLICATION]
+                return [python, "-m", "daphne", "-p", str(port), _APPLICATION]
             case Launch.UVICORN:
                 options = ["--host", "127.0.0.1", "--port", str(port), "--log-level", "warning"]
-                return [sys.executable, "-m", "uvicorn", *options, _APPLICATION]
+                return [python, "-m", "uvicorn", *options, _APPLICATION]
 
 
 def sockets() -> dict[tuple[int, int], str]:
@@ -149,6 +149,9 @@ class NodeProcess(Startable):
     running: ClassVar[dict[int, "NodeProcess"]] = {}
     """All running nodes by process id; the report of a failed test shows their output."""
 
+    python = sys.executable
+    """The interpreter of the node. The benchmarks choose that of a plain installation."""
+
     migrates = True
     """Whether a new node creates its tables itself. Otherwise it gets a copy, which is cheaper."""
 
@@ -186,7 +189,7 @@ class NodeProcess(Startable):
 
     def command(self) -> list[str]:
         """The command line."""
-        return self.launch.command(self.port)
+        return self.launch.command(self.port, self.python)
 
     def start(self) -> None:
         """Start the process; `wait_ready` waits until it serves."""

@@ -2,9 +2,12 @@
 
 import json
 
+import pytest
+
 from gossip.core.events import LinkId
 from gossip.core.limits import Limits
 from gossip.core.replica.broadcast import BroadcastQueue, PushBatch
+from gossip.core.wire.encoding import encode_entry
 from tests.support.frames import entry
 
 ONE, TWO, THREE = LinkId(1), LinkId(2), LinkId(3)
@@ -56,3 +59,26 @@ def test_entries_for_a_closed_link_are_dropped() -> None:
     waiting.drop(ONE)
     waiting.drop(TWO)
     assert taken(waiting, ONE) == []
+
+
+@pytest.mark.parametrize(
+    "limits", [Limits(outbox_entries=2), Limits(outbox_bytes=2 * len(encode_entry(entry("a"))))]
+)
+def test_only_entries_that_still_wait_count_towards_the_limit(limits: Limits) -> None:
+    waiting = BroadcastQueue(limits)
+    assert waiting.fullness(ONE) == 0
+    for key, version in (("a", 1), ("a", 2), ("b", 1)):
+        waiting.add(entry(key, version), 0, [ONE])
+    assert not waiting.overflows(ONE)
+    waiting.add(entry("c"), 0, [ONE])
+    assert waiting.overflows(ONE)
+
+
+def test_an_entry_is_dropped_unless_it_is_newer_than_that_of_the_peer() -> None:
+    waiting = BroadcastQueue(Limits())
+    for key, theirs in (("a", 1), ("b", 2), ("c", 3)):
+        waiting.add(entry(key, 2), 0, [ONE])
+        waiting.discard(ONE, entry(key, theirs))
+    waiting.discard(ONE, entry("unknown"))
+    waiting.discard(TWO, entry("a", 2))
+    assert taken(waiting, ONE) == [((1,), 0, ["a 2"])]

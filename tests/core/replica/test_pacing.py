@@ -85,3 +85,14 @@ def test_a_full_frame_does_not_wait() -> None:
     value = b'"%s"' % (b"x" * (Limits().frame_sent // 2))
     assert pushed(subject.write("half", value), 1) == []
     assert pushed(subject.write("full", value), 1)[-2:] == ["half", "full"]
+
+
+def test_a_fast_stream_to_a_few_peers_does_not_wait() -> None:
+    assert frames(stream(linked(2), [0.01] * 60)) == 60
+
+
+def test_a_fast_stream_in_a_small_cluster_shares_frames_and_waits_little() -> None:
+    subject = linked(SMALL)
+    effects = stream(subject, [0.005] * 60) + subject.wait(0.051)
+    assert len(pushed(effects, 1)) == 60
+    assert frames(effects) <= 13

@@ -1,0 +1,97 @@
+"""The bounds of the state, and how long a node remembers that it refused an entry."""
+
+from random import Random
+
+import pytest
+
+from gossip.core.context import Context
+from gossip.core.errors import WriteRefused
+from gossip.core.events import Instant
+from gossip.core.replica.quota import Quota
+from gossip.core.replica.state import StateMap
+from tests.support.core import config
+
+
+@pytest.fixture
+def context() -> Context:
+    return Context(config(), Random(0))
+
+
+def filled(context: Context, values: int, tombstones: int = 0) -> Quota:
+    """A quota of 1,000 bytes, of which values and tombstones take so many."""
+    state = StateMap()
+    state.size, state.tombstone_size = values + tombstones, tombstones
+    quota = Quota(context, state)
+    quota.limit = 1000
+    return quota
+
+
+@pytest.mark.parametrize(("tombstones", "advice"), [(100, "delete keys"), (900, "wait until")])
+def test_uncommitted_writes_take_room(context: Context, tombstones: int, advice: str) -> None:
+    quota = filled(context, min(900, 1400 - tombstones), tombstones)
+    quota.check_write("k", 1, pending=99)
+    with pytest.raises(WriteRefused, match=advice):
+        quota.check_write("k", 1, pending=100)
+
+
+@pytest.mark.parametrize(("values", "tombstones"), [(1400, 100), (650, 1000)])
+def test_entries_of_peers_have_a_margin(context: Context, values: int, tombstones: int) -> None:
+    quota = filled(context, values, tombstones)
+    assert quota.try_admit(100)
+    assert not quota.has_shortfall
+    assert not quota.try_admit(101)
+    assert quota.has_shortfall
+
+
+def test_an_overfull_state_takes_only_what_does_not_grow_it(context: Context) -> None:
+    quota = filled(context, 2000)
+    quota.check_write("k", 0, pending=0)
+    assert quota.try_admit(0)
+    assert not quota.try_admit(1)
+
+
+@pytest.mark.parametrize(
+    ("values", "cut_off", "kept"), [(999, False, False), (999, True, True), (1000, False, True)]
+)
+def test_a_shortfall_ends_unless_the_node_is_full_or_cut_off(
+    context: Context, values: int, cut_off: bool, kept: bool
+) -> None:
+    quota = filled(context, values)
+    quota.try_admit(1000)
+    for seconds in (119.0, 120.0):
+        context.now = Instant(seconds, 0)
+        quota.tick(cut_off=cut_off)
+    assert context.sync_status.shortfall == kept
+
+
+@pytest.mark.parametrize("complete", [False, True])
+def test_only_a_complete_store_restores_its_shortfall(context: Context, complete: bool) -> None:
+    context.remember(shortfall=True, complete=complete)
+    quota = filled(context, 0)
+    quota.start()
+    assert quota.has_shortfall == complete
+
+
+@pytest.mark.parametrize(("values", "tombstones"), [(800, 0), (100, 1100)])
+def test_health_warns_from_four_fifths(context: Context, values: int, tombstones: int) -> None:
+    assert not list(filled(context, values - 1, tombstones).reasons())
+    assert "80%" in next(filled(context, values, tombstones).reasons())
+
+
+def test_a_shortfall_can_be_cleared_early(context: Context) -> None:
+    quota = filled(context, 0)
+    quota.try_admit(2000)
+    quota.clear_shortfall()
+    assert not quota.has_shortfall
+
+
+def test_old_tombstones_may_take_a_quarter(context: Context) -> None:
+    assert filled(context, 0).for_old_tombstones == 250
+
+
+def test_a_default_quota_rises_above_the_inherited_state_only_once() -> None:
+    context = Context(config(max_state_is_default=True), Random(0))
+    for values in (2000, 2900):
+        quota = filled(context, values)
+        quota.start()
+        assert quota.limit == 3000

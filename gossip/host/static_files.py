@@ -86,7 +86,7 @@ def _finders() -> Iterable["BaseFinder"]:
 
 
 class _ClientLeft(Exception):
-    """Ends a file early."""
+    """Aborts the sending of a file whose client has disconnected."""
 
 
 async def _serve_while_connected(

@@ -154,7 +154,7 @@ class LinkConnection:
         inbox.enlist(self)
 
     def received(self, data: str | bytes) -> bool:
-        """Queue one frame for the node; return False if too much of this link waits."""
+        """Queue one frame for the node; return False if this link's receive queue is full."""
         if self._closed or self._outbound.closing:
             return True
         self._events.append(FrameReceived(self.id, data))

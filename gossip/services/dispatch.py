@@ -82,7 +82,7 @@ def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]
 
 
 def write(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
-    """Like `read`, for a coroutine that changes something. Raises `WriteUnanswered` if too late."""
+    """Like `read`, for a coroutine that changes something. Raises `WriteUnanswered` on timeout."""
     return _with_timeout(port, work, WriteUnanswered)
 
 

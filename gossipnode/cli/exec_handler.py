@@ -79,7 +79,7 @@ class Program:
     def run(self, report: Report, *, capture: bool = False) -> tuple[int, bytes]:
         """Run the program. Return its exit code, as a shell would, and with `capture` its output.
 
-        One byte of output past `LONGEST_INPUT` ends it.
+        The program is stopped if its captured output exceeds `LONGEST_INPUT` bytes.
         """
         subject, output = report.subject, subprocess.PIPE if capture else None
         if any("\0" in text for text in report.variables.values()):
@@ -136,7 +136,7 @@ class Program:
                     process.wait(0.25)
             raise
         finally:
-            # What a program that has ended leaves behind, such as a daemon, is not ours to stop.
+            # If the program has ended, leave its children running: one may be a daemon.
             if process.returncode is None:
                 _stop(process, own_group=own_group)
 
@@ -209,7 +209,7 @@ def _stop(process: Process, *, own_group: bool) -> None:
                 send(0)
             print_stderr(f"--exec has not ended {STOP_TIMEOUT:g} s after SIGTERM, and is killed")
         finally:
-            # A second signal to the command gets here early.
+            # If the command gets a second signal, it kills the program without waiting.
             send(signal.SIGKILL)
     process.wait()
 

@@ -66,7 +66,7 @@ LOG_INTERVAL = 10.0
 _NONCE_SIZE = 32
 _JOINS_AGAIN = "again-"
 """The beginning of the nonce of a dialer that sends a second `join`. The proofs of every release
-cover the nonce, so nobody in between can make us believe the first."""
+cover the nonce, so a man in the middle cannot make us accept the first `join`."""
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
 _BAD_SHARE = "its key for encryption is wrong"
@@ -126,7 +126,7 @@ class AdmissionControl:
     # The `join` of the other end
 
     def applies_to(self, link: Link, join: Join) -> bool:
-        """Whether admission checks this `join`. That of a legacy node cannot prove anything."""
+        """Whether admission checks this `join`. A legacy node cannot authenticate."""
         return bool(join.row or join.greeting.nonce) or self.awaits_proof(link)
 
     def try_admit(self, link: Link, join: Join) -> bool:
@@ -225,7 +225,7 @@ class AdmissionControl:
         ):
             reason = _NO_KEY
         elif self.awaits_proof(link) and not urls:
-            # It keeps a loopback address to itself if we came through a proxy.
+            # The acceptor withholds its loopback address if we came through a proxy.
             reason = (
                 "it does not say where it may be dialed: it needs GOSSIP_PUBLIC_URL, with a name"
                 " other than localhost if it is behind a proxy"
@@ -331,7 +331,7 @@ class AdmissionControl:
     def _signed_join(self, text: bytes) -> Join:
         """A `join` with nothing but what a node has signed in this row. Raises `EntryFault`."""
         if len(text) > self._context.config.limits.row:
-            # `read_row` would remember all of it.
+            # `read_row` would cache the whole text.
             raise EntryFault("record")
         row, record = read_row(text)
         if row.expires_at is not None:
@@ -430,7 +430,7 @@ class AdmissionControl:
         return self._common_key(link) not in (None, link.proven.cluster_key)
 
     def reasons(self) -> Iterator[str]:
-        """The health reasons about peers without a proof, or without the others' encryption."""
+        """Yield health reasons: unauthenticated peers, and clear links beside encrypted ones."""
         links = self._context.links.best()
         if self._rules.mode is Admission.ACCEPT:
             names = sorted(link.peer or "" for link in links if link.proven is None)

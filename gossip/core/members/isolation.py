@@ -1,8 +1,8 @@
 """Isolation: what a node shows while it hears nobody at all.
 
 An isolated node shows every member as suspected. It writes no rows for that, because the fault is
-probably its own. The isolation ends once several members respond. Until then each must respond
-itself, since the others may really have failed.
+probably its own. The isolation ends once several members respond. Until then a member becomes
+active only when it responds itself, since the silent ones may really have failed.
 """
 
 from gossip.core.context import Context
@@ -53,7 +53,7 @@ class Isolation:
             if self._context.links.linked(member.record.node_id) and not over:
                 self._table.doubted(member.record.node_id)
             elif over or member.url is None or member.unreachable:
-                # No dial could tell us more. `Overlay` dials the others.
+                # The isolation is over, or we cannot dial this member. `Overlay` dials the others.
                 self._clear_unheard(member)
 
     def unheard(self) -> list[Member]:

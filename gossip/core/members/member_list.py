@@ -49,8 +49,7 @@ class MemberList:
         """The active native members without `MESH`."""
         self._unreachable: dict[str, Member] = {}
         self._lately: dict[str, Member] = {}
-        """The members that fell silent lately. `in_minority` removes those for which that is long
-        ago."""
+        """The members that fell silent lately. `in_minority` removes the older ones."""
         self._missed = 0
         """How many of them no other node has replaced."""
         self._count_at = -inf
@@ -59,14 +58,14 @@ class MemberList:
         self._tagged = _Groups(dict)
         """By the name of each tag."""
         self._indexed: dict[str, tuple[PeerRecord, int]] = {}
-        """The record and the `silent_since` by which each member stands in the indexes."""
+        """The record and the `silent_since` under which each member is indexed."""
         self._lost_order = SortedList()
         """The negative `silent_since` and the id of each lost member: the latest come first."""
         self._followers: list[dict[str, None]] = []
         self.heard_at = -inf
         """Monotonic seconds of the last frame of any member."""
         self.doubted: Callable[[str], None] = lambda _: None
-        """Called with the id of a member that others find silent and that we have a link to."""
+        """Called with the id of a linked member that a verdict or our isolation puts in doubt."""
 
     def __iter__(self) -> Iterator[Member]:
         return iter(list(self._members.values()))
@@ -154,14 +153,14 @@ class MemberList:
         return sum(peer is not None and peer.responsive for peer in peers) < FEW_PEERS
 
     def reasons(self) -> Iterator[str]:
-        """One reason while members are lost. It names the latest first."""
+        """Yield one health reason that names the lost members, if any, the most recent first."""
         if lost := self._lost_order:
             yield Problem.LOST.reason(
                 abbreviate(lost, lambda it: _describe_lost(self._members[it[1]]))
             )
 
     def follow(self) -> dict[str, None]:
-        """Return a set that gets the id of each member that changes or goes. Empty it as you go."""
+        """Return a set that collects the ids of changed or removed members. Callers clear it."""
         self._followers.append({})
         return self._followers[-1]
 
@@ -235,7 +234,7 @@ class MemberList:
             changed[node_id] = None
 
     def changed(self, member: Member, why: str) -> None:
-        """Emit a notice if the status or the tags of a member have changed."""
+        """Update the indexes, and emit a notice if the member's status or tags have changed."""
         self.index(member.record.node_id)
         self._notify_status(member, why)
         before, member.notified_tags = member.notified_tags, member.record.tags

@@ -76,7 +76,7 @@ suspect again one that refuted our suspicion."""
 
 
 class MemberTable(MemberList):
-    """The rows of all members. Only this class adds, suspects and removes members."""
+    """The rows of all members. Only its methods add, suspect and remove members."""
 
     def __init__(self, context: Context, key: NodeKey) -> None:
         super().__init__(context)
@@ -119,11 +119,11 @@ class MemberTable(MemberList):
     def _read(self, text: bytes) -> tuple[Entry, PeerRecord]:
         """Read a row, whole or without its record. Raises `EntryFault`."""
         if len(text) > self._config.limits.row:
-            # `read_row` remembers it with whatever a peer added.
+            # `read_row` would cache the whole text, including any padding that a peer added.
             raise EntryFault("record")
         entry, record = read_row(from_delta(text, self.broadcaster.state))
         if record.incarnation > self._context.now.wall + MOST_AHEAD:
-            # Its node could not refute the greatest one.
+            # A refutation needs a greater incarnation, so none may come near the maximum.
             raise EntryFault("record")
         return entry, record
 
@@ -163,9 +163,9 @@ class MemberTable(MemberList):
         return True
 
     def _trust(self, member: Member, row: Entry) -> float:
-        """Until when a member stays active against this row of a peer; 0: the row counts at once.
+        """Return until when a member stays active despite a peer's row, or 0 if it applies now.
 
-        The refutation has as long as the verdict was under way, since it takes the same paths.
+        The refutation takes the same paths as the verdict, so it gets as much time as that took.
         """
         now, wall = self._context.now
         age = (wall - row.timestamp) / 1000
@@ -177,7 +177,7 @@ class MemberTable(MemberList):
         self.unlisted[row.key], self.touched[row.key] = row, None
 
     def _make_room(self, row: Entry) -> bool:
-        """Drop the member that was lost longest ago if the table is full. Returns whether it fits.
+        """If the table is full, drop the member lost longest ago. Returns whether the row fits.
 
         Only a member that is alive gets the place of another.
         """
@@ -197,7 +197,7 @@ class MemberTable(MemberList):
             raise EntryFault("record")
         known = self._members.get(entry.key)
         if known is not None and not known.record.native:
-            # So far a legacy node with this id was responsive.
+            # The flag described the legacy node that had this id until now.
             known.responsive = False
         _, new, _ = self._merge_remote(text, link)
         if new:
@@ -279,7 +279,8 @@ class MemberTable(MemberList):
     def _accuse(self, member: Member, why: str, *, backdated: float) -> None:
         ends = self.verdicts.end_of_suspicion()
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
-        # It may have failed since, together with all others that could reach it.
+        # Trust an unreachable member only while its record is recent. It may have failed since,
+        # together with all members that could reach it.
         alive = member.unreachable and self._context.now.monotonic - member.since < RENEWED_WITHIN
         if over or alive or (member.until is not None and member.until <= ends):
             self.changed(member, why)
@@ -289,7 +290,7 @@ class MemberTable(MemberList):
         self.set_verdict(member, Verdict.SUSPECTED, since, ends, why)
 
     def _start_or_await_timeout(self, member: Member) -> bool:
-        """Begin to count a set `suspicion_timeout`. Returns whether it is still running."""
+        """Start `suspicion_timeout`, if the operator set it. Returns whether it still runs."""
         if not self._config.suspicion_timeout_is_set or member.status is not Status.ACTIVE:
             return False
         now = self._context.now.monotonic
@@ -333,7 +334,7 @@ class MemberTable(MemberList):
     def _forget_absent(self, node_id: str) -> None:
         held = self.unlisted.get(node_id)
         if held is not None and verdict_of(held) is not Verdict.FORGOTTEN:
-            # It keeps its end, so that no node lists it again for a minute.
+            # Keep the row's expiry. A new one would make nodes list the member for another minute.
             wall = self._context.now.wall
             row = self.verdicts.with_verdict(held, Verdict.FORGOTTEN, wall, held.expires_at or wall)
             self.broadcaster.state.merge(row)
@@ -355,7 +356,8 @@ class MemberTable(MemberList):
             member = Member(record=record, since=now.monotonic, last_seen=now.wall)
             self._members[row.key] = member
         if record.incarnation > member.record.incarnation:
-            # A member that was lost did not hear the others either, so they were no better off.
+            # A member that refutes our suspicion in time is alive, but unreachable for us. If it
+            # was lost first, the others could not reach it either.
             in_time = member.verdict is not Verdict.DEAD
             member.unreachable = in_time and (member.unreachable or member.accused)
             member.accused = member.unheard = False
@@ -390,7 +392,7 @@ class MemberTable(MemberList):
         links = [link for link in self._context.links.native() if link.peer != but]
         if len(links) > _MOST_PUSHES:
             links = self._context.rng.sample(links, MOST_FOLLOWERS)
-        # Always forwarded: the members that it is about may not be linked to all, as after a split.
+        # Peers always forward a row: its member may not be linked to all, as after a partition.
         self.broadcaster.push(row, links, self._most_hops(), text)
 
     def drop(self, member: Member) -> None:
@@ -407,7 +409,8 @@ class MemberTable(MemberList):
     def restore(self, peers: Iterable[PeerRecord]) -> None:
         """List the members again that were silent or gone when the last run ended."""
         now = self._context.now
-        # If a row ends later, the clock was ahead or is behind. Its member could be lost for years.
+        # Skip rows that expire after this time: the clock was ahead then, or is behind now. Their
+        # members could stay listed as lost for years.
         latest = now.wall + 2 * (self.verdicts.cleanup + self.verdicts.lost_for)
         for peer in peers:
             self.clocks.expect_others()
@@ -437,7 +440,7 @@ class MemberTable(MemberList):
         return silent and self.verdicts.last_step(row) <= wall
 
     def add_missing(self, record: PeerRecord, last_seen: int) -> None:
-        """List a member of an earlier run as lost, without a row or an end (see `missing`)."""
+        """List a member of an earlier run as lost, without a row or an expiry (see `missing`)."""
         now = self._context.now
         self._members[record.node_id] = member = Member(
             record=record,
@@ -450,14 +453,14 @@ class MemberTable(MemberList):
         self.changed(member, "")
 
     def publish_lost(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
-        """Publish the stored row of a member with the verdict that it is lost for so long."""
+        """Publish the stored row of a member with the verdict that it is lost for `seconds`."""
         row = self._lost_row(stored, seconds)
         loopback = addresses.names_loopback(record.gossip_endpoint or "")
         self._merge(row, record, loopback=loopback, why="")
         self._push(row)
 
     def store_lost(self, stored: Entry, seconds: float) -> None:
-        """Store that verdict about a listed member for the next start, and tell no peer."""
+        """Store a listed member as lost for `seconds`, for the next start. Notify no peer."""
         self._store(self._members[stored.key], self._lost_row(stored, seconds))
 
     def _lost_row(self, stored: Entry, seconds: float) -> Entry:
@@ -504,6 +507,6 @@ class MemberTable(MemberList):
         """Note that a legacy node leaves."""
         member.until = self._context.now.wall + self.verdicts.cleanup
         member.record = msgspec.structs.replace(member.record, left=member.until)
-        # The next start must not miss it.
+        # Otherwise the next start would list it as a missing member.
         self._context.emit(ForgetPeer(member.record.node_id))
         self.changed(member, "")

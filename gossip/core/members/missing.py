@@ -89,7 +89,7 @@ class MissingMembers:
             self._table.add_missing(record, peer.last_seen)
 
     def tick(self) -> None:
-        """Publish and end what is due, and query the peers about the rest."""
+        """Publish due verdicts, end expired searches, and query the peers about the rest."""
         now = self._context.now.monotonic
         for node_id, missing in list(self._missing.items()):
             if self._is_resolved(node_id, missing):
@@ -114,7 +114,7 @@ class MissingMembers:
         return row.version != row_version(missing.record.incarnation, Verdict.DEAD)
 
     def _is_missed(self, node_id: str) -> bool:
-        """Whether it is listed as lost for no other reason than that it was stored."""
+        """Whether this member is listed as lost only because the last run stored it."""
         member = self._table.get(node_id)
         return member is not None and member.status is Status.LOST and member.until is None
 

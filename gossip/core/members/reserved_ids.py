@@ -20,7 +20,7 @@ class ReservedIds:
         self._unlisted = unlisted
         self._owned_until = BoundedDict[str, float](context.config.limits.members)
         """Ids that are the hash of a key, with the monotonic seconds until which we remember that.
-        The end of a row is not signed, so any member could shorten it."""
+        The row is not enough: its expiry is not signed, so any member could bring it forward."""
 
     def remember(self, record: PeerRecord) -> None:
         """Reserve the id of this record for `lost_for`, if it is the hash of the record's key."""
@@ -34,8 +34,9 @@ class ReservedIds:
 
         The id then stays reserved for that key even while its node is silent or gone.
 
-        The form of an id tells nothing: that of a legacy signer looks the same, and passes to its
-        replacement. With a members file, the operator says which keys may have an id.
+        The format of an id proves nothing: the id of a legacy signer looks the same, and the node
+        that replaces it inherits that id. With a members file, the operator says which keys may
+        have an id.
         """
         rules = self._context.rules
         if rules.mode is not Admission.REQUIRE or rules.members is not None:

@@ -13,7 +13,7 @@ from gossip.core.members.member import Member, Status, Verdict
 from gossip.core.members.member_table import RENEWED_WITHIN, MemberTable
 
 _STARTUP_GRACE = 10.0
-"""Seconds after a start in which no restored member changes its status by itself."""
+"""Seconds after a start in which no timeout makes a member lost or removes it."""
 LEAST_SEARCH = 3_600.0
 """Seconds after a start for which we dial every stored member, whatever the clock says. The clock
 may be wrong, or the network and the other machines may still be starting."""
@@ -93,5 +93,5 @@ class MemberTimeouts:
 
 
 def _is_hidden(member: Member) -> bool:
-    """Whether it has no link to us, and nobody can dial it to find out whether it is alive."""
+    """Whether a native member responds on none of our links, and has no address to dial."""
     return member.record.gossip_endpoint is None and member.record.native and not member.responsive

@@ -37,10 +37,10 @@ _BYTES_PER_COST = 512
 """Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
 guess."""
 PAGE = 116_000
-"""Bytes that end a page. Even if the last entry is as long as one can be, with escapes that make
-its names six times as long, the page fits into a frame."""
+"""Bytes at which a page is full. Even if the last entry has the maximum size, with escapes that
+make its names six times as long, the page fits into a frame."""
 _SIGNATURE_COST = 10
-"""Entries that a signature counts for, because it is slow to check."""
+"""A signature is slow to check, so it counts as this many entries of a slice."""
 FOLLOWERS = 5
 """Native peers to which a node forwards a new entry. Anti-entropy delivers it to a node that is
 missed."""
@@ -58,7 +58,7 @@ Returns the entry, whether to forward it, and the text to forward (None: the usu
 
 
 class PushBatch(msgspec.Struct):
-    """Entries with the same `hops`, for links that wait for the same ones."""
+    """Entries with the same `hops`, and the links that have all of them queued."""
 
     links: tuple[LinkId, ...]
     hops: int
@@ -171,7 +171,7 @@ class Broadcaster:
         self.on_new_entry: Callable[[Entry, Link], None] = lambda _entry, _link: None
         """Called with each new entry of a peer, and its link."""
         self.grant: Callable[[Entry, Link], bool] = lambda _entry, _link: True
-        """Called before an entry is pushed on a link. Returns whether it may be."""
+        """Called before an entry is pushed on a link. Returns whether the push is allowed."""
 
     # Receiving
 
@@ -319,7 +319,7 @@ class Broadcaster:
         return member is not None and member.responsive
 
     def page(self, entries: Iterator[Entry], most: int, room: int = PAGE) -> list[bytes]:
-        """Take and encode the next entries: at most `most`, up to the one that fills the room."""
+        """Take and encode the next entries: at most `most`, until they fill `room` bytes."""
         page: list[bytes] = []
         for entry in islice(entries, most):
             text = encode_entry(entry)

@@ -46,7 +46,8 @@ class Project(NodeProcess):
     def python(self, *words: str) -> tuple[int, str]:
         """Run Python with the project's settings; return the exit code and all output."""
         ended = subprocess.run(
-            [sys.executable, *words],
+            # Unbuffered, so that output and errors keep their order.
+            [sys.executable, "-u", *words],
             cwd=self.directory,
             env=self.environment(),
             stdout=subprocess.PIPE,

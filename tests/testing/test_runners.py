@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+import channels
 import pytest
 
 from tests.support.marks import mostly_full
@@ -247,6 +248,11 @@ def test_each_test_sees_its_own_writes_and_no_others(project: Project, line: str
     assert_passes(project, line, RUNNERS[line])
 
 
+@pytest.mark.xfail(
+    channels.__version__.startswith("4.2."),
+    reason="The live server of Channels 4.2 does not start under Django 5.2",
+    strict=True,
+)
 @pytest.mark.parametrize("method", mostly_full(["spawn", "fork"]))
 def test_the_live_server_of_channels_is_a_test_too(project: Project, method: str) -> None:
     project.settings["START_METHOD"] = method

@@ -6,6 +6,7 @@ import msgspec
 
 from tests.benchmarks.case import Values
 from tests.benchmarks.machine import identify
+from tests.support.process import NodeProcess
 from tests.support.record import keep, read
 from tests.support.revision import revision
 
@@ -25,11 +26,11 @@ def measured_revision() -> str:
 
 
 class Record:
-    """A file of results. Only those of this revision on this machine count."""
+    """A file of results. Only those of this revision, machine and installation count."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._origin = measured_revision(), identify()
+        self._origin = measured_revision(), f"{identify()}; {NodeProcess.python}"
 
     def results(self) -> dict[str, Values]:
         """The latest result of each finished case."""

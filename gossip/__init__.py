@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def embed(application: "A") -> "A":
-    """Run a node in the processes that serve this Django project: see `docs/django/install.md`.
+    """Run a node in the processes that serve this Django project: see `docs/django/serve.md`.
 
         application = gossip.embed(get_asgi_application())
 

@@ -42,6 +42,7 @@ class Machine:
         shop = self.directory / "shop"
         with (shop / "settings.py").open("a") as settings:
             settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
+            settings.write(*python_files("docs/django/install.md", "settings.py"))
             settings.write(self.local(*python_files(PAGE, "settings.py")))
         (shop / "views.py").write_text(*python_files(PAGE, "views.py"))
         (shop / "urls.py").write_text(URLS)

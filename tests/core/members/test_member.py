@@ -369,6 +369,13 @@ def test_an_operator_may_forget_a_lost_member_for_the_whole_cluster() -> None:
     assert subject.reasons() == ()
 
 
+def test_an_absent_member_is_forgotten_only_once() -> None:
+    subject = listening()
+    deliver_rows(subject, row(record("x", left=WALL + DAY)))
+    assert "x" in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
+    assert "x" not in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
+
+
 def test_a_linked_member_cannot_be_forgotten() -> None:
     subject = listening()
     for node_id in ("teller", "nobody", "0xme"):
@@ -407,6 +414,34 @@ def test_a_member_without_an_endpoint_has_half_an_hour_to_renew_its_record() -> 
         deliver_rows(subject, row(later("x", number, gossip_endpoint=None)))
     subject.wait(1_802.0)
     assert subject.statuses()["x"] == "suspected"
+
+
+def test_a_member_with_an_endpoint_or_a_link_need_not_renew_its_record() -> None:
+    subject = listening(interval=1e6, heartbeat_interval=1e5)
+    subject.joined(2, "linked", gossip_endpoint=None)
+    deliver_rows(subject, row("x"))
+    subject.monotonic += 1_800
+    subject.wait(3.0)
+    assert set(subject.statuses().values()) == {"active"}
+
+
+def test_a_linked_member_is_not_removed_when_the_verdict_of_others_ends() -> None:
+    subject = listening()
+    subject.joined(2, "x")
+    deliver_rows(subject, death("x", until=WALL + 12_000))
+    subject.hear(20, teller=1, x=2)
+    assert subject.statuses()["x"] == "active"
+
+
+# Indexes
+
+
+def test_a_member_is_no_longer_found_by_a_tag_that_it_dropped() -> None:
+    subject = listening()
+    deliver_rows(subject, row(record("x", tags={"role": "web"})))
+    assert subject.node._table.tagged("role")
+    deliver_rows(subject, row(later("x")))
+    assert not subject.node._table.tagged("role")
 
 
 # Addresses

@@ -1,11 +1,15 @@
 """Members of the last run that a restarted node has not met yet."""
 
+import pytest
+from msgspec.structs import replace
+
 from gossip.core.effects import Effect, ForgetPeer, StorePeer
 from gossip.core.events import DialFailed, ForgetRequested, Started
 from gossip.core.members.record import PeerRecord
+from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import MOST_MISSED
 from tests.support.core import Subject, dials, forgotten, kinds, sent
-from tests.support.frames import WALL, exchange, message, record
+from tests.support.frames import WALL, exchange, message, record, row
 from tests.support.members import quiet
 
 
@@ -68,3 +72,31 @@ def test_a_node_tells_which_members_it_misses_too_and_which_it_does_not_know() -
     assert answer["data"] == {"x": "missing", "missed": ["x"], "unknown": ["y"]}
     too_many = exchange("a", "missing-req", ids=["y"] * (MOST_MISSED + 1))
     assert kinds(subject.receive(1, too_many)) == []
+
+
+@pytest.mark.parametrize(
+    ("peer", "answer", "dropped"),
+    [("former", "unknown", True), ("former", "missed", False), ("new", "unknown", False)],
+)
+def test_a_member_is_dropped_only_if_a_peer_of_the_last_run_no_longer_knows_it(
+    peer: str, answer: str, dropped: bool
+) -> None:
+    stored = [
+        replace(record(name), row=encode_entry(row(name)).decode()) for name in ("former", "x")
+    ]
+    subject, _ = restarted(*stored)
+    subject.joined(1, peer)
+    subject.wait(5.0)
+    lists = {"missed": [], "unknown": [], answer: ["x"]}
+    assert ("x" in forgotten(subject.receive(1, exchange(peer, "missing", **lists)))) is dropped
+
+
+def test_a_legacy_node_that_left_is_listed_for_a_minute() -> None:
+    subject = quiet()
+    subject.plain(1, "p")
+    subject.receive(1, message("leave", "p", {}, 5))
+    subject.lose(1)
+    subject.wait(58.0)
+    assert subject.statuses() == {"p": "inactive"}
+    subject.wait(4.0)
+    assert subject.statuses() == {}

@@ -136,3 +136,11 @@ def test_the_days_of_a_legacy_node_count_from_its_last_frames() -> None:
     assert sum(isinstance(effect, StorePeer) for effect in effects) == 2
     assert restarted(disk(effects), 13 * DAY - MINUTE)[0].statuses() == {"p": "lost"}
     assert restarted(disk(effects), 13 * DAY + MINUTE)[0].statuses() == {}
+
+
+def test_no_suspicion_ends_in_the_first_ten_seconds_after_a_start() -> None:
+    subject, _ = restarted([kept(suspicion("x"))], after=MINUTE - 2_000)
+    subject.wait(9)
+    assert subject.statuses() == {"x": "suspected"}
+    subject.wait(3)
+    assert subject.statuses() == {"x": "lost"}

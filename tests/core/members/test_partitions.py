@@ -12,6 +12,7 @@ from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, dials, kinds, notices, sent
 from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row
 from tests.support.members import (
+    MINUTE,
     SENDER_LINK,
     death,
     deliver_rows,
@@ -22,7 +23,7 @@ from tests.support.members import (
     table,
     verdict,
 )
-from tests.support.probing import OTHERS, helped, probing, spoken
+from tests.support.probing import OTHERS, helped, idle, probing, spoken
 
 FAR = [f"far{number}" for number in range(80)]
 """So many members that a node has links to few of them."""
@@ -192,6 +193,67 @@ def test_after_an_isolation_a_new_record_or_the_lack_of_an_address_is_enough() -
     assert [statuses[name] for name in ("hidden", "far1", "far2")] == [*["active"] * 2, "suspected"]
 
 
+def is_isolated(subject: Subject) -> bool:
+    return subject.node._table.isolation.isolated
+
+
+def test_a_node_does_not_start_isolated() -> None:
+    assert not is_isolated(probing())
+
+
+def test_the_isolation_lasts_until_no_member_is_left_unheard() -> None:
+    subject = cut_off()
+    subject.wait(8)
+    spoken(subject, 1, a=1, **OTHERS)
+    assert is_isolated(subject)
+    subject.joined(6, "far0")
+    subject.wait(1)
+    assert not is_isolated(subject)
+
+
+def test_a_node_that_accused_its_only_peer_is_isolated_until_that_responds() -> None:
+    subject = probing("a")
+    subject.wait(2)
+    subject.lose(1)
+    subject.wait(2)
+    subject.handle(DialFailed(endpoint("a"), refused=True))
+    subject.wait(2)
+    assert is_isolated(subject)
+    subject.joined(2, "a")
+    subject.wait(1)
+    assert not is_isolated(subject)
+
+
+@pytest.mark.parametrize(("silence", "status"), [(5.9, "active"), (6.1, "suspected")])
+def test_isolation_takes_three_probe_periods(silence: float, status: str) -> None:
+    subject = probing("a", probe_interval=2.0)
+    deliver_rows(subject, row("x"))
+    subject.lose(1)
+    subject.wait(silence)
+    subject.handle(DialFailed(endpoint("a"), refused=True))
+    assert subject.statuses()["x"] == status
+
+
+def test_the_silence_of_a_peer_that_was_not_pinged_isolates_no_node() -> None:
+    subject = idle("a")
+    deliver_rows(subject, row("x"))
+    subject.wait(4)
+    subject.handle(DialFailed(endpoint("x"), refused=True))
+    assert subject.statuses() == {"a": "active", "x": "suspected"}
+
+
+def test_an_unheard_member_that_others_suspect_does_not_prolong_the_isolation() -> None:
+    subject = probing("a")
+    deliver_rows(subject, row("x"), row("y"))
+    subject.wait(8)
+    subject.handle(DialFailed(endpoint("y"), refused=True))
+    spoken(subject, 1, a=1)
+    assert is_isolated(subject)
+    deliver_rows(subject, suspicion("x"))
+    spoken(subject, 1, a=1)
+    assert not is_isolated(subject)
+
+
 def rounds(effects: list[Effect], link: int | None = None) -> int:
     return sum(frame["data"].get("x") == "round" for frame in sent(effects, link))
 
@@ -227,3 +289,15 @@ def test_an_isolated_node_dials_other_members_than_its_peers() -> None:
     subject = cut_off()
     subject.wait(8)
     assert {endpoint(name) for name in FAR} & set(dials(subject.wait(300)))
+
+
+# A minority
+
+
+def test_members_that_were_lost_long_ago_make_no_minority() -> None:
+    subject = listening()
+    deliver_rows(subject, death("x"), death("y"))
+    assert subject.node._table.in_minority()
+    subject.skew += 120 * MINUTE
+    subject.wait(2)
+    assert not subject.node._table.in_minority()

@@ -288,6 +288,14 @@ def test_a_members_file_can_give_an_id_made_from_a_key_to_another() -> None:
     assert subject.record(BOUND).node_key == OTHER_KEY.public
 
 
+def test_a_member_that_left_is_not_absent_once_the_members_file_omits_it() -> None:
+    subject = knowing_a_stopped_owner("off the lists")
+    assert subject.node.absent()
+    listed = {(meeting.DIALER, meeting.key_of(meeting.DIALER).public)}
+    subject.handle(RulesChanged(meeting.rules(members=frozenset(listed))))
+    assert not subject.node.absent()
+
+
 def test_under_require_the_id_of_a_legacy_signer_passes_to_its_replacements() -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
     subject.plain(2, BOUND)
@@ -328,10 +336,21 @@ def test_rows_from_strangers_and_legacy_nodes_are_refused() -> None:
     assert subject.refused["not-joined"] == 2
 
 
-def test_a_member_frees_no_id_by_ending_its_row_early() -> None:
+def without_the_row_of_the_owner() -> Subject:
     subject = knowing_a_stopped_owner("suspected")
     said = record(BOUND, node_key=OWNER.public, gossip_endpoint=None)
     subject.receive(1, rows(row(said, 3, WALL + 2_000, key=OWNER)))
     subject.hear(75, **{meeting.DIALER: 1})
+    return subject
+
+
+def test_a_member_frees_no_id_by_ending_its_row_early() -> None:
+    subject = without_the_row_of_the_owner()
     subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
     assert (BOUND in subject.statuses(), subject.refused["record"]) == (False, 1)
+
+
+def test_the_owner_of_a_reserved_id_returns_after_its_row_has_ended() -> None:
+    subject = without_the_row_of_the_owner()
+    subject.receive(1, rows(row(with_key(BOUND, OWNER, by=1), key=OWNER)))
+    assert subject.statuses()[BOUND] == "active"

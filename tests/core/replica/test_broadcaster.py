@@ -1,0 +1,86 @@
+"""How much of a frame a node merges at once, and to whom it forwards the new entries."""
+
+import pytest
+
+from gossip.core.events import FrameReceived, LinkBlocked, LinkId
+from gossip.core.limits import Limits
+from gossip.core.replica.broadcast import FOLLOWERS_IN_LARGE_MESH
+from gossip.core.wire.fields import to_json
+from tests.support.core import Subject, hops, mesh, pushed, stored
+from tests.support.frames import entry, row, sync
+from tests.support.members import deliver_rows, pushed_rows
+
+
+def linked_to(peers: list[str], me: str = "m") -> Subject:
+    subject = Subject(node_id=me)
+    for link, peer in enumerate(peers, 1):
+        subject.joined(link, peer)
+    subject.wait(0.2)
+    return subject
+
+
+def test_fewer_large_entries_than_small_ones_are_merged_in_one_step() -> None:
+    def merged_at_once(size: int) -> int:
+        entries = [entry(f"k{number}", value=to_json("v" * size)) for number in range(50)]
+        return len(stored(mesh().step(FrameReceived(LinkId(1), to_json(sync("a", *entries))))))
+
+    assert 0 < merged_at_once(15_000) < merged_at_once(1) == 50
+
+
+def test_an_entry_is_forwarded_to_the_next_peers_in_the_ring_of_ids_and_counted() -> None:
+    peers = list("ndzcbyax")
+    subject = linked_to(peers, me="m")
+    before = subject.node.stats.forwarded
+    effects = subject.receive(1, sync("n", entry(), hops=1)) + subject.wait(0.1)
+    assert {peer for link, peer in enumerate(peers, 1) if pushed(effects, link)} == set("xyzab")
+    assert subject.node.stats.forwarded == before + 5
+
+
+def test_an_entry_is_forwarded_to_fewer_peers_in_a_large_mesh() -> None:
+    subject = linked_to([f"p{number}" for number in range(34)])
+    effects = subject.receive(1, sync("p0", entry(), hops=1)) + subject.wait(0.2)
+    assert sum(len(pushed(effects, link)) for link in subject.open) == FOLLOWERS_IN_LARGE_MESH
+
+
+def test_the_hops_of_a_legacy_node_are_ignored() -> None:
+    subject = mesh()
+    subject.plain(3, "p")
+    assert hops(subject.receive(3, sync("p", entry(), hops=0)) + subject.wait(0.1), 1)
+
+
+def test_a_row_is_not_forwarded_to_a_peer_that_sent_it_meanwhile() -> None:
+    subject = linked_to(["a", "b", "c"])
+    for link in (1, 2):
+        deliver_rows(subject, row("x"), link=link, hops=1)
+    effects = subject.wait(0.2)
+    assert [link for link in (1, 2, 3) if "x" in pushed_rows(effects, link)] == [3]
+
+
+def test_further_rows_do_not_postpone_the_forwarding_of_the_first() -> None:
+    subject = linked_to(["a", "b"])
+    deliver_rows(subject, row("x"), hops=1)
+    due = subject.timers["flush-members"].at
+    deliver_rows(subject, row("y"), hops=1)
+    assert subject.timers["flush-members"].at == due
+
+
+def blocked(waiting: int) -> Subject:
+    """A node with so many entries queued for link 1, which may have ten."""
+    subject = mesh(1, limits=Limits(outbox_entries=10))
+    subject.handle(LinkBlocked(LinkId(1)))
+    for number in range(waiting):
+        subject.write(f"k{number}", b"1")
+    return subject
+
+
+@pytest.mark.parametrize(("waiting", "backed_up"), [(4, False), (6, True)])
+def test_a_blocked_link_is_backed_up_beyond_half_its_limit(waiting: int, backed_up: bool) -> None:
+    node = blocked(waiting).node
+    [link] = node._context.links
+    assert node._replica.broadcaster.is_backed_up(link) is backed_up
+
+
+def test_a_closed_link_leaves_no_queue_behind() -> None:
+    subject = blocked(4)
+    subject.lose(1)
+    assert subject.node._replica.broadcaster._queue.fullness(LinkId(1)) == 0

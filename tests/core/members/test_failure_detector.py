@@ -295,3 +295,12 @@ def test_a_node_names_its_links() -> None:
     subject.joined(2, "b")
     [answer] = sent(subject.receive(1, exchange("a", "links-req")), 1)
     assert answer["data"] == {"x": "links", "links": ["a", "b"]}
+
+
+def test_the_silence_of_a_target_counts_from_the_first_relayed_ping() -> None:
+    subject = idle("a", "b")
+    first = subject.monotonic
+    for _ in range(2):
+        subject.receive(2, exchange("b", "ping", target="a"))
+        subject.wait(0.3)
+    assert subject.node._context.links.get(1).timing.relayed_at == pytest.approx(first, abs=0.01)

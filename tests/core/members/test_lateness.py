@@ -98,3 +98,10 @@ def test_one_slow_member_of_a_large_cluster_is_no_packet_loss() -> None:
     assert not subject.node._context.lossy
     acks_late("p2")
     assert subject.node._context.lossy
+
+
+def test_a_late_probe_timer_alone_makes_a_node_late() -> None:
+    subject = probing("a")
+    del subject.timers["tick"]
+    late_by(subject, 5)
+    assert subject.node._context.late

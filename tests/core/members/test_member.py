@@ -433,6 +433,16 @@ def test_a_linked_member_is_not_removed_when_the_verdict_of_others_ends() -> Non
     assert subject.statuses()["x"] == "active"
 
 
+def test_the_row_of_a_node_that_a_legacy_node_replaced_ends() -> None:
+    subject = listening()
+    deliver_rows(subject, death("x"))
+    subject.plain(2, "x")
+    assert "x" in table(subject)
+    subject.skew += 4 * DAY
+    subject.wait(2)
+    assert "x" not in table(subject)
+
+
 # Indexes
 
 
@@ -445,6 +455,13 @@ def test_a_member_is_no_longer_found_by_a_tag_that_it_dropped() -> None:
 
 
 # Addresses
+
+
+def test_a_hint_with_our_own_address_is_not_dialed() -> None:
+    subject = listening(gossip_endpoint=endpoint("own"))
+    for name in ("own", "other"):
+        subject.node._dials.hint(endpoint(name), name, loopback=False)
+    assert dials(subject.wait(2)) == [endpoint("other")]
 
 
 def test_a_later_record_changes_the_address_of_a_member() -> None:

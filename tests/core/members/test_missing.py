@@ -10,7 +10,7 @@ from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import MOST_MISSED
 from tests.support.core import Subject, dials, forgotten, kinds, sent
 from tests.support.frames import WALL, exchange, message, record, row
-from tests.support.members import quiet
+from tests.support.members import DAY, pushed_rows, quiet
 
 
 def restarted(*peers: PeerRecord, **changes: float) -> tuple[Subject, list[Effect]]:
@@ -100,3 +100,13 @@ def test_a_legacy_node_that_left_is_listed_for_a_minute() -> None:
     assert subject.statuses() == {"p": "inactive"}
     subject.wait(4.0)
     assert subject.statuses() == {}
+
+
+def test_a_missing_member_is_published_again_if_the_clock_ends_its_row_early() -> None:
+    subject, _ = restarted(replace(record("x"), row=encode_entry(row("x")).decode()))
+    subject.joined(1, "a")
+    subject.receive(1, exchange("a", "missing", missed=["x"], unknown=[]))
+    assert "x" in pushed_rows(subject.hear(40, a=1))
+    subject.skew += 4 * DAY
+    assert "x" in pushed_rows(subject.hear(90, a=1))
+    assert subject.statuses()["x"] == "lost"

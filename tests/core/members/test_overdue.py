@@ -15,6 +15,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from tests.support.core import Subject, dials, forgotten
 from tests.support.frames import WALL, endpoint, heartbeat, record, row
+from tests.support.meeting import rules
 from tests.support.members import DAY, MINUTE, death, quiet, suspicion
 
 HOUR = 60 * MINUTE
@@ -144,3 +145,19 @@ def test_no_suspicion_ends_in_the_first_ten_seconds_after_a_start() -> None:
     assert subject.statuses() == {"x": "suspected"}
     subject.wait(3)
     assert subject.statuses() == {"x": "lost"}
+
+
+def test_a_node_that_took_the_id_of_a_stored_member_does_not_list_itself() -> None:
+    assert restarted([kept(suspicion("x"))], 0, node_id="x")[0].statuses() == {}
+
+
+def test_a_stored_member_that_left_long_ago_is_forgotten_at_once() -> None:
+    _, effects = restarted([kept(death(record("x", left=WALL + DAY)))], YEAR)
+    assert forgotten(effects) == ["x"]
+
+
+def test_an_overdue_member_that_the_members_file_omits_is_forgotten_at_once() -> None:
+    subject = quiet(started=False)
+    subject.skew = YEAR
+    subject.node._context.rules = rules(members=frozenset({("a", record("a").node_key)}))
+    assert forgotten(subject.handle(Started(WALL, (kept(death("x")),)))) == ["x"]

@@ -23,7 +23,7 @@ from tests.support.members import (
     table,
     verdict,
 )
-from tests.support.probing import OTHERS, helped, idle, probing, spoken
+from tests.support.probing import OTHERS, helped, helpers, idle, probing, spoken
 
 FAR = [f"far{number}" for number in range(80)]
 """So many members that a node has links to few of them."""
@@ -117,6 +117,26 @@ def test_a_verdict_is_dated_back_if_dials_only_time_out(refused: bool, age: int)
     assert table(subject)["x"]["timestamp"] == WALL - age
 
 
+def test_a_verdict_that_waited_for_the_suspicion_timeout_is_dated_back() -> None:
+    subject = listening(suspicion_timeout=5.0, suspicion_timeout_is_set=True)
+    deliver_rows(subject, row("x"))
+    for _ in range(2):
+        subject.handle(DialFailed(endpoint("x"), refused=False))
+    said = pushed_rows(spoken(subject, 7, teller=SENDER_LINK))["x"]
+    assert subject.wall - said["timestamp"] >= 3_000
+
+
+def test_a_verdict_is_dated_back_if_a_peer_was_not_asked_for_help() -> None:
+    names = "abcdefghijklmnopqrstuvwxyz"
+    others = {name: link for link, name in enumerate(names, 1) if name != "a"}
+    subject = probing(*names)
+    assert any(helpers(spoken(subject, 0.1, **others)) for _ in range(400))
+    for link in others.values():
+        subject.receive(link, exchange("", "ack"))
+    said = pushed_rows(spoken(subject, 1.5, **others))["a"]
+    assert subject.wall - said["timestamp"] >= 3_000
+
+
 def test_a_lost_member_that_returns_is_not_called_unreachable() -> None:
     subject = knowing_x()
     subject.handle(DialFailed(endpoint("x"), refused=True))
@@ -191,6 +211,25 @@ def test_after_an_isolation_a_new_record_or_the_lack_of_an_address_is_enough() -
     deliver_rows(subject, row(later("far1")))
     statuses = subject.statuses()
     assert [statuses[name] for name in ("hidden", "far1", "far2")] == [*["active"] * 2, "suspected"]
+
+
+def test_the_end_of_the_isolation_also_clears_the_peers_that_have_not_responded_yet() -> None:
+    subject = cut_off()
+    subject.wait(8)
+    unheard = {member.record.node_id for member in subject.node._table.isolation.unheard()}
+    for link in range(6, 12):
+        subject.joined(link, f"far{link}")
+    assert {subject.statuses()[name] for name in unheard & set("abcde")} == {"active"}
+
+
+def test_after_an_isolation_an_unreachable_member_need_not_respond_itself() -> None:
+    subject = cut_off()
+    subject.handle(DialFailed(endpoint("far1"), refused=True))
+    deliver_rows(subject, row(later("far1")))
+    subject.wait(8)
+    assert subject.statuses()["far1"] == "suspected"
+    subject.receive(1, heartbeat("a"))
+    assert subject.statuses()["far1"] == "active"
 
 
 def is_isolated(subject: Subject) -> bool:
@@ -301,3 +340,11 @@ def test_members_that_were_lost_long_ago_make_no_minority() -> None:
     subject.skew += 120 * MINUTE
     subject.wait(2)
     assert not subject.node._table.in_minority()
+
+
+def test_links_to_suspected_peers_do_not_hide_that_a_node_is_stranded() -> None:
+    subject = probing(*"abcdefg")
+    deliver_rows(subject, *map(row, FAR), *(suspicion(f"x{number}") for number in range(12)))
+    assert not subject.node._table.in_minority()
+    spoken(subject, 12, a=1, **OTHERS)
+    assert subject.node._table.in_minority()

@@ -354,3 +354,24 @@ def test_the_owner_of_a_reserved_id_returns_after_its_row_has_ended() -> None:
     subject = without_the_row_of_the_owner()
     subject.receive(1, rows(row(with_key(BOUND, OWNER, by=1), key=OWNER)))
     assert subject.statuses()[BOUND] == "active"
+
+
+@pytest.mark.parametrize("left", [GONE, DAY], ids=["listed", "off the lists"])
+def test_an_id_that_was_known_before_proofs_were_required_is_reserved(left: int) -> None:
+    subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
+    said = record(BOUND, node_key=OWNER.public, left=WALL + left)
+    subject.receive(1, rows(row(said, key=OWNER)))
+    subject.handle(RulesChanged(meeting.rules()))
+    subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
+    assert subject.refused["record"] == 1
+
+
+@pytest.mark.parametrize(("node_id", "mode"), [("x", Admission.REQUIRE), (BOUND, Admission.ACCEPT)])
+def test_a_chosen_or_unproven_id_is_free_once_its_row_ends(node_id: str, mode: Admission) -> None:
+    subject = meeting.Meeting(meeting.rules(), meeting.rules(mode)).acceptor
+    said = record(node_id, node_key=OWNER.public)
+    subject.receive(1, rows(row(said, 3, WALL + 2_000, key=OWNER)))
+    subject.hear(10, **{meeting.DIALER: 1})
+    subject.handle(RulesChanged(meeting.rules()))
+    subject.receive(1, rows(row(with_key(node_id, OTHER_KEY, by=9), key=OTHER_KEY)))
+    assert subject.statuses()[node_id] == "active"

@@ -4,11 +4,11 @@ import pytest
 
 from gossip.core.events import FrameReceived, LinkBlocked, LinkId
 from gossip.core.limits import Limits
-from gossip.core.replica.broadcast import FOLLOWERS_IN_LARGE_MESH
+from gossip.core.replica.broadcast import FOLLOWERS, FOLLOWERS_IN_LARGE_MESH, MOST_FOLLOWERS
 from gossip.core.wire.fields import to_json
 from tests.support.core import Subject, hops, mesh, pushed, stored
 from tests.support.frames import entry, row, sync
-from tests.support.members import deliver_rows, pushed_rows
+from tests.support.members import deliver_rows, later, pushed_rows
 
 
 def linked_to(peers: list[str], me: str = "m") -> Subject:
@@ -84,3 +84,25 @@ def test_a_closed_link_leaves_no_queue_behind() -> None:
     subject = blocked(4)
     subject.lose(1)
     assert subject.node._replica.broadcaster._queue.fullness(LinkId(1)) == 0
+
+
+def test_a_writable_link_is_not_backed_up_by_rows_that_await_their_flush() -> None:
+    subject = mesh(limits=Limits(outbox_entries=10))
+    deliver_rows(subject, *(row(f"x{number}") for number in range(8)), hops=1)
+    node = subject.node
+    assert not any(map(node._table.broadcaster.is_backed_up, node._context.links))
+
+
+def test_rows_and_lossy_networks_get_more_followers_in_a_large_mesh() -> None:
+    subject = linked_to([f"p{number}" for number in range(34)])
+    effects = deliver_rows(subject, row(later("p0")), hops=1) + subject.wait(0.2)
+    assert sum("p0" in pushed_rows(effects, link) for link in subject.open) == FOLLOWERS
+    subject.node._context.lossy_until = subject.monotonic + 10
+    effects = subject.receive(1, sync("p0", entry(), hops=1)) + subject.wait(0.2)
+    assert sum(len(pushed(effects, link)) for link in subject.open) == MOST_FOLLOWERS
+
+
+def test_rows_are_not_paced_like_a_stream_of_writes() -> None:
+    subject = linked_to([f"p{number}" for number in range(34)])
+    for link in range(40, 55):
+        assert f"p{link}" in pushed_rows(subject.joined(link, f"p{link}") + subject.wait(0.02), 1)

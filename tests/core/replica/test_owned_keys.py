@@ -4,10 +4,12 @@ import pytest
 from msgspec.structs import replace
 
 from gossip.core.effects import Reply
+from gossip.core.events import FrameReceived, LinkId
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
 from gossip.core.replica.entries import SIGNATURE, Entry
-from tests.support.core import Subject
+from gossip.core.wire.fields import to_json
+from tests.support.core import Subject, mesh, stored
 from tests.support.frames import WALL, sync
 from tests.support.meeting import DIALER, LINK, Meeting, key_of, rules
 
@@ -113,3 +115,12 @@ def test_any_node_can_write_an_owned_key_where_no_proofs_are_required() -> None:
     meeting.acceptor.write(KEY, b"1")
     meeting.acceptor.receive(LINK, sync(DIALER, Entry(KEY, WALL + 9, b"2")))
     assert meeting.acceptor.value(KEY) == b"2"
+
+
+def test_signed_entries_are_merged_in_shorter_steps() -> None:
+    meeting = Meeting(rules(), rules())
+    keys = [f"{KEY}{number}" for number in range(100)]
+    for key in keys:
+        meeting.dialer.write(key, b"1")
+    frame = to_json(sync("a", *map(meeting.dialer.node.get, keys)))
+    assert 0 < len(stored(mesh().step(FrameReceived(LinkId(1), frame)))) < len(keys)

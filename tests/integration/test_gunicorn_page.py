@@ -22,6 +22,7 @@ from tests.support.waiting import eventually
 PAGE = "docs/django/gunicorn.md"
 (UNIT,) = re.findall(r"^```ini\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
 SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
+ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))
 URLS = "from django.urls import path\nfrom . import views\nurlpatterns = [path('', views.index)]"
 GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import main; main()"])
 
@@ -71,7 +72,7 @@ class Machine:
     def start_node(self) -> None:
         """Do what systemd does with the unit."""
         self.state.mkdir(int(SERVICE["StateDirectoryMode"], 8), parents=True, exist_ok=True)
-        variables = self.local(SERVICE["Environment"].replace("10.0.0.1", self._address))
+        variables = self.local(ENVIRONMENT.replace("10.0.0.1", self._address))
         self.node = self._start(f"{variables} {self.local(SERVICE['ExecStart'])}")
         eventually(lambda: listens(self._ports[self._address]), within=60)
 

@@ -66,6 +66,7 @@ def test_a_changed_server_stops_the_start_with_one_line(
     node = NodeProcess(free_port(), tmp_path / "n", launch=launch, settings=settings)
     # Not a fork of the warm process, which has imported the real server.
     with running(node.command(), node.environment()) as process:
+        process.wait_for(named)
         assert process.ended() == 1
     [line] = process.lines
     assert line.startswith(f"gossipnode: {package} ")

@@ -63,7 +63,8 @@ async def test_the_frames_of_signers_are_no_faults(ours: Pair) -> None:
         # It follows the forwarded `leave`.
         stays.set("after", 1)
         await soon(lambda: "after" in client.data())
-        assert (await asyncio.to_thread(client.stats))["refused"] == {}
+        # The signer may have left while our node fetched its state over HTTP.
+        assert (await asyncio.to_thread(client.stats))["refused"].keys() <= {"fetch"}
 
 
 @pytest.mark.parametrize("seed", [0, 1], ids=["one seed", "two seeds"])

@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -64,7 +65,22 @@ def load_given(given: Mapping[str, object], environ: Mapping[str, str], cwd: Pat
     for name in given:
         if name not in NAMES:
             raise ConfigurationError(f"{name!r} is not a variable of a node{suggest(name)}")
-    return load({**environ, **{name: _as_text(value) for name, value in given.items()}}, cwd)
+    texts = {name: _as_text(value) for name, value in given.items()}
+    node = load({**environ, **texts}, cwd)
+    overridden = _overridden(texts, _without_service_links(environ), node.port)
+    return replace(node, warnings=(*node.warnings, *overridden))
+
+
+def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int) -> Iterator[str]:
+    """Yield a warning for each variable that has another value in `given` than in `environ`."""
+    for variable in FIELDS.values():
+        name = variable.name
+        # A name without our prefix, such as `PORT`, may mean something else to the project.
+        if name.startswith(_OUR_PREFIXES) and name in given and text_of(environ, name):
+            with suppress(ConfigurationError):
+                if variable.read(environ, port) == variable.read(given, port):
+                    continue
+            yield f"{name} of the environment is not read, because the dict GOSSIP sets it too"
 
 
 def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from gossip.conf import load
+from gossip.conf import load, load_given
 from gossip.conf.admission_files import AdmissionFiles
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.conf.tokens import tokens_file
@@ -134,7 +134,7 @@ def test_umlauts_survive_a_python_that_does_not_read_utf8(tmp_path: Path) -> Non
     """These options make Python behave as it does within uWSGI under the C locale."""
     program = """
 import os, pathlib
-from gossip.conf import load
+from gossip.conf import load, load_given
 node = load(os.environ, pathlib.Path.cwd())
 node.data_dir.mkdir()
 print(ascii([node.node_name, node.tags["city"]]))
@@ -151,3 +151,35 @@ print(ascii([node.node_name, node.tags["city"]]))
     )
     assert done.stdout.strip() == ascii(["Köln", "Köln"]), done.stderr
     assert os.listdir(bytes(tmp_path)) == ["Köln".encode()]  # noqa: PTH208
+
+
+@pytest.mark.parametrize(
+    ("name", "given", "text"),
+    [
+        ("GOSSIP_CLUSTER", "production", "staging"),
+        ("GOSSIP_CLUSTER", None, "staging"),
+        ("GOSSIP_FANOUT", 3, "many"),
+        ("GOSSIP_API_TOKENS", ["a" * 20], "b" * 20),
+    ],
+)
+def test_a_variable_that_the_dict_overrides_is_named(name: str, given: object, text: str) -> None:
+    assert load_given({name: given}, {name: text}, ROOT).warnings == (
+        f"{name} of the environment is not read, because the dict GOSSIP sets it too",
+    )
+
+
+@pytest.mark.parametrize(
+    ("given", "environ"),
+    [
+        ({"GOSSIP_TAGS": {"zone": "a"}}, {"GOSSIP_TAGS": "zone=a"}),
+        ({"GOSSIP_CLUSTER": "production"}, {"GOSSIP_CLUSTER": "", "GOSSIP_FANOUT": "5"}),
+        ({"PORT": 3001}, {"PORT": "8000"}),
+        (
+            {"GOSSIP_WORKER_PORT": 3002},
+            {"GOSSIP_WORKER_PORT": "tcp://10.0.0.1:80", "GOSSIP_WORKER_SERVICE_HOST": "10.0.0.1"},
+        ),
+    ],
+    ids=["the same value", "in one place each", "the project's own", "a Service of Kubernetes"],
+)
+def test_the_dict_and_the_environment_may_stand_side_by_side(given: dict, environ: dict) -> None:
+    assert load_given(given, environ, ROOT).warnings == ()

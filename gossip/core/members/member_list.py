@@ -65,7 +65,7 @@ class MemberList:
         self.heard_at = -inf
         """Monotonic seconds of the last frame of any member."""
         self.doubted: Callable[[str], None] = lambda _: None
-        """Called with the id of a linked member that a verdict or our isolation puts in doubt."""
+        """Called with the id of a linked member that may have failed, so that it is probed now."""
 
     def __iter__(self) -> Iterator[Member]:
         return iter(list(self._members.values()))

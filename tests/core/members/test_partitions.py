@@ -348,3 +348,12 @@ def test_links_to_suspected_peers_do_not_hide_that_a_node_is_stranded() -> None:
     assert not subject.node._table.in_minority()
     spoken(subject, 12, a=1, **OTHERS)
     assert subject.node._table.in_minority()
+
+
+def test_an_isolated_node_does_not_suspect_a_legacy_node_that_replaces_a_silent_peer() -> None:
+    subject = probing(*"abc")
+    subject.wait(9)
+    assert is_isolated(subject)
+    subject.plain(4, "a")
+    subject.wait(25)
+    assert subject.statuses()["a"] == "active"

@@ -23,6 +23,7 @@ PAGE = "docs/django/gunicorn.md"
 (UNIT,) = re.findall(r"^```ini\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
 SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
 ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))
+(SETTINGS,) = re.findall(r"`(DJANGO_SETTINGS_MODULE=.*?)` for gunicorn", text_of(PAGE))
 URLS = "from django.urls import path\nfrom . import views\nurlpatterns = [path('', views.index)]"
 GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import main; main()"])
 
@@ -44,7 +45,7 @@ class Machine:
         with (shop / "settings.py").open("a") as settings:
             settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
             settings.write(*python_files("docs/django/install.md", "settings.py"))
-            settings.write(self.local(*python_files(PAGE, "settings.py")))
+        (shop / "production.py").write_text(self.local(*python_files(PAGE, "production.py")))
         (shop / "views.py").write_text(*python_files(PAGE, "views.py"))
         (shop / "urls.py").write_text(URLS)
 
@@ -78,7 +79,7 @@ class Machine:
 
     def start_gunicorn(self, port: int) -> None:
         self.gunicorn = self._start(
-            self.local(f".venv/bin/python -m gunicorn -b 127.0.0.1:{port} shop.wsgi")
+            self.local(f"{SETTINGS} .venv/bin/python -m gunicorn -b 127.0.0.1:{port} shop.wsgi")
         )
         # A master that is killed leaves its workers behind.
         self._stack.callback(self.gunicorn.stop)

@@ -160,3 +160,25 @@ def test_a_fast_node_gives_no_lease_away_that_most_clocks_call_held() -> None:
     subject.hold(Entry("leader", 1, b"1", subject.wall - 120_000))
     [reply] = replies(subject.begin("leader", b"2", Absent())[1])
     assert reply.refused == "condition"
+
+
+def test_health_says_by_how_much_our_clock_is_off() -> None:
+    [reason] = reasons(with_skews(-400_000, -400_000))
+    assert reason.startswith("clock: +400.0 s off")
+
+
+def test_a_flood_of_rounds_leaves_few_readings() -> None:
+    subject = with_skews(0)
+    for _ in range(100):
+        subject.wait(0.01)
+        subject.receive(1, exchange("", "round", timestamp=WALL))
+    assert len(subject.node._context.links.get(1).timing.clocks) < 20
+
+
+def test_a_reading_counts_for_as_long_as_later_ones_wait_on_a_full_line() -> None:
+    subject = quiet(probe_interval=1.0)
+    subject.joined(1, "a")
+    for _ in range(30):
+        waited(subject, 3, on_long_frames=True)
+        subject.receive(1, exchange("", "round", timestamp=subject.wall - 2_000))
+    assert reasons(subject) == []

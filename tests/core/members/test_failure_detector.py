@@ -7,7 +7,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import LinkBlocked, LinkId, LinksWanted
 from gossip.core.members.failure_detector import PERIOD_TIMER
 from tests.support.core import Subject, dials, kinds, notices, sent
-from tests.support.frames import endpoint, exchange, heartbeat, plain_join
+from tests.support.frames import endpoint, exchange, heartbeat, join, plain_join
 from tests.support.members import deliver_rows, suspicion
 from tests.support.probing import (
     OTHERS,
@@ -304,3 +304,22 @@ def test_the_silence_of_a_target_counts_from_the_first_relayed_ping() -> None:
         subject.receive(2, exchange("b", "ping", target="a"))
         subject.wait(0.3)
     assert subject.node._context.links.get(1).timing.relayed_at == pytest.approx(first, abs=0.01)
+
+
+def test_the_late_ack_of_a_suspected_member_is_no_sign_of_packet_loss() -> None:
+    subject = helped()
+    spoken(subject, 2, **OTHERS)
+    assert subject.statuses()["a"] == "suspected"
+    assert any("ping" in kinds(spoken(subject, 0.1, **OTHERS), 1) for _ in range(100))
+    spoken(subject, 0.6, **OTHERS)
+    subject.receive(1, exchange("a", "ack"))
+    assert not subject.node._context.lossy
+
+
+def test_a_member_that_answers_only_on_the_link_of_our_redial_is_a_sign_of_packet_loss() -> None:
+    subject = helped()
+    subject.reach(9, endpoint("a"))
+    subject.receive(9, join("a"))
+    subject.lose(1)
+    spoken(subject, 1, **OTHERS)
+    assert subject.node._context.lossy

@@ -75,6 +75,21 @@ def test_the_log_names_a_member_that_refuses_us_by_its_signed_record() -> None:
     assert detail.endswith(f"({endpoint(DIALER)})")
 
 
+def test_a_second_challenge_is_refused() -> None:
+    def between(number: int, frame: bytes) -> list[bytes]:
+        return [frame, frame] if number == 1 else [frame]
+
+    assert Meeting(rules(), rules(), between=between).dialer.refused["admission"] == 1
+
+
+def test_a_dialer_says_that_it_refused_its_bootstrap_peer_itself() -> None:
+    subject = node(DIALER, rules(), bootstrap=(endpoint("x"),))
+    subject.reach(LINK, endpoint("x"))
+    effects = subject.receive(LINK, join("x")) + subject.lose(LINK, CloseCode.NOT_ADMITTED)
+    details = [effect.detail for effect in effects if isinstance(effect, Notice)]
+    assert "it proved nothing that this node accepts; retrying" in details
+
+
 # Under `accept`, a dialer of release 0.3.0 or before sends only the first `join`.
 
 

@@ -17,7 +17,15 @@ from gossip.core.members.record import MESH, NATIVE
 from gossip.core.replica.sync_status import NEW
 from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, sent
 from tests.support.frames import WALL, endpoint, join, record, root, row
-from tests.support.members import death, deliver_rows, listening, pushed_rows, quiet, suspicion
+from tests.support.members import (
+    GONE,
+    death,
+    deliver_rows,
+    listening,
+    pushed_rows,
+    quiet,
+    suspicion,
+)
 
 FULL_MESH_DEGREE = Limits().full_mesh
 CURRENT = {"capabilities": (NATIVE, MESH)}
@@ -215,3 +223,50 @@ def test_an_address_that_led_back_to_this_node_is_dialed_again_less_and_less_oft
             subject.lose(out + 1, CloseCode.OWN_ID)
             subject.lose(out, CloseCode.OWN_ID)
     assert (times[1] <= 10, len(times) <= 7) == (True, True)
+
+
+def test_members_that_left_make_no_minority() -> None:
+    subject = listening()
+    left = (row(record(f"n{n}", left=WALL + GONE)) for n in range(5))
+    deliver_rows(subject, *(suspicion(record(f"n{n}", incarnation=WALL - 1)) for n in range(5)))
+    assert subject.node.stale == "minority"
+    deliver_rows(subject, *left)
+    assert subject.node.stale is None
+
+
+def test_few_links_make_no_minority_until_the_last_is_gone() -> None:
+    subject = among(80)
+    deliver_rows(subject, suspicion("x"))
+    assert subject.node.stale is None
+    subject.lose(1)
+    assert subject.node.stale == "minority"
+
+
+# Work that must not grow
+
+
+@pytest.mark.parametrize(
+    "member",
+    [
+        death,
+        lambda name: row(record(name, left=WALL + HOUR)),
+        lambda name: row(record(name, gossip_endpoint=None)),
+    ],
+    ids=["lost", "gone", "hidden"],
+)
+def test_members_that_wait_for_a_timeout_cost_a_second_and_a_read_nothing(member) -> None:
+    def work(count: int) -> int:
+        subject = listening()
+        for first in range(0, count, 100):
+            deliver_rows(subject, *(member(f"n{number}") for number in range(first, first + 100)))
+        subject.wait(2.0)
+        second = min(calls(partial(subject.wait, 1.0)) for _ in range(9))
+        return second + min(calls(lambda: subject.node.stale) for _ in range(2))
+
+    assert work(600) < 1.3 * work(200)
+
+
+def test_silent_peers_do_not_speed_up_the_dials_of_a_full_mesh() -> None:
+    subject = linked(1, quiet(probe_interval=1.0))
+    deliver_rows(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(50)))
+    assert sum("far" in url for url in dials(subject.wait(2.9))) <= SPARSE_DEGREE + 2

@@ -13,7 +13,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
-from tests.support.core import Subject, dials, forgotten
+from tests.support.core import BOOTSTRAP, Subject, dials, forgotten
 from tests.support.frames import WALL, endpoint, heartbeat, record, row
 from tests.support.meeting import rules
 from tests.support.members import DAY, MINUTE, death, quiet, suspicion
@@ -161,3 +161,10 @@ def test_an_overdue_member_that_the_members_file_omits_is_forgotten_at_once() ->
     subject.skew = YEAR
     subject.node._context.rules = rules(members=frozenset({("a", record("a").node_key)}))
     assert forgotten(subject.handle(Started(WALL, (kept(death("x")),)))) == ["x"]
+
+
+def test_overdue_members_share_their_dials_and_do_not_slow_those_of_the_bootstrap_peer() -> None:
+    members = [kept(death(f"n{number}")) for number in range(20)]
+    subject, effects = restarted(members, YEAR, bootstrap=(BOOTSTRAP,))
+    tries = Counter(dials(alone(subject, effects, 300)))
+    assert tries[BOOTSTRAP] > 3 * tries[endpoint("n0")] > 0

@@ -357,3 +357,43 @@ def test_an_isolated_node_does_not_suspect_a_legacy_node_that_replaces_a_silent_
     subject.plain(4, "a")
     subject.wait(25)
     assert subject.statuses()["a"] == "active"
+
+
+def test_a_member_has_the_whole_time_to_refute_a_second_late_verdict() -> None:
+    subject = knowing_x()
+    deliver_rows(subject, replace(suspicion("x"), timestamp=subject.wall - 5_000))
+    deliver_rows(subject, replace(row(later("x")), timestamp=subject.wall - 5_000))
+    subject.wait(3)
+    deliver_rows(subject, replace(suspicion(later("x")), timestamp=subject.wall - 5_000))
+    subject.wait(4)
+    assert subject.statuses()["x"] == "active"
+
+
+def test_an_isolated_node_dials_few_members_while_nobody_responds() -> None:
+    subject = cut_off()
+    for url in dials(subject.wait(8)):
+        subject.reach(99, url)
+        subject.lose(99, CloseCode.TOO_MANY)
+    assert sum("far" in url for url in dials(subject.wait(2))) <= 2
+
+
+def test_a_node_that_hears_its_peer_does_not_dial_whom_others_suspect() -> None:
+    subject = probing("a")
+    deliver_rows(subject, suspicion("x"))
+    assert not dials(spoken(subject, 50, a=1))
+
+
+def test_a_node_of_a_sparse_cluster_sends_no_rounds_to_a_suspected_peer() -> None:
+    subject = cut_off(interval=1.0)
+    spoken(subject, 8, **OTHERS)
+    assert subject.statuses()["a"] == "suspected"
+    effects = spoken(subject, 10, **OTHERS)
+    assert ["round" in kinds(effects, link) for link in (1, 2)] == [False, True]
+
+
+def test_an_ack_about_a_third_member_does_not_count_as_the_answer_of_a_helper() -> None:
+    subject = helped()
+    for link in OTHERS.values():
+        subject.receive(link, exchange("", "ack", target="other"))
+    said = pushed_rows(spoken(subject, 1.5, **OTHERS))["a"]
+    assert subject.wall - said["timestamp"] >= 3_000

@@ -6,10 +6,11 @@ from typing import Any
 import pytest
 
 from gossip.core.context import CloseCode
-from gossip.core.effects import Effect, NoticeKind, StorePeer
+from gossip.core.effects import Effect, Notice, NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
 from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
+from gossip.core.replica.sync_status import NEW
 from tests.support import frames
 from tests.support.core import (
     BOOTSTRAP,
@@ -334,3 +335,70 @@ def test_a_set_timeout_does_not_wait_for_dials_to_a_silent_legacy_node(
     assert subject.statuses() == {"p": "active"}
     subject.wait(2.1)
     assert subject.statuses() == {"p": status}
+
+
+# Rare cases of dials
+
+
+@pytest.mark.parametrize(("own", "prunes"), [(endpoint("me"), False), (None, True)])
+def test_links_to_members_without_an_address_are_pruned_only_by_their_like(own, prunes) -> None:
+    subject = quiet(gossip_endpoint=own)
+    for link, name in enumerate(names(50), 1):
+        subject.joined(link, name, gossip_endpoint=None)
+    assert bool(closed(subject.wait(15.0))) == prunes
+
+
+@pytest.mark.parametrize(("members", "least", "most"), [(1, 50, 200), (20, 5, 20)])
+def test_the_members_share_the_dials_of_a_silent_bootstrap_peer(members, least, most) -> None:
+    subject, tries, dialing = crowded(members, bootstrap=(BOOTSTRAP,)), 0, True
+    for _ in range(200):
+        if dialing:
+            subject.handle(DialFailed(BOOTSTRAP, refused=True))
+            tries += 1
+        dialing = BOOTSTRAP in dials(subject.wait(1.0))
+    assert least <= tries <= most
+
+
+def test_the_log_repeats_why_a_dial_failed() -> None:
+    effects = bootstrapped().handle(DialFailed(BOOTSTRAP, refused=False, detail="no such name"))
+    assert [it.detail for it in effects if isinstance(it, Notice)] == ["no such name; retrying"]
+
+
+@pytest.mark.parametrize(("unlinked", "starting"), [(0, False), (1, True), (80, False)])
+def test_the_start_waits_for_a_link_to_each_member_of_a_full_mesh(unlinked, starting) -> None:
+    subject = bootstrapped()
+    subject.reach(1, BOOTSTRAP)
+    subject.receive(1, join("seed"))
+    deliver_rows(subject, *map(row, names(unlinked)))
+    subject.wait(0.5)
+    assert subject.node.starting == starting
+
+
+def test_the_start_waits_for_the_first_dial_of_a_stored_member() -> None:
+    subject = quiet(started=False)
+    subject.handle(Started(WALL, (record("x"),)))
+    subject.wait(0.5)
+    assert subject.node.starting
+
+
+def test_a_connection_of_a_stranger_does_not_count_as_a_dial() -> None:
+    subject = listening()
+    subject.accept(2)
+    assert dials(deliver_rows(subject, row("x")) + subject.wait(1.0)) == [endpoint("x")]
+
+
+def test_a_linked_member_that_refused_a_second_link_is_suspected_when_it_fails() -> None:
+    subject = listening()
+    subject.joined(2, "x")
+    subject.reach(3, endpoint("x"))
+    subject.lose(3, CloseCode.NOT_ADMITTED)
+    subject.lose(2)
+    subject.handle(DialFailed(endpoint("x"), refused=True))
+    assert subject.statuses()["x"] == "suspected"
+
+
+def test_a_search_does_not_dial_a_bootstrap_peer_again_that_is_slow_to_join() -> None:
+    subject = bootstrapped(started=False)
+    subject.handle(Started(WALL, sync_status=NEW))
+    subject.reach(1, BOOTSTRAP)
+    assert not dials(subject.wait(2))

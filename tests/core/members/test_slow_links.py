@@ -5,9 +5,10 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Effect
 from gossip.core.events import LinkBlocked, LinkId
+from gossip.core.members.record import MESH, NATIVE
 from gossip.core.wire.fields import to_json
 from tests.support.core import Subject, closed, dials, kinds, sent
-from tests.support.frames import entry, exchange, sync
+from tests.support.frames import entry, exchange, root, sync
 from tests.support.members import deliver_rows, suspicion
 
 
@@ -129,3 +130,20 @@ def test_a_blocked_link_stays_open_while_the_peer_shows_that_it_reads(
     for _ in range(20):
         effects += subject.receive(1, exchange("a", kind)) + subject.wait(5.0)
     assert closed(effects) == ({1: CloseCode.SLOW_READER} if slow else {})
+
+
+@pytest.mark.parametrize(("capabilities", "waits"), [((NATIVE,), True), ((NATIVE, MESH), False)])
+def test_only_an_earlier_release_may_be_sending_an_unannounced_page(capabilities, waits) -> None:
+    subject = linked()
+    subject.joined(1, "a", capabilities=capabilities)
+    subject.receive(1, exchange("a", "round", root=root(1_000)))
+    assert any(each["data"].get("waiting") for each in sent(subject.wait(2))) == waits
+
+
+def test_an_ack_behind_a_long_frame_is_no_sign_of_packet_loss() -> None:
+    subject = linked("a")
+    subject.receive(1, exchange("a", "ack", follows=40_000))
+    until_pinged(subject, 1)
+    subject.wait(2)
+    subject.receive(1, exchange("a", "ack"))
+    assert not subject.node._context.lossy

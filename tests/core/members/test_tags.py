@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from gossip.core.effects import Effect, Notice, NoticeKind
-from gossip.core.errors import ConfigurationError, WriteRefused
+from gossip.core.errors import ConfigurationError, EntryFault, WriteRefused
 from gossip.core.events import RulesChanged, StopRequested, TagRequested
 from gossip.core.members.admission_rules import ClusterKey, Rules
 from gossip.core.members.record import unseal
-from gossip.core.members.tags import MOST_BYTES
+from gossip.core.members.tags import MOST_BYTES, checked_name
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core import ME, Subject
@@ -197,3 +197,9 @@ def test_a_record_whose_tags_are_no_texts_is_refused() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", tags={"role": 1})))
     assert ("x" in subject.statuses(), subject.refused) == (False, {"record": 1})
+
+
+@pytest.mark.parametrize("name", ["", "a b", "-a", "a" * 65])
+def test_a_name_that_is_empty_long_or_needs_an_escape_is_refused(name: str) -> None:
+    with pytest.raises(EntryFault):
+        checked_name(name)

@@ -106,3 +106,34 @@ def test_rows_are_not_paced_like_a_stream_of_writes() -> None:
     subject = linked_to([f"p{number}" for number in range(34)])
     for link in range(40, 55):
         assert f"p{link}" in pushed_rows(subject.joined(link, f"p{link}") + subject.wait(0.02), 1)
+
+
+def test_a_write_is_always_forwarded_in_a_large_mesh() -> None:
+    subject = linked_to([f"p{number}" for number in range(34)])
+    assert hops(subject.write("k", b"1"), 1) not in ([], [0])
+
+
+def test_a_full_frame_does_not_wait_for_the_next_flush() -> None:
+    subject = mesh()
+    subject.write("first", b"1")
+    value = to_json("v" * 50_000)
+    count = Limits().frame_sent // len(value) + 1
+    effects = [each for number in range(count) for each in subject.write(f"k{number}", value)]
+    assert len(pushed(effects, 1)) == count
+
+
+def test_forwarded_entries_are_not_paced_like_own_writes_in_a_large_mesh() -> None:
+    subject = linked_to([f"p{number}" for number in range(34)])
+    subject.wait(2)
+    for number in range(15):
+        assert pushed(subject.receive(1, sync("p0", entry(f"k{number}"), hops=1)))
+        subject.wait(0.02)
+
+
+def test_own_writes_are_paced_although_forwarded_entries_share_their_flushes() -> None:
+    subject, effects = linked_to([f"p{number}" for number in range(34)]), []
+    for number in range(400):
+        effects += subject.write(f"own{number}", b"1")
+        effects += subject.receive(1, sync("p0", entry(f"their{number}"), hops=1))
+        effects += subject.wait(0.01)
+    assert len(hops(effects, 1)) < 30

@@ -6,20 +6,28 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.support.manual import ROOT
 
 FILES = re.compile(r"^```python\n# (\S+\.py)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
-def test_the_examples_of_the_testing_page_pass(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("options", "count"),
+    [("-p pytest_django.plugin --ds shop", 4), ("test_tills.py", 2)],
+    ids=["in a site", "without pytest-django"],
+)
+def test_the_examples_of_the_testing_page_pass(tmp_path: Path, options: str, count: int) -> None:
     for name, text in FILES.findall((ROOT / "docs/django/testing.md").read_text()):
         (tmp_path / name).write_text(text)
     # Otherwise pytest may find our own settings in a directory above.
     (tmp_path / "pytest.ini").touch()
-    # Load this plugin and no others, whether the package is installed or not.
+    (tmp_path / "shop.py").write_text('SECRET_KEY, INSTALLED_APPS = "x", ["gossip"]')
+    # Load these plugins and no others, whether the package is installed or not.
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    command = [sys.executable, "-m", "pytest", "-p", "gossip.testing_plugin"]
+    command = [sys.executable, "-m", "pytest", "-p", "gossip.testing_plugin", *options.split()]
     run = subprocess.run(
         command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
     )
-    assert "4 passed" in run.stdout, run.stdout + run.stderr
+    assert f"{count} passed" in run.stdout, run.stdout + run.stderr

@@ -106,7 +106,7 @@ def machines(tmp_path: Path) -> Iterator[list[Machine]]:
 def test_the_page_leads_to_a_flag_that_outlasts_the_nodes(machines: list[Machine]) -> None:
     first, second = machines
     make_key, copy_key, start, check, switch = commands(PAGE)
-    assert first.run(make_key)
+    assert first.run(Command(f"export {SETTINGS}; {make_key.text}", make_key.shown))
     *_, file, target = copy_key.text.split()
     shutil.copy(first.directory / file, second.local(target.removeprefix("10.0.0.2:")))
     assert f"/{start.text.split()[-1]}.service\n" in UNIT

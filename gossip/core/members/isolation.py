@@ -59,6 +59,7 @@ class Isolation:
     def unheard(self) -> list[Member]:
         """The members that only our isolation makes suspected."""
         suspected = self._table.with_status(Status.SUSPECTED)
+        # The index still has a legacy member that is joining, so we check the flag too.
         return [each for each in suspected if each.unheard and each.verdict is Verdict.ALIVE]
 
     def _clear_unheard(self, member: Member) -> None:

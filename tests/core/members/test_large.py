@@ -254,7 +254,7 @@ def test_few_links_make_no_minority_until_the_last_is_gone() -> None:
     ],
     ids=["lost", "gone", "hidden"],
 )
-def test_members_that_wait_for_a_timeout_cost_a_second_and_a_read_nothing(member) -> None:
+def test_members_that_wait_for_a_timeout_add_no_work_to_ticks_and_reads(member) -> None:
     def work(count: int) -> int:
         subject = listening()
         for first in range(0, count, 100):

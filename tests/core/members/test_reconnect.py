@@ -341,7 +341,7 @@ def test_a_set_timeout_does_not_wait_for_dials_to_a_silent_legacy_node(
 
 
 @pytest.mark.parametrize(("own", "prunes"), [(endpoint("me"), False), (None, True)])
-def test_links_to_members_without_an_address_are_pruned_only_by_their_like(own, prunes) -> None:
+def test_only_a_hidden_node_prunes_its_links_to_hidden_members(own, prunes) -> None:
     subject = quiet(gossip_endpoint=own)
     for link, name in enumerate(names(50), 1):
         subject.joined(link, name, gossip_endpoint=None)

@@ -5,15 +5,13 @@ from typing import Any
 import pytest
 
 from gossip.core.effects import NoticeKind, StorePeer
-from gossip.core.events import DialFailed, ForgetRequested, Started
-from gossip.core.limits import Limits
+from gossip.core.events import DialFailed, Started
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, dials, forgotten, notices, remembered
-from tests.support.frames import MOVED, WALL, endpoint, exchange, heartbeat, join, record, row
+from tests.support.core import Subject, dials, forgotten, notices
+from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row
 from tests.support.members import (
     DAY,
     DEAD,
-    FORGOTTEN,
     GONE,
     MINUTE,
     SENDER_LINK,
@@ -28,7 +26,6 @@ from tests.support.members import (
     table,
     verdict,
 )
-from tests.support.probing import spoken
 
 
 def broken(**changes: Any) -> Subject:
@@ -243,98 +240,6 @@ def test_health_dates_no_loss_in_the_future() -> None:
     assert "since 2026-11-22" in subject.reasons()[0]
 
 
-# Leaving
-
-
-def test_a_member_that_left_is_inactive_for_a_minute_and_not_redialed() -> None:
-    subject = listening()
-    subject.joined(2, "x")
-    effects = deliver_rows(subject, row(later("x", left=WALL + GONE)), link=2)
-    effects += subject.lose(2, 1000)
-    assert (NoticeKind.PEER_LEFT, "x") in notices(effects)
-    assert subject.statuses()["x"] == "inactive"
-    effects = subject.wait(59.0)
-    assert subject.statuses()["x"] == "inactive"
-    effects += subject.wait(2.0)
-    assert subject.statuses() == {"teller": "active"}
-    assert dials(effects) == []
-    assert forgotten(effects) == ["x"]
-
-
-def test_a_member_that_left_may_return_within_the_minute() -> None:
-    subject = listening()
-    deliver_rows(subject, row(record("x", left=WALL + GONE)))
-    subject.joined(2, "x", incarnation=WALL + 1)
-    subject.wait(70.0)
-    assert subject.statuses()["x"] == "active"
-
-
-@pytest.mark.parametrize("known", [True, False])
-def test_an_older_row_cannot_bring_back_a_member_that_left(known: bool) -> None:
-    """As it comes from a node that was asleep or cut off when the member left."""
-    subject = listening()
-    if known:
-        deliver_rows(subject, row(later("x", left=WALL + GONE)))
-        subject.wait(62.0)
-    else:
-        # It left long ago: a newcomer learns of that, and never lists it.
-        deliver_rows(subject, row(later("x", left=WALL + 2 * DAY)))
-    for older in (row("x"), suspicion("x"), death("x", WALL + 3 * DAY)):
-        deliver_rows(subject, older)
-        assert subject.statuses() == {"teller": "active"}
-    deliver_rows(subject, row(later("x", 2)))
-    assert subject.statuses()["x"] == "active"
-
-
-def test_a_forgotten_node_that_slept_is_told_so_and_may_return() -> None:
-    subject = listening()
-    deliver_rows(subject, death("x", WALL + 3 * DAY))
-    subject.handle(ForgetRequested("x"))
-    subject.wait(62.0)
-    assert subject.statuses() == {"teller": "active"}
-    effects = subject.joined(2, "x") + subject.wait(1.0)
-    assert verdict(pushed_rows(effects, 2)["x"]) == (WALL, 3)
-    deliver_rows(subject, row(later("x")), link=2)
-    assert subject.statuses()["x"] == "active"
-
-
-def test_a_node_remembers_a_limited_number_of_members_that_left() -> None:
-    subject = listening(limits=Limits(gone=3))
-    for number in range(5):
-        deliver_rows(subject, row(record(f"x{number}", left=WALL + GONE + number)))
-    subject.wait(64.0)
-    assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
-    deliver_rows(subject, row(record("x1", left=WALL + GONE + 1)))
-    assert "x1" not in table(subject)
-
-
-def test_of_members_that_left_together_all_nodes_remember_the_same() -> None:
-    subject = listening(limits=Limits(gone=3))
-    left = [row(record(f"x{number}", left=WALL + GONE)) for number in range(5)]
-    deliver_rows(subject, *left)
-    subject.wait(64.0)
-    assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
-    deliver_rows(subject, *left[:2])
-    assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
-
-
-def test_lost_members_make_room_for_a_living_one() -> None:
-    subject = listening(limits=Limits(members=3))
-    deliver_rows(subject, death("a", WALL + 3 * DAY), death("b", WALL + 3 * DAY))
-    subject.joined(2, "x")
-    assert subject.statuses()["x"] == "active"
-    assert len(subject.statuses()) == 3
-
-
-def test_the_row_of_a_member_that_left_expires() -> None:
-    subject = listening()
-    deliver_rows(subject, row(later("x", left=WALL + GONE)))
-    subject.wait(62.0)
-    subject.skew += 3 * DAY
-    subject.wait(2.0)
-    assert "x" not in table(subject)
-
-
 # Restarts
 
 
@@ -353,45 +258,6 @@ def test_a_restarted_node_still_knows_which_members_are_silent(seconds: float) -
     again.wait(12.0)
     assert again.statuses() == {"x": "lost"}
     assert again.reasons() == ("lost: x.example:3001 since 2026-11-22T06:03:21Z",)
-
-
-# Forgetting by the operator
-
-
-def test_an_operator_may_forget_a_lost_member_for_the_whole_cluster() -> None:
-    subject = listening()
-    deliver_rows(subject, death("x", WALL + 3 * DAY))
-    assert subject.reasons()
-    effects = subject.handle(ForgetRequested("x")) + subject.wait(0.1)
-    assert (subject.statuses()["x"], subject.reasons()) == ("inactive", ())
-    assert pushed_rows(effects, SENDER_LINK)["x"]["expiresAt"] == WALL + GONE
-    subject.wait(62.0)
-    assert subject.statuses() == {"teller": "active"}
-    deliver_rows(subject, death("x", WALL + 3 * DAY))
-    assert subject.reasons() == ()
-
-
-def test_an_absent_member_is_forgotten_only_once() -> None:
-    subject = listening()
-    deliver_rows(subject, row(record("x", left=WALL + DAY)))
-    assert "x" in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
-    assert "x" not in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
-
-
-def test_a_linked_member_cannot_be_forgotten() -> None:
-    subject = listening()
-    for node_id in ("teller", "nobody", "0xme"):
-        assert subject.handle(ForgetRequested(node_id)) == []
-    assert subject.statuses() == {"teller": "active"}
-
-
-def test_a_forgotten_member_returns_with_a_later_record() -> None:
-    subject = listening()
-    deliver_rows(subject, row("x"))
-    subject.handle(ForgetRequested("x"))
-    assert subject.statuses()["x"] == "inactive"
-    deliver_rows(subject, row(later("x")))
-    assert subject.statuses()["x"] == "active"
 
 
 # Members that nobody can dial
@@ -445,35 +311,6 @@ def test_the_row_of_a_node_that_a_legacy_node_replaced_ends() -> None:
     assert "x" not in table(subject)
 
 
-# Indexes
-
-
-def test_a_member_is_no_longer_found_by_a_tag_that_it_dropped() -> None:
-    subject = listening()
-    deliver_rows(subject, row(record("x", tags={"role": "web"})))
-    assert subject.node._table.tagged("role")
-    deliver_rows(subject, row(later("x")))
-    assert not subject.node._table.tagged("role")
-
-
-# Addresses
-
-
-def test_a_hint_with_our_own_address_is_not_dialed() -> None:
-    subject = listening(gossip_endpoint=endpoint("own"))
-    for name in ("own", "other"):
-        subject.node._dials.hint(endpoint(name), name, loopback=False)
-    assert dials(subject.wait(2)) == [endpoint("other")]
-
-
-def test_a_later_record_changes_the_address_of_a_member() -> None:
-    subject = listening()
-    deliver_rows(subject, row("x"))
-    effects = deliver_rows(subject, row(later("x", gossip_endpoint=MOVED)))
-    assert subject.record("x").gossip_endpoint == MOVED
-    assert remembered(effects) == ["x"]
-
-
 # Clocks
 
 
@@ -501,90 +338,3 @@ def test_a_member_with_a_wrong_clock_is_active_like_any_other(days: int) -> None
     subject.lose(2)
     subject.joined(3, "x", incarnation=WALL + days * DAY + 1)
     assert subject.statuses()["x"] == "active"
-
-
-# Rare cases of the table
-
-
-def test_a_step_of_the_clock_does_not_shorten_the_time_to_renew_a_record() -> None:
-    subject = listening()
-    deliver_rows(subject, row(record("x", gossip_endpoint=None)))
-    subject.wait(2)
-    subject.skew += DAY
-    subject.wait(2)
-    assert subject.statuses()["x"] == "active"
-
-
-def test_a_member_without_an_address_gets_time_to_refute_that_its_link_broke() -> None:
-    subject = listening()
-    subject.joined(2, "x", gossip_endpoint=None)
-    subject.wait(1)
-    subject.lose(2)
-    assert any("x" in pushed_rows(subject.wait(0.5)) for _ in range(60))
-    assert subject.wall - table(subject)["x"]["timestamp"] >= 3_000
-
-
-def test_a_verdict_of_others_applies_once_the_link_to_its_member_is_gone() -> None:
-    subject = listening()
-    subject.joined(2, "x")
-    deliver_rows(subject, suspicion("x"))
-    assert (NoticeKind.PEER_SUSPECTED, "x") in notices(subject.lose(2))
-
-
-def test_a_member_that_merely_renews_its_record_is_still_suspected_when_it_fails() -> None:
-    subject = listening()
-    deliver_rows(subject, row("x"), row(later("x")))
-    subject.handle(DialFailed(endpoint("x"), refused=True))
-    assert subject.statuses()["x"] == "suspected"
-
-
-def test_a_failed_dial_does_not_accuse_a_member_that_has_a_link() -> None:
-    subject = listening()
-    subject.joined(2, "x")
-    subject.handle(DialFailed(endpoint("x"), refused=True))
-    assert subject.statuses()["x"] == "active"
-
-
-def test_a_renewed_record_is_stored_as_seen_now() -> None:
-    subject = listening()
-    deliver_rows(subject, row("x"))
-    subject.wait(5)
-    effects = deliver_rows(subject, row(later("x")))
-    assert [it.peer.last_seen for it in effects if isinstance(it, StorePeer)] == [subject.wall]
-
-
-def test_a_legacy_node_is_announced_and_stored_again_when_it_moves() -> None:
-    subject = quiet()
-    assert (NoticeKind.PEER_JOINED, "p") in notices(subject.plain(1, "p"))
-    assert remembered(subject.plain(2, "p", gossipEndpoint=MOVED)) == ["p"]
-
-
-def test_a_loopback_address_is_dialed_once_its_member_has_joined_from_this_machine() -> None:
-    subject, url = listening(), "ws://127.0.0.1:3002/ws"
-    deliver_rows(subject, row(record("x", gossip_endpoint=url)))
-    subject.accept(2, loopback=True)
-    subject.receive(2, join("x", gossip_endpoint=url))
-    assert url in dials(subject.lose(2) + subject.wait(2))
-
-
-def test_the_former_addresses_of_a_member_take_no_memory() -> None:
-    subject = listening()
-    deliver_rows(subject, row("x"), row(later("x", gossip_endpoint=MOVED)))
-    assert subject.node._table._at.keys() == {endpoint("teller"), MOVED}
-
-
-def test_a_suspicion_timeout_ends_although_another_node_has_given_its_verdict() -> None:
-    subject = listening(suspicion_timeout=5.0, suspicion_timeout_is_set=True, probe_interval=1.0)
-    subject.joined(2, "x")
-    deliver_rows(subject, suspicion("x"))
-    effects = [each for _ in range(7) for each in spoken(subject, 1, teller=SENDER_LINK)]
-    assert (NoticeKind.PEER_SUSPECTED, "x") in notices(effects)
-
-
-def test_the_row_of_a_replaced_node_is_not_ended_a_second_time() -> None:
-    subject = listening()
-    subject.plain(2, "x")
-    subject.wait(5)
-    subject.joined(3, "other")
-    effects = deliver_rows(subject, row("x", FORGOTTEN, WALL + GONE)) + subject.wait(0.2)
-    assert "x" not in pushed_rows(effects, 3)

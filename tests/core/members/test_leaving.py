@@ -1,0 +1,152 @@
+"""Members that leave, and members that an operator forgets."""
+
+import pytest
+
+from gossip.core.effects import NoticeKind
+from gossip.core.events import ForgetRequested
+from gossip.core.limits import Limits
+from tests.support.core import dials, forgotten, notices
+from tests.support.frames import WALL, record, row
+from tests.support.members import (
+    DAY,
+    GONE,
+    SENDER_LINK,
+    death,
+    deliver_rows,
+    later,
+    listening,
+    pushed_rows,
+    suspicion,
+    table,
+    verdict,
+)
+
+# Leaving
+
+
+def test_a_member_that_left_is_inactive_for_a_minute_and_not_redialed() -> None:
+    subject = listening()
+    subject.joined(2, "x")
+    effects = deliver_rows(subject, row(later("x", left=WALL + GONE)), link=2)
+    effects += subject.lose(2, 1000)
+    assert (NoticeKind.PEER_LEFT, "x") in notices(effects)
+    assert subject.statuses()["x"] == "inactive"
+    effects = subject.wait(59.0)
+    assert subject.statuses()["x"] == "inactive"
+    effects += subject.wait(2.0)
+    assert subject.statuses() == {"teller": "active"}
+    assert dials(effects) == []
+    assert forgotten(effects) == ["x"]
+
+
+def test_a_member_that_left_may_return_within_the_minute() -> None:
+    subject = listening()
+    deliver_rows(subject, row(record("x", left=WALL + GONE)))
+    subject.joined(2, "x", incarnation=WALL + 1)
+    subject.wait(70.0)
+    assert subject.statuses()["x"] == "active"
+
+
+@pytest.mark.parametrize("known", [True, False])
+def test_an_older_row_cannot_bring_back_a_member_that_left(known: bool) -> None:
+    """As it comes from a node that was asleep or cut off when the member left."""
+    subject = listening()
+    if known:
+        deliver_rows(subject, row(later("x", left=WALL + GONE)))
+        subject.wait(62.0)
+    else:
+        # It left long ago: a newcomer learns of that, and never lists it.
+        deliver_rows(subject, row(later("x", left=WALL + 2 * DAY)))
+    for older in (row("x"), suspicion("x"), death("x", WALL + 3 * DAY)):
+        deliver_rows(subject, older)
+        assert subject.statuses() == {"teller": "active"}
+    deliver_rows(subject, row(later("x", 2)))
+    assert subject.statuses()["x"] == "active"
+
+
+def test_a_forgotten_node_that_slept_is_told_so_and_may_return() -> None:
+    subject = listening()
+    deliver_rows(subject, death("x", WALL + 3 * DAY))
+    subject.handle(ForgetRequested("x"))
+    subject.wait(62.0)
+    assert subject.statuses() == {"teller": "active"}
+    effects = subject.joined(2, "x") + subject.wait(1.0)
+    assert verdict(pushed_rows(effects, 2)["x"]) == (WALL, 3)
+    deliver_rows(subject, row(later("x")), link=2)
+    assert subject.statuses()["x"] == "active"
+
+
+def test_a_node_remembers_a_limited_number_of_members_that_left() -> None:
+    subject = listening(limits=Limits(gone=3))
+    for number in range(5):
+        deliver_rows(subject, row(record(f"x{number}", left=WALL + GONE + number)))
+    subject.wait(64.0)
+    assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
+    deliver_rows(subject, row(record("x1", left=WALL + GONE + 1)))
+    assert "x1" not in table(subject)
+
+
+def test_of_members_that_left_together_all_nodes_remember_the_same() -> None:
+    subject = listening(limits=Limits(gone=3))
+    left = [row(record(f"x{number}", left=WALL + GONE)) for number in range(5)]
+    deliver_rows(subject, *left)
+    subject.wait(64.0)
+    assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
+    deliver_rows(subject, *left[:2])
+    assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
+
+
+def test_lost_members_make_room_for_a_living_one() -> None:
+    subject = listening(limits=Limits(members=3))
+    deliver_rows(subject, death("a", WALL + 3 * DAY), death("b", WALL + 3 * DAY))
+    subject.joined(2, "x")
+    assert subject.statuses()["x"] == "active"
+    assert len(subject.statuses()) == 3
+
+
+def test_the_row_of_a_member_that_left_expires() -> None:
+    subject = listening()
+    deliver_rows(subject, row(later("x", left=WALL + GONE)))
+    subject.wait(62.0)
+    subject.skew += 3 * DAY
+    subject.wait(2.0)
+    assert "x" not in table(subject)
+
+
+# Forgetting by the operator
+
+
+def test_an_operator_may_forget_a_lost_member_for_the_whole_cluster() -> None:
+    subject = listening()
+    deliver_rows(subject, death("x", WALL + 3 * DAY))
+    assert subject.reasons()
+    effects = subject.handle(ForgetRequested("x")) + subject.wait(0.1)
+    assert (subject.statuses()["x"], subject.reasons()) == ("inactive", ())
+    assert pushed_rows(effects, SENDER_LINK)["x"]["expiresAt"] == WALL + GONE
+    subject.wait(62.0)
+    assert subject.statuses() == {"teller": "active"}
+    deliver_rows(subject, death("x", WALL + 3 * DAY))
+    assert subject.reasons() == ()
+
+
+def test_an_absent_member_is_forgotten_only_once() -> None:
+    subject = listening()
+    deliver_rows(subject, row(record("x", left=WALL + DAY)))
+    assert "x" in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
+    assert "x" not in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
+
+
+def test_a_linked_member_cannot_be_forgotten() -> None:
+    subject = listening()
+    for node_id in ("teller", "nobody", "0xme"):
+        assert subject.handle(ForgetRequested(node_id)) == []
+    assert subject.statuses() == {"teller": "active"}
+
+
+def test_a_forgotten_member_returns_with_a_later_record() -> None:
+    subject = listening()
+    deliver_rows(subject, row("x"))
+    subject.handle(ForgetRequested("x"))
+    assert subject.statuses()["x"] == "inactive"
+    deliver_rows(subject, row(later("x")))
+    assert subject.statuses()["x"] == "active"

@@ -108,6 +108,8 @@ def test_two_shells_share_the_node_and_either_goes_on_without_the_other(laptop: 
             first.process.communicate()
         eventually(lambda: not second("services.ready().ready"))
         assert (second("value('k')"), second(WRITE.format(3))) == (2, 3)
+        # The thread of the node logs this line, and may do so after the write has returned.
+        eventually(lambda: second("logged"))
         assert [line.split()[0] for line in second("logged")] == ["event=development_node"]
 
 
@@ -121,6 +123,7 @@ def write(number):
     return asyncio.run(services.aset(f"k{number}", number)).data
 list(ThreadPoolExecutor(8).map(write, range(8)))
 """)
+        eventually(lambda: shell("logged"))
         assert (written, len(shell("logged"))) == (list(range(8)), 1)
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gossip.conf.fields import text_of, variable_error
-from gossip.conf.settings import NodeSettings
+from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, suggest
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.admission_rules import Admission
@@ -48,6 +48,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     node = NodeSettings(
         **values,
         host_given="host" in given,
+        data_dir_given="data_dir" in given,
         max_ttl_given="max_ttl" in given,
         heartbeat_interval_given="heartbeat_interval" in given,
         suspicion_timeout_given="suspicion_timeout" in given,
@@ -201,6 +202,13 @@ def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
 
 
 def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
+    borrows_directory = node.data_dir.name == str(DEFAULT_PORT) and node.port != DEFAULT_PORT
+    if node.redis_url and borrows_directory and not text_of(environ, "GOSSIP_PUBLIC_URL"):
+        # Without Redis, the election compares the URLs that the processes really have.
+        yield (
+            f"this process listens on port {node.port}, and a worker announces {DEFAULT_PORT} by"
+            " default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"
+        )
     if is_loopback(node.host):
         return
     urls = {"GOSSIP_PUBLIC_URL": node.gossip_public_url}

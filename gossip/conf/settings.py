@@ -29,6 +29,8 @@ from gossip.version import __version__
 
 ALIAS: Final = "gossip"
 """The alias of the node's database in a host project."""
+DEFAULT_PORT: Final = 3001
+"""The port of a standalone node, and so the name of the data directory that `manage.py` uses."""
 
 _LOOPBACK_HOSTS: Final = ("localhost", "127.0.0.1", "[::1]")
 _ADMIT_ALL: Final = Rules()
@@ -43,7 +45,10 @@ class NodeSettings:
     """The settings of a node. Times are milliseconds; paths are absolute, and not opened here."""
 
     port: int = variable(
-        "PORT", parsers.integer(1, 65_535), "TCP port for HTTP and `/ws`.", default="3001"
+        "PORT",
+        parsers.integer(1, 65_535),
+        "TCP port for HTTP and `/ws`.",
+        default=str(DEFAULT_PORT),
     )
     host: str = variable(
         "HOST",
@@ -427,6 +432,8 @@ class NodeSettings:
 
     host_given: bool = False
     """Whether `HOST` was set, rather than left to its default."""
+    data_dir_given: bool = False
+    """Whether `GOSSIP_DATA_DIR` was set: see `gossip.conf.data_dir`."""
     max_ttl_given: bool = False
     heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False

@@ -4,12 +4,14 @@ import asyncio
 import dataclasses
 import json
 import signal
+import sys
 from typing import Final
 
 from django.conf import settings
 
+from gossip.conf.parsers import in_header
 from gossip.core.errors import GossipError
-from gossip.host import process
+from gossip.host import daphne_command, process
 from gossip.host.runner import Runner, run_command
 from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
@@ -32,8 +34,8 @@ _log = get_logger()
 class NodeApplication:
     """The node for any ASGI server.
 
-    A server without lifespan that does not start the node itself, such as `runserver`, serves the
-    node that another process runs. If there is none, requests get 503 and an explanation.
+    A server without lifespan that does not start the node itself serves the node that another
+    process runs. If there is none, requests get 503 and an explanation.
     """
 
     def __init__(self, http: Application) -> None:
@@ -63,13 +65,17 @@ class NodeApplication:
     async def run_until(self, ending: asyncio.Event) -> int:
         """Run the node under Daphne, which has no lifespan. Returns the exit code."""
         log_warnings()
-        runner = Runner(settings.GOSSIP, Role.SERVER)
+        runner = Runner(settings.GOSSIP, Role.WEB)
         self._starting = runner.started
 
         async def admit_requests() -> None:
             await runner.started.wait()
             self._starting = None
-            _log.info("listening")
+            node = settings.GOSSIP
+            # On a Unix socket or another endpoint, only the operator knows the URL.
+            is_tcp = daphne_command.address(sys.argv[1:]) is not None
+            url = f"http://{in_header(node.host)}:{node.port}" if is_tcp else node.public_url
+            _log.info("listening", url=url, data_dir=str(node.data_dir))
 
         # The reactor ends first if Daphne cannot listen.
         ended = asyncio.create_task(ending.wait())

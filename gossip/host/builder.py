@@ -108,7 +108,7 @@ def prepare_tables(settings: NodeSettings) -> None:
     Raises `ConfigurationError`.
     """
     alias = settings.database_alias
-    _log.info("database", name=database_name(alias))
+    _log.info("database", name=database_name(alias), data_dir=str(settings.data_dir))
     _keep_files_private(settings)
     prepare_database(alias=alias)
     keep_location(settings.data_dir, alias=alias)

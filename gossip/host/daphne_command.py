@@ -12,6 +12,7 @@ from argparse import Namespace
 from collections.abc import Callable, Coroutine, MutableMapping, Sequence
 from typing import Any, Final
 
+from gossip.conf import data_dir
 from gossip.core.errors import ConfigurationError
 from gossip.host.process import force_exit_soon
 
@@ -39,6 +40,8 @@ def is_running() -> bool:
 def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) -> None:
     """Set `PORT` and `HOST` to the address that the command will listen on.
 
+    A command that was given no port also gets the data directory of `manage.py`.
+
     Raises `ConfigurationError` if they name another address, or if they are not set and the
     arguments do not give the address.
     """
@@ -51,6 +54,7 @@ def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) 
                 " and -e do not say it"
             )
         return
+    port_given = environ.get("PORT") or _parsed(arguments).port is not None
     for name, value in bound.items():
         given = environ.get(name)
         if given and _plain(given) != _plain(value):
@@ -59,6 +63,8 @@ def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) 
                 f" {'-p' if name == 'PORT' else '-b'} say the same, or unset {name}"
             )
         environ[name] = given or value
+    if not port_given:
+        data_dir.share_in(environ)
 
 
 def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]]) -> None:

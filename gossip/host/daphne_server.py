@@ -6,6 +6,7 @@ the server.
 """
 
 import asyncio
+import errno
 import sys
 from typing import Any, Final
 
@@ -14,6 +15,7 @@ from daphne.http_protocol import WebRequest
 from daphne.server import Server
 from daphne.ws_protocol import WebSocketProtocol
 from django.conf import settings
+from twisted.internet.error import CannotListenError
 from twisted.internet.interfaces import ISSLTransport
 from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from zope.interface import directlyProvides, providedBy
@@ -21,6 +23,7 @@ from zope.interface import directlyProvides, providedBy
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
 from gossip.runtime.websocket import UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
+from gossip.utils.stderr import unblocked
 
 READ_SIZE: Final = 4_096
 """Bytes read from one socket before others get a turn. While eight links flood the node, a request
@@ -58,6 +61,16 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
             return _Socket(sockets, channel)
 
         self.http_factory.buildProtocol = build_guarded
+
+    def listen_error(self, failure: Any) -> None:
+        """Add the remedy to Daphne's error if the port is taken."""
+        super().listen_error(failure)
+        cause = failure.value.socketError if failure.check(CannotListenError) else None
+        if isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE:
+            unblocked().write(
+                f"gossipnode: port {failure.value.port} is taken: if `rungossip` has it, start that"
+                " as `rungossip --no-web`, the worker beside Daphne; or choose another port\n"
+            )
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
         """Send a message of the application, once the client has read the earlier ones."""

@@ -5,7 +5,8 @@ The process that wins the election runs the engine; every other process is its c
     process                       role      starts by          stops by            see
     manage.py rungossip           SERVER    the command        a signal            `run_command`
     manage.py rungossip --no-web  WORKER    the command        a signal            `run_command`
-    the node under daphne         SERVER    Twisted's reactor  a signal            `application`
+    manage.py runserver           WEB       the command        a signal            `run_command`
+    the node under daphne         WEB       Twisted's reactor  a signal            `application`
     the node under uvicorn,       SIBLING   ASGI lifespan      a signal; then the  `application`
       gunicorn and others                                        server gets it
     a site under daphne           EMBEDDED  Twisted's reactor  the reactor's end   `embedded`
@@ -56,7 +57,7 @@ from gossip.core.stats import MemberView
 from gossip.host import process
 from gossip.host.builder import EngineBuilder
 from gossip.host.workers import connect
-from gossip.host.workers.election import Election, Role, by_lock
+from gossip.host.workers.election import Election, PortServed, Role, by_lock
 from gossip.layer import publisher
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_follower import TagFollower
@@ -76,6 +77,7 @@ MAX_BACKOFF: Final = 60.0
 REDIAL_WITHIN: Final = 2.0
 """Seconds that a stopping embedded node waits for a link on which it can leave. A dial and a `join`
 take two round trips, or four with TLS."""
+_LOST: Final = "another process runs the node, with the peers and other settings that it was given"
 
 T = TypeVar("T")
 Resource = AbstractAsyncContextManager[None]
@@ -179,9 +181,17 @@ class Runner:
         async with self._outer:
             await self._outer.enter_async_context(self._redis)
             with suppress(_Stopped):
-                await (
-                    self._run_with_retries() if self._role is Role.EMBEDDED else self._run_once()
-                )
+                embedded = self._role is Role.EMBEDDED
+                await (self._run_with_retries() if embedded else self._run_or_become_worker())
+
+    async def _run_or_become_worker(self) -> None:
+        try:
+            await self._run_once()
+        except PortServed as served:
+            detail = f"{served}, so this one is the node's worker, as with `rungossip --no-web`"
+            _log.info("running_as_worker", detail=detail)
+            self._role, self._server = Role.WORKER, nullcontext()
+            await self._run_once()
 
     async def _run_with_retries(self) -> None:
         """Restart after each failure: the site goes on without its node meanwhile."""
@@ -215,13 +225,14 @@ class Runner:
             election = await held.enter_async_context(_election_of(settings, self._role))
             remote = None
             if not await self._wait(election.campaign()):
+                about = {"data_dir": str(settings.data_dir), "detail": _LOST}
                 if self._role is Role.WORKER:
                     node = await self._wait(connect.connect(settings))
                     until_won.push_async_callback(node.close)
                     await until_won.enter_async_context(tag_follower.following(node.client))
-                    _log.info("standing_by")
+                    _log.info("standing_by", **about)
                 else:
-                    _log.info("forwarding", detail="another process runs the node")
+                    _log.info("forwarding", **about)
                     remote = await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(election.wait_won())
             tags = tag_follower.table

@@ -40,7 +40,7 @@ DAPHNE: Final = {
         uses="server_class parser host port unix_socket file_descriptor socket_strings"
     ),
     "daphne.server:Server": Needs(
-        has="handle_reply",
+        has="handle_reply listen_error",
         uses="handle_reply handle_exception ready_callable http_factory ws_factory"
         " websocket_max_message_size websocket_max_frame_size websocket_timeout",
     ),

@@ -68,7 +68,8 @@ async def serve(application: Application, settings: NodeSettings) -> AsyncIterat
     following = Tasks()
     if tls is not None:
         following.start(tls.follow())
-    _log.info("listening", address=address)
+    url = f"{'https' if certificate else 'http'}://{address}"
+    _log.info("listening", address=address, url=url, data_dir=str(settings.data_dir))
     try:
         yield
     finally:
@@ -221,7 +222,10 @@ def _listen(host: str, port: int) -> socket.socket:
         number = error.errno or 0
         reason = os.strerror(number) if number > 0 else str(error)
         wrong = f"PORT={port}" if number in (errno.EADDRINUSE, errno.EACCES) else f"HOST={host}"
-        taken = "stop what listens there, or set PORT to a free one"
+        taken = (
+            "if that is this node's web server, run `rungossip --no-web` beside it; otherwise"
+            " stop what listens there, or set PORT to a free one"
+        )
         remedy = taken if number == errno.EADDRINUSE else "see PORT and HOST"
         line = f"{wrong}: cannot listen on {_in_url(host, port)}: {reason}; {remedy}"
         raise ConfigurationError(line) from error

@@ -8,6 +8,7 @@ from typing import Any
 from django.conf import settings
 from django.core.management.commands import migrate
 
+from gossip.stores.files import prepare_directory
 from gossip.stores.migrating import atomic_migrations
 
 
@@ -20,5 +21,7 @@ class Command(migrate.Command):
         if only_reads or options["database"] != settings.GOSSIP.database_alias:
             super().handle(*args, **options)
             return
+        if settings.GOSSIP.database is None:
+            prepare_directory(settings.GOSSIP.data_dir)
         with atomic_migrations(options["database"]):
             super().handle(*args, **options | {"fake_initial": True})

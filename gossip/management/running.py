@@ -4,7 +4,9 @@ A command names its database on standard error as soon as it connects. An error 
 one line; `--traceback` shows the traceback instead.
 """
 
+import os
 import sys
+from importlib import import_module
 from typing import Any, Final
 
 from django.core.management import BaseCommand, ManagementUtility
@@ -13,24 +15,24 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from gossip.core.errors import GossipError
+from gossip.host import runserver_command
 from gossip.utils.escaping import for_stream
 
-SILENT: Final = {"makemigrations", "rungossip"}
-"""`makemigrations` writes source files; `rungossip` checks its database itself, and logs it."""
+SILENT: Final = {"makemigrations", "rungossip", "runserver"}
+"""`makemigrations` writes source files; a node checks its database itself, and logs it."""
 USER_COMMANDS: Final = {"changepassword", "createsuperuser"}
 """Without tables, these commands would first print advice on migrations."""
 
 
 class _Commands(ManagementUtility):
-    """Django's commands, with our `migrate`."""
+    """Django's commands, with our `migrate` and `runserver`."""
 
     def fetch_command(self, subcommand: str) -> BaseCommand:
-        if subcommand != "migrate":
+        if subcommand not in {"migrate", "runserver"}:
             return super().fetch_command(subcommand)
-        # Imported here: every other command would wait for Django's migrations to load.
-        from gossip.management.migrate import Command
-
-        return Command()
+        # Imported here: every other command would wait for Django's migrations or the node to load.
+        command: BaseCommand = import_module(f"gossip.management.{subcommand}").Command()
+        return command
 
 
 def run(arguments: list[str]) -> None:
@@ -45,6 +47,8 @@ def run(arguments: list[str]) -> None:
     if name not in SILENT:
         connection_created.connect(on_connection, weak=False)
     try:
+        if runserver_command.is_running(arguments):
+            runserver_command.settle_address(os.environ, arguments)
         _Commands(arguments).execute()
     except (DatabaseFailure, GossipError) as error:
         if "--traceback" in arguments:

@@ -4,14 +4,12 @@ import os
 from pathlib import Path
 from typing import Final
 
-from django.db import connections
+from django.db import DEFAULT_DB_ALIAS, connections
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.location import database_name
 
-_START_FIRST: Final = (
-    "there is none; start the node first, or set GOSSIP_DATA_DIR and PORT as the node has them"
-)
+_START_FIRST: Final = "start the node first, or set GOSSIP_DATA_DIR and PORT as the node has them"
 _FOREIGN: Final = "run this as the user that runs the node"
 _REMEDIES: Final = {
     "SQLITE_BUSY": "another process is writing to it, try again",
@@ -40,9 +38,11 @@ def open_error(alias: str) -> ConfigurationError:
     # `Path.exists` raises an error if the directory may not be read.
     exists = os.access(file, os.F_OK)
     closed = os.access(file.parent, os.F_OK) and not os.access(file.parent, os.W_OK | os.X_OK)
-    return _refusal(
-        alias, f"it is not open to you; {_FOREIGN}" if exists or closed else _START_FIRST
-    )
+    if exists or closed:
+        return _refusal(alias, f"it is not open to you; {_FOREIGN}")
+    # A site's `migrate` leaves the node's database alone.
+    migrate = "run `manage.py migrate` or " if alias == DEFAULT_DB_ALIAS else ""
+    return _refusal(alias, f"there is none; {migrate}{_START_FIRST}")
 
 
 def _refusal(alias: str, reason: str) -> ConfigurationError:

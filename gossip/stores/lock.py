@@ -35,6 +35,10 @@ class LockHolder(msgspec.Struct, frozen=True):
     """The public URL of its node."""
     development: bool = False
     """Whether it runs a development node, which releases the lock after `EngineLock.request`."""
+    web: bool = False
+    """Whether it is the `daphne` or `runserver` of a standalone node."""
+    endpoint: str | None = None
+    """The URL that it announces to peers."""
 
 
 class DirectoryTaken(ConfigurationError):
@@ -66,7 +70,14 @@ class EngineLock:
         self._descriptor: int | None = None
 
     def acquire(
-        self, port: int, *, shared: bool = False, url: str = "", development: bool = False
+        self,
+        port: int,
+        *,
+        shared: bool = False,
+        url: str = "",
+        development: bool = False,
+        web: bool = False,
+        endpoint: str | None = None,
     ) -> None:
         """Take the lock, and write this process and its HTTP port into the file.
 
@@ -77,7 +88,7 @@ class EngineLock:
             self._descriptor = self._lock(fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
             now = datetime.now(UTC).isoformat(timespec="seconds")
             holder = msgspec.json.encode(
-                LockHolder(os.getpid(), port, now, shared, url, development)
+                LockHolder(os.getpid(), port, now, shared, url, development, web, endpoint)
             )
             os.ftruncate(self._descriptor, 0)
             os.pwrite(self._descriptor, holder, 0)
@@ -143,6 +154,6 @@ class EngineLock:
         return DirectoryTaken(
             f"{directory} is in use: process {holder.pid} runs this node on port {holder.port} "
             f"since {holder.since}; use http://localhost:{holder.port}, "
-            "or set another GOSSIP_DATA_DIR (and PORT)",
+            "add a worker with `rungossip --no-web`, or set another GOSSIP_DATA_DIR (and PORT)",
             holder,
         )

@@ -1,5 +1,6 @@
 import pytest
 
+from gossip.conf import load
 from gossip.core.errors import ConfigurationError
 from gossip.host.daphne_command import settle_address
 
@@ -21,7 +22,53 @@ def test_port_and_host_follow_the_options_of_daphne(
 ) -> None:
     environ: dict[str, str] = {}
     settle_address(environ, [*options, APPLICATION])
-    assert environ == {"PORT": port, "HOST": host}
+    assert (environ["PORT"], environ["HOST"]) == (port, host)
+
+
+@pytest.mark.parametrize(
+    ("options", "variables", "directory"),
+    [
+        ([], {}, "data/3001"),
+        (["-b", "0.0.0.0"], {}, "data/3001"),
+        ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://localhost:30011/ws"}, "data/3001"),
+        ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://b.example:3001/ws"}, "data/3001"),
+        (["-p", "8000"], {}, "data/8000"),
+        ([], {"PORT": "8000"}, "data/8000"),
+        ([], {"GOSSIP_DATA_DIR": "mine"}, "mine"),
+        ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://localhost:3001/ws"}, "data/8000"),
+        ([], {"P2P_BOOTSTRAP_PEERS": "ws://[::1]:3001/ws"}, "data/8000"),
+        (
+            [],
+            {
+                "GOSSIP_BOOTSTRAP_PEERS": "ws://a.example:3001/ws",
+                "GOSSIP_PUBLIC_URL": "ws://a.example:8000/ws",
+            },
+            "data/8000",
+        ),
+    ],
+)
+def test_only_a_plain_daphne_has_the_directory_of_the_commands(
+    options, variables, directory, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    settle_address(environ := dict(variables), [*options, APPLICATION])
+    assert load(environ, tmp_path).data_dir == tmp_path / directory
+
+
+def test_a_plain_daphne_keeps_the_directory_that_it_has(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in ("3001", "8000"):
+        (tmp_path / "data" / name).mkdir(parents=True)
+    settle_address(environ := {}, [APPLICATION])
+    assert load(environ, tmp_path).data_dir == tmp_path / "data/8000"
+
+
+def test_a_plain_daphne_with_redis_warns_of_the_port_that_workers_announce(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    settle_address(environ := {"GOSSIP_REDIS_URL": "redis://localhost"}, [APPLICATION])
+    [warning] = load(environ, tmp_path).warnings
+    assert "GOSSIP_PUBLIC_URL" in warning
+    assert not load(environ | {"GOSSIP_PUBLIC_URL": "ws://localhost:8000/ws"}, tmp_path).warnings
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])

@@ -39,7 +39,7 @@ def manage(
 
 @pytest.mark.parametrize(
     ("command", "made"),
-    [(CREATE, False), (("changepassword", "ada"), True), (("migrate",), False)],
+    [(CREATE, False), (("changepassword", "ada"), True)],
 )
 def test_a_command_before_the_first_start_asks_to_start_the_node(
     tmp_path: Path, command: tuple[str, ...], made: bool

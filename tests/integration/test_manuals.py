@@ -1,4 +1,7 @@
-"""Runs the commands of the manuals in their order; tests/interop does it for migration.md."""
+"""Runs the commands of the manuals in their order.
+
+tests/interop does it for migration.md, and test_usual_commands.py for the README.
+"""
 
 import re
 import shlex
@@ -20,7 +23,6 @@ from tests.support.system import program
 from tests.support.waiting import eventually
 
 MANUALS = (
-    ("README.md",),
     ("docs/clients/curl.md",),
     ("docs/operating/cluster-keys.md",),
     ("docs/operating/start.md", "docs/operating/backup.md"),

@@ -12,16 +12,21 @@ from enum import Enum, auto
 from typing import Final, Protocol
 
 from gossip.conf import NodeSettings
+from gossip.conf.data_dir import joins_local_node
+from gossip.conf.settings import DEFAULT_PORT
 from gossip.host.workers import snapshot_cache
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
 from gossip.stores.files import prepare_directory
 from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock, LockHolder
+from gossip.utils.log import get_logger
 
 POLL_INTERVAL: Final = 0.25
 """Seconds between two tries of a process that has lost."""
 GIVE_WAY_WITHIN: Final = 5.0
 """Seconds for a node in development to stop. Its process may be suspended."""
+
+_log = get_logger()
 
 
 class Role(Enum):
@@ -29,6 +34,8 @@ class Role(Enum):
 
     SERVER = auto()
     """It is the only process on its port."""
+    WEB = auto()
+    """Like `SERVER`, but it is `daphne` or `runserver`, beside which people start `rungossip`."""
     SIBLING = auto()
     """Its server may run more processes on the same port."""
     EMBEDDED = auto()
@@ -49,6 +56,10 @@ class Role(Enum):
         return self in {Role.EMBEDDED, Role.DEVELOPMENT}
 
 
+class PortServed(Exception):
+    """The node's web server has the port of this `rungossip`, which can only be a worker."""
+
+
 class Election(Protocol):
     """The candidacy of one process."""
 
@@ -61,7 +72,7 @@ class Election(Protocol):
         """Whether another process will go on with the node as soon as this one ends."""
 
     async def campaign(self) -> bool:
-        """Try to win. Raises `ConfigurationError` if the winner is of another node."""
+        """Try to win. Raises `PortServed`, or `ConfigurationError` if another node has won."""
 
     async def wait_won(self) -> None:
         """Try again until this process wins."""
@@ -95,8 +106,12 @@ class _LockElection:
         deadline = time.monotonic() + GIVE_WAY_WITHIN
         while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # as below
             await asyncio.sleep(POLL_INTERVAL)
-        if taken is not None and taken.holder is not None and not self._is_ours(taken.holder):
-            raise taken
+        if taken is not None and (holder := taken.holder) is not None:
+            if self._role is Role.SERVER and holder.web and holder.port == self._settings.port:
+                raise PortServed(f"process {holder.pid} serves port {holder.port}")
+            if not self._is_ours(holder):
+                raise taken
+            self._compare_urls(holder)
         return taken is None
 
     async def wait_won(self) -> None:
@@ -107,7 +122,13 @@ class _LockElection:
         port = self._settings.port if self._role.has_port else NO_PORT
         development = self._role is Role.DEVELOPMENT
         try:
-            self._lock.acquire(port, url=self._settings.public_url, development=development)
+            self._lock.acquire(
+                port,
+                url=self._settings.public_url,
+                development=development,
+                web=self._role is Role.WEB,
+                endpoint=self._settings.gossip_public_url,
+            )
         except DirectoryTaken as taken:
             if development:
                 # A development node must not stand by: by the time it wins, the node may have
@@ -134,9 +155,38 @@ class _LockElection:
         if self._role in {Role.WORKER, Role.EMBEDDED} or holder.port == NO_PORT:
             return True
         if holder.port == self._settings.port:
-            return self._role is not Role.SERVER
+            return self._role is Role.SIBLING
         # The default URL has the port in it.
-        return holder.url == self._settings.public_url
+        return holder.url == self._settings.public_url or self._is_usual_pair(holder)
+
+    def _is_usual_pair(self, holder: LockHolder) -> bool:
+        """Whether one of us is the web server, and the other a `rungossip` on its default port.
+
+        Whichever runs the engine announces its own port, so peers can always reach the node.
+        """
+        if joins_local_node(self._settings, holder.port):
+            return False
+        if holder.web:
+            return self._role is Role.SERVER and self._settings.port == DEFAULT_PORT
+        return self._role is Role.WEB and holder.port == DEFAULT_PORT
+
+    def _compare_urls(self, holder: LockHolder) -> None:
+        """Warn if a worker announces other URLs than its web server, now or after a takeover."""
+        ours = self._settings.public_url, self._settings.gossip_public_url
+        theirs = holder.url, holder.endpoint
+        if self._role is Role.WEB and holder.port == NO_PORT:
+            of_server, of_worker = ours, theirs
+        elif self._role is Role.WORKER and holder.web:
+            of_server, of_worker = theirs, ours
+        else:
+            return
+        if of_worker != of_server:
+            url, endpoint = of_server
+            detail = (
+                "peers may not reach the node while its worker runs it: give both processes the"
+                f" same URLs, such as PUBLIC_URL={url} GOSSIP_PUBLIC_URL={endpoint or 'none'}"
+            )
+            _log.warning("urls_differ", worker_announces=of_worker[1], detail=detail)
 
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002

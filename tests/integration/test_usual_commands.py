@@ -1,0 +1,276 @@
+"""Django's usual commands, typed in a fresh clone, give one node.
+
+A test of the default ports runs in a network of its own, where they are free.
+"""
+
+import functools
+import os
+import re
+import subprocess
+import sys
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from gossip.conf.variables import VARIABLES
+from tests.support.admin_browser import NAME, PASSWORD, Browser
+from tests.support.client import Client
+from tests.support.manual import commands, text_of
+from tests.support.own_network import in_own_network, skip_without_own_network
+from tests.support.ports import free_port
+from tests.support.process import ROOT, NodeProcess, clean_environment
+from tests.support.system import program
+from tests.support.waiting import eventually
+
+DAPHNE = "daphne gossipnode.asgi:application"
+RUNGOSSIP = "python manage.py rungossip"
+WORKER = f"{RUNGOSSIP} --no-web"
+RUNSERVER = "python manage.py runserver"
+
+
+class Terminal(subprocess.Popen):
+    """A command that runs in a directory, with its output in a file."""
+
+    def __init__(self, line, directory):
+        self.log = directory / f"{len(list(directory.glob('*.log')))}.log"
+        variables = {
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "PYTHONPATH": str(ROOT),
+        }
+        if "createsuperuser" in line:
+            line += f" --noinput --username {NAME} --email a@example.org"
+            variables["DJANGO_SUPERUSER_PASSWORD"] = PASSWORD
+        with self.log.open("w") as output:
+            super().__init__(
+                ["bash", "-c", f"exec env {line}"],
+                cwd=directory,
+                env=clean_environment() | variables,
+                stdout=output,
+                stderr=output,
+            )
+
+    @property
+    def output(self):
+        return self.log.read_text()
+
+    def lines(self, event):
+        return re.findall(rf"event=(?:{event})\b.*", self.output)
+
+    def stop(self):
+        self.terminate()
+        assert self.wait(30) == 0, self.output
+
+
+class Clone(ExitStack):
+    """A checkout in which nothing has run."""
+
+    def __init__(self, directory):
+        super().__init__()
+        self.directory = directory
+        (directory / "manage.py").symlink_to(ROOT / "manage.py")
+
+    def _open(self, line):
+        terminal = self.enter_context(Terminal(line, self.directory))
+        self.callback(terminal.kill)
+        self.callback(lambda: print(f"$ {line}\n{terminal.output}"))
+        return terminal
+
+    def run(self, line, status=0):
+        terminal = self._open(line)
+        assert terminal.wait(120) == status, terminal.output
+        assert "Traceback" not in terminal.output
+        return terminal.output
+
+    def start(self, line):
+        terminal = self._open(line)
+        events = "standing_by|node" if "--no-web" in line else "standing_by|listening"
+        eventually(lambda: terminal.lines(events) or terminal.poll() is not None, within=60)
+        assert terminal.poll() is None, terminal.output
+        return terminal
+
+    def make_user(self):
+        self.run("python manage.py migrate")
+        self.run("python manage.py createsuperuser")
+
+    def admin(self, port, *titles):
+        """Log in, and return the pages with these titles."""
+        with closing(Browser(NodeProcess(port, self.directory / "unused"))) as browser:
+            index = browser.log_in().text
+            return [browser.get(re.findall(rf'href="([^"]*)">{it}<', index)[0]) for it in titles]
+
+    def peer_of(self, port):
+        """Start another node, which nobody can dial: it needs the address that ours announces."""
+        settings = {
+            "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{port}/ws",
+            "GOSSIP_PUBLIC_URL": "none",
+        }
+        node = NodeProcess(3002, self.directory / "peer", settings=settings)
+        # The warm process is in another network.
+        node.warm, node.migrates = False, True
+        return self.enter_context(node).client
+
+    def nodes(self):
+        return sorted(each.name for each in self.directory.glob("data/*"))
+
+
+@pytest.fixture
+def clone(tmp_path):
+    with Clone(tmp_path) as made:
+        yield made
+
+
+def on_default_ports(test):
+    @functools.wraps(test)
+    def isolated(**arguments):
+        skip_without_own_network()
+        in_own_network(lambda: test(**arguments))
+
+    return pytest.mark.full(isolated)
+
+
+def assert_reaches(peer, port):
+    """Assert that the peer knows one node, at this port, and that its writes arrive there."""
+
+    def listed():
+        peers = peer.get("/gossip/peers").json["peers"][1:]
+        return [(each["gossipEndpoint"], each["status"]) for each in peers]
+
+    value = peer.set("counter", 0)
+    peer.set("counter", value)
+    eventually(lambda: listed() == [(f"ws://localhost:{port}/ws", "active")], within=60)
+    eventually(lambda: Client(port).read("counter").json.get("data") == value, within=60)
+
+
+@on_default_ports
+@pytest.mark.parametrize("server", [DAPHNE, RUNSERVER])
+def test_a_plain_server_is_the_node_of_the_commands(clone, server):
+    clone.make_user()
+    [line] = clone.start(server).lines("listening")
+    assert "url=http://127.0.0.1:8000" in line
+    assert f"{clone.directory}/data/3001" in line
+    Client(8000).set("colour", "blue")
+    assert "colour" in clone.admin(8000, "Entries")[0]
+    assert clone.nodes() == ["3001"]
+
+
+@on_default_ports
+@pytest.mark.parametrize("ports", [(8000, 3001), (3001, 8000)])
+def test_daphne_and_rungossip_are_one_node_whichever_stops(clone, ports):
+    lines = {8000: DAPHNE, 3001: RUNGOSSIP}
+    running = {port: clone.start(lines[port]) for port in ports}
+    # The node's port changes at a takeover, so the node must dial the peer to say so.
+    clone.start(f"PORT=3002 GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{ports[1]}/ws {RUNGOSSIP}")
+    for first, second in (ports, ports[::-1]):
+        assert_reaches(Client(3002), first)
+        running[first].stop()
+        assert_reaches(Client(3002), second)
+        running[first] = clone.start(lines[first])
+    assert clone.nodes() == ["3001", "3002"]
+
+
+@on_default_ports
+def test_rungossip_becomes_the_worker_of_a_daphne_on_its_port(clone):
+    daphne, worker = clone.start(f"{DAPHNE} -p 3001"), clone.start(RUNGOSSIP)
+    [line] = worker.lines("running_as_worker")
+    assert "--no-web" in line
+    assert_reaches(peer := clone.peer_of(3001), 3001)
+    daphne.stop()
+    eventually(lambda: worker.lines("node"))
+    daphne = clone.start(f"{DAPHNE} -p 3001")
+    assert_reaches(peer, 3001)
+    worker.stop()
+    assert_reaches(peer, 3001)
+    assert not daphne.lines("urls_differ") + worker.lines("urls_differ")
+
+
+@on_default_ports
+@pytest.mark.parametrize("order", [(DAPHNE, WORKER), (WORKER, DAPHNE)])
+def test_a_worker_beside_a_plain_daphne_says_which_urls_to_set(clone, order):
+    first, second = map(clone.start, order)
+    [line] = second.lines("urls_differ")
+    second.stop()
+    first.stop()
+    advice = " ".join(re.findall(r'[A-Z_]+=[^\s"]+', line))
+    worker, daphne = clone.start(f"{advice} {WORKER}"), clone.start(DAPHNE)
+    assert not daphne.lines("urls_differ")
+    assert_reaches(peer := clone.peer_of(8000), 8000)
+    worker.stop()
+    assert_reaches(peer, 8000)
+
+
+@on_default_ports
+def test_a_process_that_joins_through_the_other_is_never_the_same_node(clone):
+    daphne = clone.start(DAPHNE)
+    joining = "GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{}/ws".format
+    assert "another GOSSIP_DATA_DIR" in clone.run(f"{joining(8000)} {RUNGOSSIP}", status=1)
+    daphne.stop()
+    clone.start(RUNGOSSIP)
+    clone.start(f"{joining(3001)} {DAPHNE}")
+    assert_reaches(Client(3001), 8000)
+
+
+def test_a_second_server_on_the_port_of_rungossip_is_refused(clone):
+    port = free_port()
+    clone.start(f"PORT={port} {RUNGOSSIP}")
+    assert "`rungossip --no-web`" in clone.run(f"{DAPHNE} -p {port}", status=1)
+    assert "is in use" in clone.run(f"PORT={port} {RUNGOSSIP}", status=1)
+
+
+def test_runserver_at_an_address_has_the_user_of_the_commands(clone):
+    assert "`manage.py migrate`" in clone.run("python manage.py createsuperuser", status=1)
+    clone.make_user()
+    port = free_port()
+    assert "no reloader" in clone.start(f"{RUNSERVER} 127.0.0.1:{port}").output
+    Client(port).set("colour", "blue")
+    assert "colour" in clone.admin(port, "Entries")[0]
+
+
+@pytest.mark.parametrize(
+    ("line", "reason"),
+    [
+        (f"{RUNSERVER} nowhere", "neither a port"),
+        (f"{RUNSERVER} 70000", "65535"),
+        (f"PORT=3002 {RUNSERVER} 3003", "PORT=3002 differs"),
+    ],
+)
+def test_runserver_refuses_a_wrong_address_in_one_line(clone, line, reason):
+    [error] = clone.run(line, status=1).splitlines()
+    assert reason in error
+    assert not clone.nodes()
+
+
+@on_default_ports
+def test_the_readme_gives_two_nodes_that_share_a_key(clone):
+    program("curl")
+    for command in commands("README.md"):
+        if re.search("daphne|rungossip", command.text):
+            clone.start(command.text)
+        elif command.shown:
+            eventually(lambda it=command: it.shows(clone.run(f"{it.text} --silent")))
+        elif not command.text.startswith("make "):
+            clone.run(command.text)
+    for port, other in ((3001, 3002), (3002, 3001)):
+        entries, members = clone.admin(port, "Entries", "Members")
+        assert "banner" in entries
+        assert f"localhost:{other}" in members
+    for path in re.findall(r"`GET (\S+)`", text_of("README.md")):
+        assert Client(3002).get(path.replace(":key", "banner")).status == 200
+
+
+def test_the_readme_has_the_real_defaults():
+    shown = re.findall(r"^\| `(GOSSIP_\w+)` \| `?(.*?)`? \|", text_of("README.md"), re.MULTILINE)
+    assert len(shown) == 9
+    assert set(shown) <= {(each.name, each.default or "none") for each in VARIABLES}
+
+
+def test_pytest_without_the_packages_of_the_suite_says_what_to_install():
+    program = (
+        "import sys, pytest; sys.modules['playwright'] = None; pytest.main(['--collect-only'])"
+    )
+    ended = subprocess.run(
+        [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False
+    )
+    [line] = (ended.stdout + ended.stderr).splitlines()
+    assert ended.returncode == 1
+    assert "pip install -r requirements-dev.txt" in line

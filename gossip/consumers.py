@@ -6,6 +6,7 @@ from typing import Final
 from channels.generic.websocket import AsyncWebsocketConsumer
 from django.conf import settings
 
+from gossip.conf import data_dir
 from gossip.runtime import registry
 from gossip.runtime.ports import Hub, OpenLink
 from gossip.runtime.websocket import truncate_reason
@@ -141,7 +142,8 @@ def _origin_is_allowed(scope: Scope) -> bool:
 
 
 def _hub() -> Hub | None:
-    running = None if settings.GOSSIP.offline else registry.running()
+    alone = settings.GOSSIP.offline or data_dir.is_deployed_from_development(settings.GOSSIP)
+    running = None if alone else registry.running()
     # A thread of this process may have found a node in another one. It takes no links of our loop.
     if running is None or running.port.loop is not asyncio.get_running_loop():
         return None

@@ -4,6 +4,7 @@
     a test                          what the test wrote               memory, until the test ends
     no threads, a node has run      the database                      raises
     a node runs                     the node                          the node
+    a laptop's store in a cluster   raises                            raises
     development                     the database, or an empty state   starts the node here
     a stopped node                  the database                      raises
     no node has ever run            raises                            raises
@@ -24,13 +25,16 @@ from typing import TYPE_CHECKING, Final, cast
 
 from django.apps import apps
 from django.conf import settings
+from django.db import connections
 
+from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
 from gossip.runtime import registry
-from gossip.runtime.ports import NO_LOOP, NodePort
+from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
 from gossip.runtime.registry import NodeHandle
-from gossip.runtime.tasks import outside_the_loop
+from gossip.stores.identity import KEY_FILE, resolve
+from gossip.stores.location import database_name, external_database
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads, is_tested
 
 if TYPE_CHECKING:
@@ -86,10 +90,11 @@ class Lookup(registry.Fallback):
             from gossip.testing.isolation import ISOLATION
 
             return ISOLATION.reader() or _EMPTY
-        if not apps.apps_ready:
+        if not apps.apps_ready or self.why_refused():
             return None
         from gossip.host.workers import connect
 
+        data_dir.warn_of_surprises(settings.GOSSIP)
         if (stored := _in_development()) is not None:
             return connect.database_port() if stored.entries else _EMPTY
         if not connect.node_has_run():
@@ -105,20 +110,32 @@ class Lookup(registry.Fallback):
 
             return ISOLATION.writer()
         # The node loads the migrations of all apps, which may import their models.
-        if not apps.models_ready or _in_development() is None:
+        if not apps.models_ready or self.why_refused():
+            return None
+        data_dir.warn_of_surprises(settings.GOSSIP)
+        if _in_development() is None:
             return None
         from gossip.host import development
 
         return development.start()
 
+    def why_refused(self) -> str | None:
+        return data_dir.refusal(settings.GOSSIP)
+
     def why_no_node(self) -> str:
-        directory = f"GOSSIP_DATA_DIR={settings.GOSSIP.data_dir}"
+        node = settings.GOSSIP
+        directory = f"GOSSIP_DATA_DIR={node.data_dir}"
+        # The site's own server has the default port, and only peers need another.
+        if node.embedded and (node.redis_url or not node.bootstrap_peers):
+            command = "`manage.py rungossip --no-web`"
+        else:
+            command = "`manage.py rungossip` on a free PORT,"
         if not can_have_threads():
-            return f"{NEEDS_THREADS}; the reads need `manage.py rungossip` with {directory}"
-        redis = " or by GOSSIP_REDIS_URL" if settings.GOSSIP.redis_url else ""
+            return f"{NEEDS_THREADS}; the reads need {command} with {directory}"
+        redis = " or by GOSSIP_REDIS_URL" if node.redis_url else ""
         return (
-            f"no node responds in {directory}{redis}: run `manage.py rungossip` as this user, or"
-            " set GOSSIP_DATA_DIR (or PORT) as the running node has it"
+            f"no node responds in {directory}{redis}: if it runs elsewhere, use its machine and its"
+            f" GOSSIP_DATA_DIR; otherwise run {command} as this user and with this directory"
         )
 
 
@@ -126,16 +143,29 @@ def _in_development() -> "Contents | None":
     """Return what the node's database holds if the site is in development, and else None.
 
     `DEBUG` alone is not enough. A node that knows other members must not join them from a shell,
-    and its database may lack what they have written.
+    and its database may lack what they have written. And a node that starts on the database of
+    another one stops that for good.
     """
     node = settings.GOSSIP
-    if not (settings.DEBUG and node.embedded) or node.bootstrap_peers or node.redis_url:
+    if not (settings.DEBUG and node.allows_development):
         return None
-    from gossip.stores.loading import contents
+    from gossip.host.workers import connect
 
     try:
-        stored = outside_the_loop(lambda: contents(alias=node.database_alias))
-    except ConfigurationError:
+        stored = connect.stored_contents()
+        return None if stored.members or _is_of_another_directory(node, stored) else stored
+    except (ConfigurationError, Unavailable):
         # A database that we cannot read may have members.
         return None
-    return None if stored.members else stored
+
+
+def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:
+    """Whether the database is on a server, and its last node had another data directory."""
+    alias = node.database_alias
+    if stored.node_id is None or connections[alias].vendor == "sqlite":
+        return False
+    if node.node_id or node.node_state_file:
+        # Every container with these settings has that id.
+        return external_database(node.data_dir) != database_name(alias)
+    has_key = os.access(node.data_dir / KEY_FILE, os.R_OK)
+    return not has_key or resolve(None, None, node.data_dir).node_id != stored.node_id

@@ -3,6 +3,7 @@
 import json
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -24,6 +25,7 @@ READABLE: Final = 100_000
 """Characters of a value that may be shown indented, which makes deeply nested ones far longer."""
 QUOTED: Final = 1_000
 """Characters of a value that a message quotes."""
+_CONSTANTS: Final = {"true": "true", "false": "false", "none": "null", "null": "null"}
 
 
 class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at run time
@@ -74,7 +76,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         try:
             stored = normalise(text.encode(), services.LIMITS)
         except (EntryFault, UnicodeEncodeError) as fault:
-            raise forms.ValidationError(f"Not a value: {fault}") from None
+            raise forms.ValidationError(f"Not a value: {_json_to_type(text) or fault}") from None
         self.lost = losses(text.encode(), stored)
         return text
 
@@ -140,6 +142,23 @@ def indented(text: str) -> str:
     except RecursionError:
         return text
     return readable if len(readable) <= READABLE else text
+
+
+def _json_to_type(text: str) -> str | None:
+    """Return advice for a constant of Python or a text without double quotes; else None."""
+    typed = text.strip()
+    with suppress(ValueError, RecursionError):
+        json.loads(typed)
+        # It is JSON, and breaks another rule.
+        return None
+    if typed.startswith(("{", "[", '"')):
+        return None
+    if constant := _CONSTANTS.get(typed.lower()):
+        return f"this field takes JSON, so type {constant}"
+    if len(typed) > 1 and typed[0] == typed[-1] == "'":
+        typed = typed[1:-1]
+    quoted = in_line(_quoted(json.dumps(typed, ensure_ascii=False)))
+    return f"a text needs double quotes in JSON, so type {quoted}"
 
 
 def _quoted(text: str) -> str:

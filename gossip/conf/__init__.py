@@ -5,7 +5,7 @@
 | `settings` | `NodeSettings`, which declares each variable once |
 | `fields`, `parsers`, `variables` | how a variable is declared, parsed and listed for `--help` |
 | `loading` | reads the variables, refuses contradictions and warns of likely mistakes |
-| `data_dir` | the data directory of a process that was given none |
+| `data_dir` | the default data directory, and the mark of one from development |
 | `databases`, `backends`, `secret` | Django's database, caches, channel layer and secret key |
 | `followed_files` | files that are reloaded when they change |
 | `tokens`, `admission_files` | those files: scoped API tokens; cluster keys and members |

@@ -458,6 +458,12 @@ class NodeSettings:
         return ALIAS if self.embedded else "default"
 
     @property
+    def allows_development(self) -> bool:
+        """Whether a site with these settings and `DEBUG` may be a laptop: see `gossip.lookup`."""
+        has_others = self.bootstrap_peers or self.redis_url or self.found_after is None
+        return self.embedded and not has_others
+
+    @property
     def published_prefixes(self) -> tuple[str, ...]:
         """The prefixes of the keys for the channel layer; empty if nothing is published."""
         if self.layer_prefixes is None or self.offline:

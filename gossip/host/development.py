@@ -13,12 +13,14 @@ from threading import Event, Lock, Thread
 from typing import Final
 
 from django.conf import settings
+from django.db import connections
 
 from gossip.core.errors import GossipError
 from gossip.host.runner import STOP_WITHIN, Runner
 from gossip.host.workers.election import POLL_INTERVAL, Role
 from gossip.runtime import registry
 from gossip.runtime.ports import Unavailable
+from gossip.stores import sqlite
 from gossip.stores.lock import DirectoryTaken, EngineLock
 from gossip.utils.log import get_logger
 
@@ -42,6 +44,11 @@ def start() -> registry.NodeHandle:
     while (node := registry.running()) is None:
         if time.monotonic() > deadline:
             raise Unavailable(f"the node has not started: {error or 'it still loads its state'}")
+        if _shares_sqlite_with_parent():
+            raise Unavailable(
+                "a node here would lose writes, because this process was forked from one that used"
+                " the database: run `manage.py rungossip --no-web`"
+            )
         with _starting.setdefault(pid, Lock()):
             if (thread := _threads.get(pid)) is None or not thread.is_alive():
                 thread = _threads[pid] = _NodeThread()
@@ -51,6 +58,14 @@ def start() -> registry.NodeHandle:
         if (error := thread.error or error) and not isinstance(error, DirectoryTaken):
             raise Unavailable(f"the node cannot start: {error}") from error
     return node
+
+
+def _shares_sqlite_with_parent() -> bool:
+    connection = connections[settings.GOSSIP.database_alias]
+    if connection.settings_dict["OPTIONS"].get("factory") is sqlite.Connection:
+        return sqlite.has_inherited_connection()
+    # The site has defined the database itself, so we know only of the parent's development node.
+    return connection.vendor == "sqlite" and bool(_threads.keys() - {os.getpid()})
 
 
 @atexit.register

@@ -20,12 +20,13 @@ from django.db import connections
 from django.db.models import Model
 from django.db.models.signals import pre_migrate
 
-from gossip.conf import ALIAS, NodeSettings, load_given
+from gossip.conf import ALIAS, NodeSettings, data_dir, load_given
 from gossip.conf.databases import sqlite_in
 from gossip.conf.variables import VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, runserver_command
 from gossip.stores.location import unsupported
+from gossip.utils.circumstances import may_serve_asgi
 
 T = TypeVar("T")
 
@@ -131,7 +132,17 @@ def _node_settings(settings: Any) -> NodeSettings:
         if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
     )
     warnings = (*node.warnings, *misplaced)
-    return replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
+    node = replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
+    if settings.DEBUG and node.allows_development and not _may_serve_peers(settings):
+        return replace(node, data_dir=data_dir.shared_with_commands(node, int(PORT)))
+    return node
+
+
+def _may_serve_peers(settings: Any) -> bool:
+    """Whether this process may run a node on its port, so that the port names that node."""
+    if runserver_command.is_running(sys.argv):
+        return any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS)
+    return "rungossip" in sys.argv[1:2] or may_serve_asgi()
 
 
 def _foreign(environ: Mapping[str, str]) -> Iterator[str]:

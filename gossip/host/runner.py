@@ -50,9 +50,9 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext,
 from typing import Any, Final, TypeVar
 
 from gossip import background
-from gossip.conf import NodeSettings
+from gossip.conf import NodeSettings, data_dir
 from gossip.conf.tokens import tokens_file
-from gossip.core.errors import GossipError
+from gossip.core.errors import ConfigurationError, GossipError
 from gossip.core.stats import MemberView
 from gossip.host import process
 from gossip.host.builder import EngineBuilder
@@ -210,6 +210,9 @@ class Runner:
 
     async def _run_once(self) -> None:
         settings = self._settings
+        if refusal := data_dir.refusal(settings):
+            raise ConfigurationError(refusal)
+        data_dir.warn_of_surprises(settings)
         if settings.tokens_file and (
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
@@ -250,6 +253,7 @@ class Runner:
     ) -> RemoteNode:
         """Serve as a client of the process that runs the node, or without one."""
         node = await self._wait(connect.connect(self._settings))
+        node.in_other_thread = connect.shared_node
         held.callback(registry.unregister, node)
         held.push_async_callback(node.close)
         await until_won.enter_async_context(tag_follower.following(node.client))

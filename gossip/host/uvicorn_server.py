@@ -61,7 +61,7 @@ async def serve(application: Application, settings: NodeSettings) -> AsyncIterat
     certificate = settings.tls_cert_file
     tls = server_tls(certificate, settings.tls_key_file) if certificate else None
     server = _Server(_config(application, settings, tls))
-    listening = _listen(settings.host, settings.port)
+    listening = _listen(settings)
     address = _in_url(*listening.getsockname()[:2])
     serving = asyncio.create_task(server.serve([listening]))
     serving.add_done_callback(report_failure)
@@ -206,8 +206,9 @@ def _is_a_defect(record: logging.LogRecord) -> bool:
     return not (cancelled or str(record.msg).startswith("Invalid UTF-8"))
 
 
-def _listen(host: str, port: int) -> socket.socket:
+def _listen(settings: NodeSettings) -> socket.socket:
     """Open the listening socket. Raises `ConfigurationError`, with the variable to change."""
+    host, port = settings.host, settings.port
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     # Without the protocol's number, asyncio does not set TCP_NODELAY: 40 ms for each response.
     listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
@@ -223,9 +224,14 @@ def _listen(host: str, port: int) -> socket.socket:
         reason = os.strerror(number) if number > 0 else str(error)
         wrong = f"PORT={port}" if number in (errno.EADDRINUSE, errno.EACCES) else f"HOST={host}"
         taken = (
-            "if that is this node's web server, run `rungossip --no-web` beside it; otherwise"
+            "if that is your web server, run `rungossip --no-web` beside it; otherwise"
             " stop what listens there, or set PORT to a free one"
         )
+        if settings.embedded:
+            taken = (
+                "if that is the site, run `rungossip --no-web`; if other machines must reach the"
+                f" node, set PORT to a free one, and GOSSIP_DATA_DIR={settings.data_dir}"
+            )
         remedy = taken if number == errno.EADDRINUSE else "see PORT and HOST"
         line = f"{wrong}: cannot listen on {_in_url(host, port)}: {reason}; {remedy}"
         raise ConfigurationError(line) from error

@@ -1,10 +1,13 @@
 """Reads entries directly from the node's database: while no worker responds, and under gevent."""
 
 import asyncio
+import os
+import threading
 from collections.abc import AsyncIterator, Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import Final, TypeVar
 
 from django.core.exceptions import SynchronousOnlyOperation
@@ -18,12 +21,16 @@ from gossip.runtime.ports import NO_LOOP, STEP, Unavailable
 from gossip.runtime.timers import instant
 from gossip.stores.damage import gap
 from gossip.stores.loading import load_entries, load_entry
+from gossip.stores.sqlite import is_read_only
 from gossip.utils.circumstances import NEEDS_THREADS
 
 T = TypeVar("T")
 
 READ_WITHIN: Final = 2.5
 """Seconds for one read of the database."""
+KEEP_OPEN: Final = 0.1
+"""Seconds for which the connection waits for another read, so that a page opens it only once. It
+does not stay longer, because SQLite empties its log only when the last connection closes."""
 KEYS: Final = 32
 """Keys in one step of `get_many`: few queries, and 4 MiB with the largest values."""
 
@@ -38,20 +45,23 @@ class StoredEntries:
     def __init__(self, alias: str | None) -> None:
         self._alias = alias or ""
         self._thread = ThreadPoolExecutor(1, "reads")
-        self._waiting = 0
-        self._used = False
+        self._submitting = threading.Lock()
+        self._more_work = threading.Event()
+        """Ends the thread's wait after the latest read."""
+        self._file: object = None
+        """The `_file_identity` at the last read."""
         self._closed = False
 
     def close(self) -> None:
         """Refuse the reads that wait and all later ones, and end the thread."""
         self._closed = True
-        if self._used:
-            # The last read may have kept the connection open for other reads that were waiting.
-            # After an earlier `close`, or while Python exits, the thread takes no more work.
-            with suppress(RuntimeError):
-                self._thread.submit(self._disconnect)
         # Cancelling the waiting reads would cancel their requests, which then get no response.
         self._thread.shutdown(wait=False)
+
+    def disconnect(self) -> None:
+        """Close the connection now. The next read opens another."""
+        with suppress(Unavailable):
+            self.read_now(self._disconnect)
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """See `NodePort.get_many`."""
@@ -59,9 +69,11 @@ class StoredEntries:
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
         """See `NodePort.get_now`."""
-        self._check_open()
-        self._used = True
-        reading = self._thread.submit(self._read, lambda: [_get(self._alias, it) for it in keys])
+        return self.read_now(lambda: [_get(self._alias, key) for key in keys])
+
+    def read_now(self, read: Callable[[], T]) -> T:
+        """Run these queries in the thread, and block until they return."""
+        reading = self._submit(read)
         try:
             return reading.result(READ_WITHIN)
         except (ConfigurationError, TimeoutError) as error:
@@ -75,17 +87,20 @@ class StoredEntries:
             after = step[-1].key
 
     async def _run(self, read: Callable[[], T]) -> T:
-        self._check_open()
-        self._used = True
-        self._waiting += 1
         try:
             async with asyncio.timeout(READ_WITHIN):
-                loop = asyncio.get_running_loop()
-                return await loop.run_in_executor(self._thread, self._read, read)
+                return await asyncio.wrap_future(self._submit(read))
         except (ConfigurationError, TimeoutError) as error:
             raise Unavailable(f"neither a worker nor the database answers: {error}") from error
-        finally:
-            self._waiting -= 1
+
+    def _submit(self, read: Callable[[], T]) -> Future[T]:
+        self._check_open()
+        with self._submitting:
+            earlier, self._more_work = self._more_work, threading.Event()
+            reading = self._thread.submit(self._read, read)
+            self._thread.submit(self._disconnect_if_idle, self._more_work)
+            earlier.set()
+        return reading
 
     def _check_open(self) -> None:
         if self._closed:
@@ -94,16 +109,41 @@ class StoredEntries:
             raise Unavailable("the node does not answer, and its database is not this project's")
 
     def _read(self, read: Callable[[], T]) -> T:
-        try:
-            self._check_open()
-            return read()
-        finally:
-            if self._waiting <= 1:
-                self._disconnect()
+        self._check_open()
+        if (file := _file_identity(self._alias)) != self._file:
+            self._disconnect()
+            self._file = file
+        _connected.add(self)
+        return read()
+
+    def _disconnect_if_idle(self, more_work: threading.Event) -> None:
+        if not more_work.wait(KEEP_OPEN):
+            self._disconnect()
 
     def _disconnect(self) -> None:
         """Call it in the thread: each thread has a connection of its own."""
         connections[self._alias].close()
+        _connected.discard(self)
+
+
+def _disconnect_all() -> None:
+    """Close the connections before a fork: in the child, SQLite would assume the parent's locks."""
+    for reader in tuple(_connected):
+        reader.disconnect()
+
+
+_connected: Final[set[StoredEntries]] = set()
+os.register_at_fork(before=_disconnect_all, after_in_child=_connected.clear)
+
+
+def _file_identity(alias: str) -> object:
+    """Return a value that changes when an open connection to SQLite would miss what is there."""
+    if (connection := connections[alias]).vendor == "sqlite":
+        with suppress(OSError):
+            status = (file := Path(connection.settings_dict["NAME"])).stat()
+            # A copy onto the file keeps its inode. A read-only connection ignores later writers.
+            return status.st_dev, status.st_ino, status.st_ctime_ns, is_read_only(file)
+    return None
 
 
 class DirectReads:
@@ -123,16 +163,17 @@ class DirectReads:
         return True, self.peek_many([key]).get(key)
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry]:
-        found = self._read(lambda: [_get(self._alias, key) for key in keys])
+        found = self.read_now(lambda: [_get(self._alias, key) for key in keys])
         now = instant().wall
         return {entry.key: entry for entry in found if entry is not None and entry.lasts(now)}
 
     async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
-        while step := self._read(partial(_step, self._alias, prefix, after)):
+        while step := self.read_now(partial(_step, self._alias, prefix, after)):
             yield step
             after = step[-1].key
 
-    def _read(self, read: Callable[[], T]) -> T:
+    def read_now(self, read: Callable[[], T]) -> T:
+        """Run these queries, and close the connection."""
         try:
             return read()
         except ConfigurationError as error:

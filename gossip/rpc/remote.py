@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
+from concurrent.futures import Future
 from contextlib import AsyncExitStack, aclosing, suppress
 from math import inf
 from time import monotonic, monotonic_ns
@@ -9,7 +10,7 @@ from time import monotonic, monotonic_ns
 import msgspec
 
 from gossip.core.events import Copies, KeyWrite
-from gossip.core.health import Problem
+from gossip.core.health import Mark, Problem
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
@@ -29,11 +30,12 @@ from gossip.runtime.in_process import CATCH_UP_WITHIN, STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import STEP, Hub, NodePort, Unavailable, Unsure
-from gossip.runtime.tasks import Tasks
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 
+BLOCK_WITHIN = 1.0
+"""Seconds for which a plain read in the event loop waits for the node."""
 KEPT_STREAMS = 16
 """Listings that keep a stream open. Each takes about a megabyte, here and at the worker."""
 
@@ -53,7 +55,7 @@ class RemoteNode:
         self.held = AsyncExitStack()
         """What `close` releases at the end."""
         self.client = RpcClient(find, self._end_streams, name)
-        self._stored = StoredEntries(alias)
+        self.stored = StoredEntries(alias)
         self._kept_streams = asyncio.Semaphore(KEPT_STREAMS)
         self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
         self._hub = ForwardingHub(self.client)
@@ -62,9 +64,10 @@ class RemoteNode:
         self._listeners = RemoteListeners(self.client)
         self._cache: tuple[object, ReadCache | None] = None, None
         """A session and its read cache; None if its engine cannot share its counters."""
-        self._uncached: set[str] = set()
-        """Keys that `get_now` has read from the database, and that a task is about to cache."""
-        self._caching = Tasks()
+        self.in_other_thread: Callable[[], RemoteNode] | None = None
+        """Returns a second connection to this node, through which `get_now` asks."""
+        self._asking: Future[list[Entry | None]] | None = None
+        """The last request of `get_now`. While it has no response, the node counts as silent."""
         self._snapshot: ClusterSnapshot | None = None
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
@@ -82,11 +85,12 @@ class RemoteNode:
         """Close all connections."""
         # First, because this may take a second, in which requests go on.
         await self._hub.close()
-        await self._caching.stop()
+        if self._asking is not None:
+            self._asking.cancel()
         self._watches.close()
         self._listeners.close()
         await self.client.close()
-        self._stored.close()
+        self.stored.close()
         await self.held.aclose()
 
     def _end_streams(self) -> None:
@@ -144,21 +148,45 @@ class RemoteNode:
         except Unsure:
             raise
         except Unavailable:
-            entries = await self._stored.get_many(keys)
+            entries = await self.stored.get_many(keys)
             self._mark_stale()
             return entries
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
-        """Read the database: the node's response could not arrive while we block the loop."""
-        if not self._uncached:
-            self._caching.start(self._cache_for_the_next_read())
-        self._uncached.update(keys[: STEP - len(self._uncached)])
-        return self._stored.get_now(keys)
+        """Ask through another thread: no response could arrive here while we block the loop.
 
-    async def _cache_for_the_next_read(self) -> None:
-        keys, self._uncached = list(self._uncached), set()
-        with suppress(Unavailable):
-            await self._get_and_cache(keys)
+        The database is only the fallback, because it gets the writes of peers after the node.
+        """
+        if self.in_other_thread is not None and self._responds_at_once():
+            other = self.in_other_thread()
+            if (found := other.peek_many(keys)) is not None:
+                return [found.get(key) for key in keys]
+            self._asking = asyncio.run_coroutine_threadsafe(other.get_from_node(keys), other.loop)
+            try:
+                return self._asking.result(BLOCK_WITHIN)
+            except Unsure:
+                raise
+            except (TimeoutError, Unavailable):
+                self._mark_stale()
+        return self.stored.get_now(keys)
+
+    def _responds_at_once(self) -> bool:
+        silent = self._asking is not None and not self._asking.done()
+        # A node that is catching up lets a read wait for seconds.
+        catching_up = self.client.stale in (Mark.PROVISIONAL, Mark.BEHIND) and not self.ready
+        return self.client.connected and not (silent or catching_up)
+
+    async def get_from_node(self, keys: list[str]) -> list[Entry | None]:
+        """Read all these keys at the node, however long it is away."""
+        entries: list[Entry | None] = []
+        while step := keys[len(entries) : len(entries) + STEP]:
+            await self.client.wait_connected(None)
+            try:
+                entries += await self._get_and_cache(step)
+            except Unavailable:
+                if self.client.connected:
+                    raise
+        return entries
 
     def peek(self, key: str) -> tuple[bool, Entry | None]:
         found = self.peek_many((key,))
@@ -214,7 +242,7 @@ class RemoteNode:
         except Unsure:
             raise
         except Unavailable:
-            async for stored in self._stored.entries(prefix, after):
+            async for stored in self.stored.entries(prefix, after):
                 self._mark_stale()
                 yield stored
             self._mark_stale()

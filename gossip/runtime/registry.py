@@ -42,6 +42,10 @@ class Fallback:
         """Return a node for calls other than reads although none runs; None if there is none."""
         return None
 
+    def why_refused(self) -> str | None:
+        """Return why no node can start until the operator acts, if that is known."""
+        return None
+
     def why_no_node(self) -> str:
         """Return the text of the error for a call that found nothing."""
         return 'no node runs in this process, and Django has not loaded the app "gossip"'

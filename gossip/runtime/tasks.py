@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from threading import Thread
 from typing import Any, TypeVar
@@ -52,17 +51,6 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
         return asyncio.get_running_loop()
     except RuntimeError:
         return None
-
-
-def outside_the_loop(call: Callable[[], T]) -> T:
-    """Run a short query and block until it returns.
-
-    In an event loop it runs in another thread, because Django refuses queries in the loop's thread.
-    """
-    if running_loop() is None:
-        return call()
-    with ThreadPoolExecutor(1) as thread:
-        return thread.submit(call).result()
 
 
 def report_failure(task: asyncio.Task[None]) -> None:

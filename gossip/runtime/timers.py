@@ -3,15 +3,19 @@
 import asyncio
 import time
 from collections.abc import Callable
+from functools import partial
 
 from gossip.core.effects import SetTimer
 from gossip.core.events import Event, Instant, TimerFired
 from gossip.runtime.instruments import Histogram
 
+monotonic = partial(time.monotonic)
+"""Wrapped, so that freezegun in a site's tests cannot stop it, or move it by decades."""
+
 
 def instant() -> Instant:
     """Return the present time by both clocks."""
-    return Instant(time.monotonic(), time.time_ns() // 1_000_000)
+    return Instant(monotonic(), time.time_ns() // 1_000_000)
 
 
 class Timers:
@@ -27,7 +31,7 @@ class Timers:
         """Set a timer, replacing the one of that name. A timer that is overdue fires at once."""
         if (previous := self._handles.get(effect.timer)) is not None:
             previous.cancel()
-        delay = max(0.0, effect.at - time.monotonic())
+        delay = max(0.0, effect.at - monotonic())
         self._handles[effect.timer] = asyncio.get_running_loop().call_later(
             delay, self._fire, effect
         )
@@ -40,5 +44,5 @@ class Timers:
 
     def _fire(self, effect: SetTimer) -> None:
         del self._handles[effect.timer]
-        self.lag.observe(max(0.0, time.monotonic() - effect.at))
+        self.lag.observe(max(0.0, monotonic() - effect.at))
         self._enqueue(TimerFired(effect.timer, effect.generation))

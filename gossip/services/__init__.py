@@ -2,8 +2,8 @@
 
 The API, the commands and host applications use these functions only. Those that wait for the node
 have two forms: `aget`, `aset` and so on are coroutines for any event loop; `get`, `set` and so on
-are for threads. Except for `get` and `get_many`, the forms for threads raise `RuntimeError` in the
-node's own event loop, where blocking would stop the node that they wait for.
+are for threads. Except for `get`, `get_value` and `get_many`, the forms for threads raise
+`RuntimeError` in the node's own event loop, where blocking would stop the node that they wait for.
 
     GossipError
     ├── NoEngine         no node runs in this process, and none responds in another
@@ -81,6 +81,7 @@ from gossip.services.data import (
     aentries,
     aget,
     aget_many,
+    aget_value,
     aset,
     aside,
     aslices,
@@ -89,6 +90,7 @@ from gossip.services.data import (
     entries,
     get,
     get_many,
+    get_value,
     set,  # noqa: A004  (the word that users know)
     slices,
 )
@@ -119,11 +121,11 @@ __all__ = [
     "Subscription", "Unavailable", "UnknownKey", "UnknownMember", "Vitals", "Watch", "WatchCounts",
     "WatchEnded", "WatchRefused", "Write", "WriteRefused", "WriteUnanswered", "WriteUnconfirmed",
     "Written", "aaside", "aask", "abatch", "adelete", "adelete_prefix", "adrop_aside", "aentries",
-    "aforget", "aget", "aget_many", "ahealth", "ahistory", "alisten", "amembers", "amerge",
-    "aoverview", "areply", "asend", "asend_many", "aset", "aside", "ask", "ask_for_links",
+    "aforget", "aget", "aget_many", "aget_value", "ahealth", "ahistory", "alisten", "amembers",
+    "amerge", "aoverview", "areply", "asend", "asend_many", "aset", "aside", "ask", "ask_for_links",
     "aslices", "atag", "atags", "auntag", "avitals", "batch", "checked_key", "delete",
-    "delete_prefix", "drop_aside", "entries", "forget", "get", "get_many", "health", "history",
-    "listen", "listener_counts", "members", "merge", "overview", "ready", "reply", "send",
-    "send_many", "set", "slices", "stale_for", "tag", "tags", "untag", "vitals", "watch",
+    "delete_prefix", "drop_aside", "entries", "forget", "get", "get_many", "get_value", "health",
+    "history", "listen", "listener_counts", "members", "merge", "overview", "ready", "reply",
+    "send", "send_many", "set", "slices", "stale_for", "tag", "tags", "untag", "vitals", "watch",
     "watch_counts",
 ]  # fmt: skip

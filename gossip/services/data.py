@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator
 from itertools import chain
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.events import Copies
@@ -71,6 +71,18 @@ def get(key: str) -> Entry | None:
     port = reading_port()
     certain, entry = port.peek(_text(key))
     return entry if certain else _fetch(port, [key]).get(key)
+
+
+async def aget_value(key: str, default: Any = None) -> Any:
+    """Return the value of this key, or `default` if it has none. Raises what `aget` raises."""
+    entry = await aget(key)
+    return default if entry is None else entry.data
+
+
+def get_value(key: str, default: Any = None) -> Any:
+    """`aget_value` without `await`, in a thread or in any event loop."""
+    entry = get(key)
+    return default if entry is None else entry.data
 
 
 async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:

@@ -29,7 +29,7 @@ class NoEngine(GossipError):
     def __init__(self, *, ours: bool = False) -> None:
         """`ours`: whether the process should have a node of its own."""
         why = _OWN_NODE_DOWN if ours else registry.fallback().why_no_node()
-        super().__init__(registry.why_given_up() or why)
+        super().__init__(registry.why_given_up() or registry.fallback().why_refused() or why)
 
 
 class UnknownKey(GossipError, KeyError):

@@ -127,6 +127,11 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
     try:
         if not is_complete(alias):
             return _BEHIND
+        with connections[alias].cursor() as cursor:
+            # Nearly always the table is empty, and the query below would double the cost of a read.
+            cursor.execute("SELECT 1 FROM gossip_damaged LIMIT 1")
+            if cursor.fetchone() is None:
+                return None
         keys = damaged_keys(alias)
         if key is not None:
             lacking = list(keys.filter(key=key))

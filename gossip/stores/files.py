@@ -20,7 +20,10 @@ def prepare_directory(data_dir: Path) -> None:
     Raises `ConfigurationError`.
     """
     try:
-        data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with suppress(FileExistsError):
+            data_dir.mkdir(mode=0o700, parents=True)
+            # The directory will hold a private key. An existing one may have the user's files too.
+            create_once(data_dir / ".gitignore", b"*\n")
         with tempfile.TemporaryFile(dir=data_dir):
             pass
     except OSError as error:

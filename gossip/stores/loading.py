@@ -1,8 +1,8 @@
 """What a start needs from the database: entries, members, history and a new `Epoch`.
 
-Call these functions from a thread without an event loop. All but `load_entry` close the thread's
-connection. If the database cannot be read, they raise `ConfigurationError`, whose one line names
-it. So does a damaged row of an entry, except in `restore_entries`.
+Call these functions from a thread without an event loop. Unless they say otherwise, they close the
+thread's connection. If the database cannot be read, they raise `ConfigurationError`, whose one line
+names it. So does a damaged row of an entry, except in `restore_entries`.
 """
 
 from collections.abc import Iterator
@@ -13,20 +13,21 @@ from typing import NamedTuple
 
 from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
+from msgspec.structs import replace
 
 from gossip.core.events import Restored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import BULK_BYTES
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.models import EntryRow, HistoryRow, NodeRow, PeerRow
+from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
 from gossip.stores.errors import database_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
-from gossip.stores.sync_status import begin_sync_status, replace_cluster
+from gossip.stores.sync_status import begin_sync_status, replace_cluster, write_sync_status
 from gossip.stores.tombstone_hashes import hashes_after
 from gossip.utils.log import get_logger
 
@@ -49,28 +50,37 @@ class Epoch(NamedTuple):
 
 
 class Contents(NamedTuple):
-    """Whether a database has any rows of these kinds."""
+    """Whether a database has members and entries, and which node has last run on it."""
 
     members: bool = False
     entries: bool = False
+    node_id: str | None = None
 
 
 def contents(*, alias: str = "default") -> Contents:
-    """Return what a database holds. One that no node has created yet holds nothing."""
+    """Return what a database holds; nothing if it has no tables. The connection stays open."""
     connection = connections[alias]
-    with _reading(alias):
-        if connection.vendor == "sqlite" and _is_missing(connection.settings_dict["NAME"]):
-            # A query would create the file.
-            return Contents()
-        if PeerRow._meta.db_table not in connection.introspection.table_names():  # noqa: SLF001  (documented)
-            return Contents()
-        return Contents(*(model.objects.using(alias).exists() for model in (PeerRow, EntryRow)))
-
-
-def _is_missing(file: str | Path) -> bool:
-    """Whether the file surely does not exist; False if we may not look into its directory."""
     try:
-        Path(file).stat()
+        with connection.cursor() as cursor:
+            if "gossip_peer" not in connection.introspection.table_names(cursor):
+                return Contents()
+            # Plain SQL, because each read on a laptop runs it, and the ORM is far slower.
+            cursor.execute(
+                "SELECT EXISTS (SELECT 1 FROM gossip_peer), EXISTS (SELECT 1 FROM gossip_entry),"
+                " (SELECT node_id FROM gossip_node)"
+            )
+            members, entries, node_id = cursor.fetchone()
+    except DatabaseFailure as error:
+        connection.close()
+        raise database_error(alias, error) from error
+    return Contents(bool(members), bool(entries), node_id)
+
+
+def lacks_file(alias: str) -> bool:
+    """Whether the database is a file that surely does not exist; False if we may not look."""
+    try:
+        if connections[alias].vendor == "sqlite":
+            Path(connections[alias].settings_dict["NAME"]).stat()
     except OSError as error:
         return isinstance(error, FileNotFoundError)
     return False
@@ -180,6 +190,9 @@ def begin_epoch(
         sync_status = begin_sync_status(alias, before, incarnation)
         renamed = replace_cluster(alias, cluster) or before.node_id != node_id
         forgotten = PeerRow.objects.using(alias).all().delete()[0] if renamed else 0
+        if forgotten:
+            sync_status = replace(sync_status, forgot_members=True)
+            write_sync_status(alias, sync_status)
     if forgotten:
         detail = (
             "NODE_ID, identity.pem or GOSSIP_CLUSTER has changed; only bootstrap peers are dialed"

@@ -12,6 +12,7 @@ import os
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 from weakref import WeakSet
 
 import msgspec
@@ -39,6 +40,8 @@ class LockHolder(msgspec.Struct, frozen=True):
     """Whether it is the `daphne` or `runserver` of a standalone node."""
     endpoint: str | None = None
     """The URL that it announces to peers."""
+    joins: set[int] = set()
+    """The ports of its bootstrap peers on this machine."""
 
 
 class DirectoryTaken(ConfigurationError):
@@ -69,17 +72,10 @@ class EngineLock:
         self.path = data_dir / "engine.lock"
         self._descriptor: int | None = None
 
-    def acquire(
-        self,
-        port: int,
-        *,
-        shared: bool = False,
-        url: str = "",
-        development: bool = False,
-        web: bool = False,
-        endpoint: str | None = None,
-    ) -> None:
+    def acquire(self, port: int, *, shared: bool = False, **about: Any) -> None:
         """Take the lock, and write this process and its HTTP port into the file.
+
+        `about` has further fields of `LockHolder`.
 
         Raises `ConfigurationError`, whose line names the process that has the lock, or the latest
         of those that share it.
@@ -87,9 +83,7 @@ class EngineLock:
         try:
             self._descriptor = self._lock(fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
             now = datetime.now(UTC).isoformat(timespec="seconds")
-            holder = msgspec.json.encode(
-                LockHolder(os.getpid(), port, now, shared, url, development, web, endpoint)
-            )
+            holder = msgspec.json.encode(LockHolder(os.getpid(), port, now, shared, **about))
             os.ftruncate(self._descriptor, 0)
             os.pwrite(self._descriptor, holder, 0)
             _held.add(self)

@@ -13,6 +13,7 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
+from weakref import WeakSet
 
 from gossip.stores.files import keep_private
 
@@ -26,6 +27,9 @@ _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 """After these errors the log lacks the page that marks the commit, which SQLite writes last."""
 
 _creating = threading.Lock()
+_open: Final["WeakSet[Connection]"] = WeakSet()
+_inherited: Final["WeakSet[Connection]"] = WeakSet()
+os.register_at_fork(after_in_child=lambda: _inherited.update(_open))
 
 
 class Connection(sqlite3.Connection):
@@ -46,9 +50,15 @@ class Connection(sqlite3.Connection):
             if is_read_only(file):
                 database = uri_to_read(file)
         super().__init__(database, *arguments, **options)
+        _open.add(self)
         self.checkpoint_at(0)
         self._moved = 0
         """Rows that had changed by the last early checkpoint."""
+
+    def close(self) -> None:
+        super().close()
+        _open.discard(self)
+        _inherited.discard(self)
 
     def checkpoint_at(self, pages: int) -> None:
         """Make a checkpoint after a commit that leaves this many pages in the log; 0: never."""
@@ -69,6 +79,15 @@ class Connection(sqlite3.Connection):
         except sqlite3.Error:
             self.close()
             raise
+
+
+def has_inherited_connection() -> bool:
+    """Whether this process was forked while its parent had the database open.
+
+    SQLite then believes that it has the parent's locks, and takes none. Another process would take
+    itself for the last one, and delete the log with our commits.
+    """
+    return bool(_inherited)
 
 
 def may_have_committed(error: Exception) -> bool:

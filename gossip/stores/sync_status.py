@@ -69,8 +69,9 @@ def replace_cluster(alias: str, name: str) -> bool:
 def is_complete(alias: str) -> bool:
     """Return whether the database is complete enough to report a key as missing."""
     if not (parts := _parts(alias, "standing")):
-        # Only an earlier release has run here, or no node at all.
-        return NodeRow.objects.using(alias).exists()
+        # Only an earlier release has run here, or no node at all. Look again afterwards, because
+        # a first start may have stored both rows between the two queries.
+        return NodeRow.objects.using(alias).exists() and not _parts(alias, "standing")
     try:
         return _decoded(parts, "standing", SyncStatus).complete
     except msgspec.DecodeError:

@@ -1,15 +1,17 @@
-"""The in-memory node for tests that have not asked for one. It isolates the writes of each test.
+"""Isolates the writes of each test, and has the node for tests that have not asked for one.
 
-No test runner tells an app that a test begins or ends. So each call looks at the stack for its
-*scopes*: the running module, class and test, or pytest's nodes. The first write in a scope saves
-the state, and the first call after that scope restores it. A write outside all scopes stays, as
-does the work of a data migration in the test database.
+Each call finds its *scopes*: the running module, class and test, or pytest's nodes. Our plugin for
+pytest reports them. Other runners tell an app nothing, so there we look at the stack. The first
+call in a scope saves the state, and the first call after that scope restores it. A write outside
+all scopes stays, as does the work of a data migration in the test database.
 """
 
 import os
 import sys
 import threading
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 from types import FrameType
 from typing import Final, NamedTuple, cast
 from unittest import TestCase
@@ -19,6 +21,7 @@ from gossip.runtime.tasks import running_loop
 from gossip.testing.engine import MemoryEngine
 from gossip.testing.loop import BackgroundLoop
 from gossip.testing.resettable import SavedState
+from gossip.utils.circumstances import suspended_test_frame
 
 
 class _Scopes(NamedTuple):
@@ -29,46 +32,61 @@ class _Scopes(NamedTuple):
     set up within a test, but outlasts it."""
 
 
-class Isolation:
-    """One node in memory, which starts at the first write and runs until the process ends."""
+class ScopedEngine:
+    """A node in memory that undoes the writes of each scope. Implements `NodeHandle`."""
 
-    def __init__(self) -> None:
-        self._node: tuple[BackgroundLoop, MemoryEngine] | None = None
-        self._inherited = SavedState()
-        """What the parent had written when it forked this process."""
+    reasons: Final = ()
+
+    def __init__(self, background: BackgroundLoop, state: SavedState) -> None:
+        self.background = background
+        self.engine = background.run(MemoryEngine.having(state))
+        self.hub = self.engine.hub
         self._saved: list[tuple[object, SavedState]] = []
-        """The scopes that have written, in that order, each with the state before."""
+        """The scopes that have used the node, in that order, each with the state before."""
         self._lock = threading.RLock()
 
-    def reader(self) -> NodePort | None:
-        """Return the port of the node; None while nothing was written, which needs no thread."""
-        if self._node is None and not self._inherited.entries:
-            return None
-        return self._enter(writing=False).port
+    @property
+    def port(self) -> NodePort:
+        """The port. What changes from now on is undone after the running scope."""
+        self.enter()
+        return self.engine.port
 
-    def writer(self) -> MemoryEngine:
-        """Return the node. What changes from now on is undone after the running test."""
-        return self._enter(writing=True)
+    def enter(self) -> None:
+        """Undo the writes of the scopes that have ended, and save the state for the running one."""
+        # A call in the node's own thread is part of an outer call, which has handled the scopes.
+        if running_loop() is self.engine.port.loop or (scopes := _scopes()) is None:
+            return
+        with self._lock:
+            if any(scope not in scopes.running for scope, _ in self._saved):
+                state = self._without_ended(scopes.running, self._state())
+                self.background.run(self.engine.restore(state))
+            if not self._saved or self._saved[-1][0] != scopes.writing:
+                self._saved.append((scopes.writing, self._state()))
 
     def state(self) -> SavedState:
         """Return what the running test sees."""
-        if self.reader() is None:
-            return SavedState()
-        background, engine = self._started()
-        return background.run(engine.state())
+        self.enter()
+        return self._state()
 
-    def _enter(self, *, writing: bool) -> MemoryEngine:
-        background, engine = self._started()
-        # A call in the node's own thread is part of an outer call, which has handled the scopes.
-        if running_loop() is engine.port.loop or (scopes := _scopes()) is None:
-            return engine
-        with self._lock:
-            if any(scope not in scopes.running for scope, _ in self._saved):
-                state = self._without_ended(scopes.running, background.run(engine.state()))
-                background.run(engine.restore(state))
-            if writing and (not self._saved or self._saved[-1][0] != scopes.writing):
-                self._saved.append((scopes.writing, background.run(engine.state())))
-        return engine
+    @contextmanager
+    def undone(self) -> Iterator[None]:
+        """Undo the writes of this block at its end, whichever scopes have made them."""
+        state, saved = self.state(), list(self._saved)
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._saved = saved
+                self.background.run(self.engine.restore(state))
+
+    def copy(self, background: BackgroundLoop) -> "ScopedEngine":
+        """Return a node with the same state and scopes, for a forked process."""
+        copied = ScopedEngine(background, self.engine.node.state)
+        copied._saved = list(self._saved)
+        return copied
+
+    def _state(self) -> SavedState:
+        return self.background.run(self.engine.state())
 
     def _without_ended(self, running: list[object], present: SavedState) -> SavedState:
         """Forget the scopes that have ended, and return the state without their writes.
@@ -88,19 +106,38 @@ class Isolation:
                 state = after._replace(entries={**state.entries, **written})
         return state
 
-    def _started(self) -> tuple[BackgroundLoop, MemoryEngine]:
-        if self._node is None:
-            with self._lock:
-                if self._node is None:
-                    background = BackgroundLoop().__enter__()
-                    self._node = background, background.run(MemoryEngine.having(self._inherited))
-        return self._node
+
+class Isolation:
+    """One node in memory, which starts at the first write and runs until the process ends."""
+
+    def __init__(self) -> None:
+        self._node: ScopedEngine | None = None
+        self._starting = threading.Lock()
+        self._inherited: ScopedEngine | None = None
+        """The node of the parent that has forked this process. Its thread is gone."""
+
+    def reader(self) -> NodePort | None:
+        """Return the port of the node; None while nothing was written, which needs no thread."""
+        return self.writer().port if self._node or self._inherited else None
+
+    def writer(self) -> ScopedEngine:
+        """Return the node, and start it if necessary."""
+        with self._starting:
+            if self._node is None:
+                background, parent = BackgroundLoop().__enter__(), self._inherited
+                self._node = (
+                    parent.copy(background) if parent else ScopedEngine(background, SavedState())
+                )
+            return self._node
+
+    def state(self) -> SavedState:
+        """Return what the running test sees."""
+        return SavedState() if self.reader() is None else self.writer().state()
 
     def after_fork(self) -> None:
         """Keep the state for a new node: a forked process lacks the thread of the old one."""
-        if self._node is not None:
-            self._inherited = self._node[1].node.state
-        self._node, self._lock = None, threading.RLock()
+        self._inherited = self._node or self._inherited
+        self._node, self._starting = None, threading.Lock()
 
 
 ISOLATION: Final = Isolation()
@@ -109,18 +146,30 @@ os.register_at_fork(after_in_child=ISOLATION.after_fork)
 
 def _scopes() -> _Scopes | None:
     """Return the scopes of the running test; None between tests."""
-    stacks = sys._current_frames()  # noqa: SLF001  (documented)
-    # The caller may be a live server, or the event loop of a test, for which the main thread waits.
-    for thread in (threading.current_thread(), threading.main_thread()):
-        if (innermost := stacks.get(thread.ident or 0)) is not None:
-            frames = [frame for frame, _ in traceback.walk_stack(innermost)]
-            if scopes := _of_pytest(frames) or _of_unittest(frames):
-                return scopes
-    return None
+    # We do not import the plugin, because it needs pytest.
+    if nodes := list(getattr(sys.modules.get("gossip.testing_plugin"), "RUNNING", ())):
+        return _Scopes(nodes[0].listchain(), nodes[-1])
+    # The main thread comes first. The caller may be a live server, or the event loop of a test,
+    # whose stack lacks the outer scopes.
+    return (
+        _on_stack(suspended_test_frame())
+        or _on_stack(_frame_of(threading.main_thread()))
+        or _on_stack(_frame_of(threading.current_thread()))
+    )
+
+
+def _frame_of(thread: threading.Thread) -> FrameType | None:
+    # No variable may hold its own stack: that cycle would keep the objects of the test alive.
+    return sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  (documented)
+
+
+def _on_stack(innermost: FrameType | None) -> _Scopes | None:
+    frames = [] if innermost is None else [frame for frame, _ in traceback.walk_stack(innermost)]
+    return _of_pytest(frames) or _of_unittest(frames)
 
 
 def _of_pytest(frames: list[FrameType]) -> _Scopes | None:
-    """Find the arguments of two of pytest's hooks."""
+    """Find the arguments of two of pytest's hooks, for a run that has not loaded our plugin."""
     fixture = None
     for frame in frames:
         if frame.f_code.co_name == "pytest_fixture_setup" and fixture is None:

@@ -5,7 +5,16 @@ import threading
 from collections.abc import Coroutine
 from typing import Any, Self, TypeVar
 
+from gossip.runtime.timers import monotonic
+
 T = TypeVar("T")
+
+
+class _RealTimeLoop(asyncio.SelectorEventLoop):
+    """Keeps the node's clock while a test freezes the time."""
+
+    def time(self) -> float:
+        return monotonic()
 
 
 class BackgroundLoop:
@@ -13,7 +22,7 @@ class BackgroundLoop:
 
     def __init__(self) -> None:
         # With a factory, the runner does not replace the event loop of the current thread.
-        self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
+        self._runner = asyncio.Runner(loop_factory=_RealTimeLoop)
         self._loop = self._runner.get_loop()
         self._thread = threading.Thread(target=self._run_loop, name="gossip-testing", daemon=True)
 

@@ -16,8 +16,7 @@ from gossip.runtime import registry
 from gossip.runtime.listeners import REPLIES, Message
 from gossip.runtime.timers import instant
 from gossip.services.validation import checked_topic, value_text
-from gossip.testing.engine import MemoryEngine
-from gossip.testing.isolation import ISOLATION
+from gossip.testing.isolation import ISOLATION, ScopedEngine
 from gossip.testing.loop import BackgroundLoop
 from gossip.testing.messages import Responder
 from gossip.testing.resettable import NODE_ID
@@ -26,8 +25,9 @@ from gossip.testing.resettable import NODE_ID
 class MemoryNode:
     """Changes the node of a test in ways that services do not offer. `memory_node` returns one."""
 
-    def __init__(self, engine: MemoryEngine, background: BackgroundLoop) -> None:
-        self._engine = engine
+    def __init__(self, engine: ScopedEngine, background: BackgroundLoop) -> None:
+        self._scoped = engine
+        self._engine = engine.engine
         self._background = background
 
     def set_member(self, node_id: str, status: str = "active", **record: Any) -> None:
@@ -37,7 +37,7 @@ class MemoryNode:
         further fields of `PeerRecord`, such as `api_endpoint` and `tags`; those left out stay as
         they were.
         """
-        listed = self._engine.node.listed
+        listed = self._scoped.state().members
         known = listed[node_id].record if node_id in listed else PeerRecord(node_id=node_id)
         view = MemberView(
             record=msgspec.structs.replace(known, last_seen=instant().wall, **record),
@@ -79,20 +79,19 @@ class MemoryNode:
         recorder.responders = {**recorder.responders, (node_id, topic): answer}
 
     def _ensure_member(self, node_id: str) -> None:
-        if node_id != NODE_ID and node_id not in self._engine.node.listed:
+        if node_id != NODE_ID and node_id not in self._scoped.state().members:
             self.set_member(node_id)
 
     @contextmanager
     def undone(self) -> Iterator[None]:
         """Restore entries, members, tags, answers and `sent` at the end as they were before."""
-        state = self._background.run(self._engine.state())
         recorder = self._engine.recorder
         sent, responders = self.sent, recorder.responders
         try:
-            yield
+            with self._scoped.undone():
+                yield
         finally:
             recorder.sent, recorder.responders = sent, responders
-            self._background.run(self._engine.restore(state))
 
 
 _current: list[MemoryNode] = []
@@ -117,7 +116,7 @@ def memory_node() -> Iterator[MemoryNode]:
 @contextmanager
 def _started() -> Iterator[MemoryNode]:
     with BackgroundLoop() as background:
-        engine = background.run(MemoryEngine.having(ISOLATION.state()))
+        engine = ScopedEngine(background, ISOLATION.state())
         try:
             registry.register(engine)
             _current.append(node := MemoryNode(engine, background))
@@ -125,4 +124,4 @@ def _started() -> Iterator[MemoryNode]:
         finally:
             _current.clear()
             registry.unregister(engine)
-            background.run(engine.finish())
+            background.run(engine.engine.finish())

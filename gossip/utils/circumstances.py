@@ -8,6 +8,9 @@ import multiprocessing
 import os
 import sys
 import traceback
+from importlib import import_module
+from importlib.util import find_spec
+from types import FrameType
 from typing import Final
 
 from django.apps import apps
@@ -30,6 +33,16 @@ _MIGRATORS: Final = {"migrate": _MIGRATE, "rungossip": "gossip.stores.migrating"
 """These commands import the migrations of all apps only once they run, through these modules."""
 _PREPARING: Final = frozenset({"importlib._bootstrap", _MIGRATE, "django.db.migrations.executor"})
 """The modules that are on the stack during an import or a migration."""
+_ASGI: Final = (
+    *("daphne.cli", "uvicorn", "hypercorn", "granian", "gunicorn.workers.gasgi"),
+    # This covers other servers, unless `asgi.py` calls `django.setup()` before its imports.
+    "django.core.asgi",
+)
+
+
+def may_serve_asgi() -> bool:
+    """Whether an ASGI server may be loading the site. Call it before the apps are loaded."""
+    return any(module in sys.modules for module in _ASGI)
 
 
 def _is_runner() -> bool:
@@ -45,6 +58,17 @@ def _is_runner() -> bool:
 
 _IS_RUNNER: Final = _is_runner()
 """Computed once, because every read calls `is_tested`."""
+
+
+_MAIN_GREENLET: Final = (
+    import_module("greenlet").getcurrent() if _IS_RUNNER and find_spec("greenlet") else None
+)
+"""Taken while Django loads the apps, because no other thread can ask for it."""
+
+
+def suspended_test_frame() -> FrameType | None:
+    """Return where the test runner waits while another greenlet has its thread, as Playwright's."""
+    return None if _MAIN_GREENLET is None else _MAIN_GREENLET.gr_frame
 
 
 def is_tested() -> bool:

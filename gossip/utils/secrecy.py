@@ -12,7 +12,17 @@ from typing import Final
 HIDDEN: Final = "***"
 
 _LONG_WORD: Final = re.compile(r"[^\s,=]{16,}")
-_HARMLESS: Final = re.compile(r"^\d+$|://|(\.[a-z]{2,8}|:\d{1,5})($|[:/])")
+_HARMLESS: Final = re.compile(
+    r"""
+      ^\d+$ | :// | (\.[a-z]{2,8}|:\d{1,5})($|[:/])         # a number, a URL, a file or a host
+    | ^\$(\{\w+\}|[A-Z_]+)$                                 # a variable that was not expanded
+    | ^(?=.*[/.])[~/.]*([a-z\d]{1,15}([-_./]+|$))+$         # a path or a network of short words
+    | ^([\da-f]{0,4}:){2,8}[\da-f]{0,4}/\d+$                # a network of IPv6
+    """,
+    re.VERBOSE,
+)
+_FILE_NAME: Final = re.compile(r"[a-z]{1,15}(_[a-z]{1,15})+")
+"""A name such as `gossip_cluster_keys`, as the secrets of containers have."""
 
 
 def without_secrets(text: str) -> str:
@@ -29,5 +39,7 @@ def named_file(variable: str, path: Path) -> str:
     there = next((each for each in (path, *path.parents) if os.path.exists(each)), Path())  # noqa: PTH110
     missing = str(path.relative_to(there))
     # What stands before an @ may be the password in a URL.
-    hidden = "@" in missing or without_secrets(missing) != missing
+    hidden = "@" in missing or not (
+        without_secrets(missing) == missing or _FILE_NAME.fullmatch(missing)
+    )
     return f"{variable}={there / HIDDEN if hidden else path}"

@@ -88,3 +88,24 @@ def test_a_form_remembers_the_version_that_it_shows() -> None:
     row = EntryRow(key="k", value="1", version=9)
     assert EntryForm(instance=row)["seen"].value() == 9
     assert EntryForm()["seen"].value() == 0
+
+
+@pytest.mark.parametrize(
+    ("typed", "advice"),
+    [
+        ("True", "true"),
+        ("False\r\n", "false"),
+        ("None", "null"),
+        ("'on'", '"on"'),
+        ('10 % off "Größe"', r'"10 % off \"Größe\""'),
+    ],
+)
+def test_the_error_shows_the_json_to_type(port: FakePort, typed: str, advice: str) -> None:
+    [error] = form(value=typed).errors["value"]
+    assert error.endswith(f" type {advice}")
+    assert form(value=advice).is_valid()
+
+
+@pytest.mark.parametrize("typed", ["{'a': 1}", "1e999"])
+def test_broken_json_is_not_taken_for_a_text(port: FakePort, typed: str) -> None:
+    assert "double quotes" not in form(value=typed).errors["value"][0]

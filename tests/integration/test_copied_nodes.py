@@ -10,7 +10,7 @@ from tests.support.postgres import Postgres
 from tests.support.process import NodeProcess
 from tests.support.project import Project
 from tests.support.released import LARGE_MESH, checkout, run_from
-from tests.support.serving import running
+from tests.support.serving import listens, running
 from tests.support.waiting import eventually
 
 
@@ -116,3 +116,27 @@ def test_only_the_nodes_own_database_must_not_be_mysql(tmp_path: Path, alias: st
         assert (code, refused, "Traceback" in output) == (alias == "gossip", code == 1, False), (
             output
         )
+
+
+@pytest.mark.full
+def test_a_renamed_node_waits_for_a_peer_even_across_a_crash(tmp_path: Path) -> None:
+    def write_to_all() -> int:
+        return first.client.request("POST", "/gossip/data?copies=all", body).status
+
+    body = b'{"key": "all", "value": 1}'
+    with NodeProcess(free_port(), tmp_path / "first") as first:
+        joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}
+        with NodeProcess(free_port(), tmp_path / "second", settings=joins) as second:
+            eventually(lambda: members(first))
+            assert first.stop() == 0
+            second.client.set("k", "new")
+            second.pause()
+            first.settings["GOSSIP_CLUSTER"] = "production"
+            for _ in range(2):
+                first.kill()
+                first.start()
+                eventually(lambda: listens(first.port))
+                assert (write_to_all(), first.client.is_ready()) == (503, False)
+            second.resume()
+            first.wait_ready()
+            assert (first.client.data(), write_to_all()) == ({"k": "new"}, 201)

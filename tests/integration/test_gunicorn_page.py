@@ -25,6 +25,7 @@ SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
 ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))
 (SETTINGS,) = re.findall(r"`(DJANGO_SETTINGS_MODULE=.*?)` for gunicorn", text_of(PAGE))
 URLS = "from django.urls import path\nfrom . import views\nurlpatterns = [path('', views.index)]"
+ON_THE_LAPTOP = "from gossip import services; services.set('flags/sale', True)"
 GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import main; main()"])
 
 
@@ -43,8 +44,11 @@ class Machine:
         self.run(Command(".venv/bin/python -m django startproject shop .", ""))
         shop = self.directory / "shop"
         with (shop / "settings.py").open("a") as settings:
-            settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
             settings.write(*python_files("docs/django/install.md", "settings.py"))
+            settings.flush()
+            # The deployment has the laptop's directory too.
+            assert self.run(Command(f'.venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"', ""))
+            settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
         (shop / "production.py").write_text(self.local(*python_files(PAGE, "production.py")))
         (shop / "views.py").write_text(*python_files(PAGE, "views.py"))
         (shop / "urls.py").write_text(URLS)
@@ -77,9 +81,9 @@ class Machine:
         self.node = self._start(f"{variables} {self.local(SERVICE['ExecStart'])}")
         eventually(lambda: listens(self._ports[self._address]), within=60)
 
-    def start_gunicorn(self, port: int) -> None:
+    def start_gunicorn(self, port: int, variables: str = SETTINGS) -> None:
         self.gunicorn = self._start(
-            self.local(f"{SETTINGS} .venv/bin/python -m gunicorn -b 127.0.0.1:{port} shop.wsgi")
+            self.local(f"{variables} .venv/bin/python -m gunicorn -b 127.0.0.1:{port} shop.wsgi")
         )
         # A master that is killed leaves its workers behind.
         self._stack.callback(self.gunicorn.stop)
@@ -116,7 +120,7 @@ def test_the_page_leads_to_a_flag_that_outlasts_the_nodes(machines: list[Machine
         machine.start_gunicorn(port)
     eventually(lambda: first.run(check) and second.run(check), within=60)
     assert first.page() == second.page() == "Welcome"
-    assert first.run(Command(switch.text.replace(" --parse", ""), ""))
+    assert first.run(Command(switch.text.replace("true", "false"), ""))
     assert first.page() == "Welcome"
     assert first.run(switch)
     assert first.page() == "Sale!"
@@ -135,3 +139,15 @@ def test_the_page_leads_to_a_flag_that_outlasts_the_nodes(machines: list[Machine
     assert (second.page(), second.api.is_ready()) == (500, False)
     first.start_node()
     eventually(lambda: second.page() == "Sale!", within=60)
+
+
+@pytest.mark.full
+def test_one_machine_needs_only_a_directory_and_a_worker(machines: list[Machine]) -> None:
+    machine = machines[0]
+    [(variable, worker)] = re.findall(r"^export (\S+)\n(.*) &$", text_of(PAGE), re.MULTILINE)
+    machine._start(machine.local(f"{variable} .venv/bin/{worker}"))
+    machine.start_gunicorn(free_ports(1)[0], variable)
+    eventually(lambda: machine.page() == "Welcome")
+    write = Command(f'{variable} .venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"', "")
+    assert machine.run(write)
+    assert machine.page() == "Sale!"

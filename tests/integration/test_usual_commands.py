@@ -166,6 +166,7 @@ def test_daphne_and_rungossip_are_one_node_whichever_stops(clone, ports):
         running[first].stop()
         assert_reaches(Client(3002), second)
         running[first] = clone.start(lines[first])
+        assert not running[first].lines("urls_differ")
     assert clone.nodes() == ["3001", "3002"]
 
 
@@ -200,14 +201,24 @@ def test_a_worker_beside_a_plain_daphne_says_which_urls_to_set(clone, order):
 
 
 @on_default_ports
-def test_a_process_that_joins_through_the_other_is_never_the_same_node(clone):
+def test_a_process_that_joins_through_the_other_is_not_the_same_node(clone):
     daphne = clone.start(DAPHNE)
     joining = "GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{}/ws".format
     assert "another GOSSIP_DATA_DIR" in clone.run(f"{joining(8000)} {RUNGOSSIP}", status=1)
     daphne.stop()
-    clone.start(RUNGOSSIP)
-    clone.start(f"{joining(3001)} {DAPHNE}")
+    clone.start(f"{joining(8000)} {RUNGOSSIP}")
+    assert "another GOSSIP_DATA_DIR" in clone.run(DAPHNE, status=1)
+    [line] = clone.start(f"{joining(3001)} {DAPHNE}").lines("other_data_dir")
+    assert re.search("data/8000.*data/3001", line)
     assert_reaches(Client(3001), 8000)
+
+
+@on_default_ports
+def test_a_daphne_whose_url_is_not_announced_says_so(clone):
+    clone.start(RUNGOSSIP)
+    given = "GOSSIP_PUBLIC_URL=ws://127.0.0.2:8000/ws"
+    [line] = clone.start(f"{given} {DAPHNE} -b 127.0.0.2").lines("urls_differ")
+    assert given in line
 
 
 def test_a_second_server_on_the_port_of_rungossip_is_refused(clone):

@@ -1,9 +1,9 @@
 """A process that does not run the node reads from it, and from its database while it is away."""
 
 import asyncio
-import threading
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from time import monotonic
 
@@ -87,19 +87,10 @@ async def test_the_node_answers_while_it_is_there(world: World) -> None:
     await world.stop()
 
 
-async def test_a_caller_that_cannot_await_reads_the_database_and_asks_the_node_afterwards(
-    world: World, alias: str, monkeypatch: pytest.MonkeyPatch
+async def test_a_caller_that_can_neither_await_nor_ask_reads_the_database(
+    world: World, alias: str
 ) -> None:
-    asked: list[list[str]] = []
-
-    async def note(keys: list[str]) -> list[None]:
-        asked.append(keys)
-        return [None] * len(keys)
-
-    monkeypatch.setattr(world.node, "get_many", note)
     assert [world.remote.get_now([entry.key])[0] for entry in STORED] == STORED
-    await until(lambda: asked)
-    assert [len(keys) for keys in asked] == [STEP]
     await asyncio.to_thread(in_database, alias, SyncStatus(complete=False))
     with pytest.raises(Unavailable, match="has not caught up"):
         world.remote.get_now(["missing"])
@@ -308,17 +299,14 @@ async def test_a_listing_from_the_database_has_few_large_values_in_a_step(world,
     assert [len(step) async for step in world.remote.entries("large")] == [2, 2, 1]
 
 
-async def test_a_reader_that_is_closed_leaves_no_connection_open(alias: str) -> None:
-    stored, queued = StoredEntries(alias), threading.Event()
-    stored._thread.submit(queued.wait, 30)
-    reads = [asyncio.create_task(stored.get_many(["k0001"])) for _ in range(2)]
-    await asyncio.sleep(0)
-    queued.set()
-    # Both reads end while the event loop is busy, so neither knows that it is the last.
-    used = stored._thread.submit(lambda: connections[alias]).result(30)
-    await asyncio.gather(*reads)
-    stored.close()
-    await until(lambda: used.connection is None)
+@pytest.mark.parametrize("closed", [False, True])
+async def test_an_idle_or_closed_reader_leaves_no_connection_open(alias: str, closed: bool) -> None:
+    with closing(StoredEntries(alias)) as stored:
+        used = stored.read_now(lambda: connections[alias])
+        await stored.get_many(["k0001"])
+        if closed:
+            stored.close()
+        await until(lambda: used.connection is None)
 
 
 @pytest.mark.parametrize("worker", ["present", "of an earlier release", "away"])

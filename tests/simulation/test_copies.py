@@ -2,10 +2,12 @@
 
 import pytest
 
-from gossip.core.effects import NoticeKind
-from gossip.core.events import Copies, KeyWrite
+from gossip.core.effects import Commit, NoticeKind
+from gossip.core.events import Copies, KeyWrite, Started, WriteRequested
+from gossip.core.replica.sync_status import SyncStatus
 from gossip.sim.cluster import Cluster
 from gossip.sim.history import WriteCompleted
+from tests.support.core import Subject
 
 
 def started(size: int) -> Cluster:
@@ -74,3 +76,14 @@ def test_a_cluster_that_stops_as_a_whole_ends_at_once_and_without_a_warning(size
     cluster.run(0.5)
     assert not cluster.up
     assert not cluster.notices(NoticeKind.NOT_HANDED_OVER)
+
+
+def test_a_node_that_forgot_its_members_is_ready_before_it_confirms_all_alone() -> None:
+    subject = Subject(started=False)
+    subject.handle(Started(incarnation=subject.wall, sync_status=SyncStatus(forgot_members=True)))
+    seen = []
+    for seconds in (9, 2, 50):
+        subject.wait(seconds)
+        effects = subject.handle(WriteRequested(seconds, (KeyWrite("k", b"1"),), copies="all"))
+        seen.append((subject.node.ready, any(isinstance(each, Commit) for each in effects)))
+    assert seen == [(False, False), (True, False), (True, True)]

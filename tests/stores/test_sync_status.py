@@ -1,3 +1,5 @@
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from django.db import connections
 from msgspec.structs import replace
@@ -65,3 +67,16 @@ def test_withheld_keys_that_did_not_change_are_not_written_again(alias: str) -> 
     write_sync_status(alias, replace(SETTLED, contact=60_005))
     assert connections[alias].connection.total_changes == before + 1
     assert StandingRow.objects.using(alias).count() == 2
+
+
+def test_a_first_start_between_two_queries_does_not_look_like_an_earlier_release(
+    alias: str,
+) -> None:
+    def start_before_the_second(execute, sql, *arguments):
+        if "gossip_node" in sql:
+            with ThreadPoolExecutor(1) as other:
+                other.submit(begin_epoch, "0xme", 1, alias=alias).result()
+        return execute(sql, *arguments)
+
+    with connections[alias].execute_wrapper(start_before_the_second):
+        assert not is_complete(alias)

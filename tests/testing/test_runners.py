@@ -228,6 +228,9 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
         "migrated.py": MIGRATED,
         "live_channels.py": CHANNELS,
         "own_runner.py": OWN_RUNNER,
+        "wide.py": WIDE_SCOPES,
+        "browser.py": BROWSER,
+        "frozen.py": FROZEN,
     }
     directory = tmp_path_factory.mktemp("project")
     # Otherwise pytest may find our own settings in a directory above.
@@ -289,3 +292,85 @@ def test_django_marks_a_test_run_as_we_expect() -> None:
     from django.test import utils
 
     assert hasattr(utils._TestState, "saved_data")
+
+
+WIDE_SCOPES = """
+import pytest
+from django.test import TestCase
+from gossip import services
+from gossip.testing import override_entries
+
+class Coroutines(TestCase):
+    @classmethod
+    def setUpTestData(cls):
+        services.set("class", 1)
+    async def test_1(self):
+        assert await services.aget("class")
+    def test_2(self):
+        assert services.get("class")
+
+@pytest.fixture(scope="class")
+def sale():
+    with override_entries({"sale": True}) as node:
+        yield node
+
+@pytest.mark.parametrize("turn", range(2))
+class TestSale:
+    def test_writes(self, sale, turn):
+        assert (services.get("sale").data, services.members()) == (True, [])
+        sale.set_member("other")
+        services.set("sale", False)
+    def test_nests(self, sale, turn):
+        with override_entries({"inner": 1}):
+            assert services.get("sale").data is True
+        assert services.get("inner") is None
+        services.delete("sale")
+
+def test_later():
+    assert services.get("sale") is None
+"""
+BROWSER = """
+import os
+from django.test import LiveServerTestCase
+from playwright.sync_api import sync_playwright
+from gossip import services
+os.environ["DJANGO_ALLOW_ASYNC_UNSAFE"] = "1"
+
+class Pages(LiveServerTestCase):
+    def test_it(self):
+        assert services.get("view") is None
+        with sync_playwright() as playwright:
+            assert playwright.request.new_context().get(self.live_server_url + "/write").ok
+        assert services.get("view")
+    test_again = test_it
+"""
+FROZEN = """
+import time, unittest
+from datetime import UTC, datetime, timedelta
+from freezegun import freeze_time
+from gossip import services
+
+class Frozen(unittest.TestCase):
+    def test_it(self):
+        services.set("k", 1, ttl=3600)
+        with freeze_time(datetime.now(UTC) + timedelta(seconds=60)):
+            # The node looks for expired keys once a second.
+            time.sleep(1.5)
+            assert services.get("k")
+        with freeze_time(datetime.now(UTC) + timedelta(hours=2)):
+            assert services.get("k") is None
+"""
+WITHOUT_PLUGIN = PYTEST.replace("-p gossip.testing_plugin", "")
+
+
+@pytest.mark.parametrize(
+    ("line", "passed"),
+    [
+        (f"{PYTEST} shop/wide.py shop/browser.py", "9 passed"),
+        (f"{WITHOUT_PLUGIN} shop/wide.py", "7 passed"),
+        ("-m django test shop.browser", "Ran 2 tests"),
+        ("-m django test shop.frozen", "Ran 1 test"),
+    ],
+)
+def test_scopes_and_timers_survive_the_tools_of_a_site(project: Project, line, passed) -> None:
+    assert_passes(project, line, passed)

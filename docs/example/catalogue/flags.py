@@ -11,10 +11,9 @@ def is_on(name):
     """Return whether a flag is on; while no node answers, whether it was."""
     key = PREFIX + name
     try:
-        entry = services.get(key)
+        on = services.get_value(key) is True
     except (services.NoEngine, services.Unavailable):
         return cache.get(key, False)
-    on = entry is not None and entry.data is True
     cache.set(key, on, None)
     return on
 

@@ -86,6 +86,8 @@ class CatchUp:
         self._bootstrap = Bootstrap(context, table, dials, reconnector)
         self._since = 0.0
         """Monotonic seconds when the fetch began, or when it last made progress."""
+        self._alone_at = inf
+        """Monotonic seconds when a node that has forgotten its members is a cluster of its own."""
         self._together = 0
         """See `SyncStatus`."""
         self._sources: dict[LinkId, _Source] = {}
@@ -100,6 +102,7 @@ class CatchUp:
         """
         context = self._context
         self._together = context.sync_status.together
+        self._alone_at = context.now.monotonic + max(COMPARE_TIMEOUT, context.config.found_after)
         if context.sync_status.complete:
             context.phase = Phase.COMPARING
             self._announce()
@@ -120,6 +123,14 @@ class CatchUp:
         if self._replica.complete:
             return None
         return Mark.PROVISIONAL if self._context.sync_status.contact is None else Mark.BEHIND
+
+    @property
+    def misses_members(self) -> bool:
+        """Whether this node has forgotten its members, and still expects to learn them again."""
+        context = self._context
+        if not context.sync_status.forgot_members or context.now.monotonic >= self._alone_at:
+            return False
+        return not (self._is_in_touch() and self._reconnector.knows_members())
 
     # The phase
 
@@ -184,7 +195,9 @@ class CatchUp:
         responds = any(map(_is_complete, context.links.native()))
         # Without room no pull can succeed, and an operator must be able to delete keys.
         hopeless = context.now.monotonic >= deadline or self._replica.quota.has_shortfall
-        if hopeless or not (responds or self._reconnector.starting):
+        # A node that has forgotten its members cannot dial them, so it waits for their dials.
+        expects_peer = self._reconnector.starting or context.sync_status.forgot_members
+        if hopeless or not (responds or expects_peer):
             self._on(Trigger.COMPARED)
         if context.phase is Phase.COMPARING:
             context.set_timer("compare", STEP, partial(self._poll_comparison, deadline))
@@ -290,6 +303,8 @@ class CatchUp:
             self._check_progress()
             self._fetch()
         self._announce()
+        if self._context.sync_status.forgot_members and not self.misses_members:
+            self._context.remember(forgot_members=False)
         if self._together < ESTABLISHED and self._is_in_touch():
             self._together += 1
             if self._together % _STORE_EVERY == 0:

@@ -25,6 +25,8 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Bytes of state that an earlier release left; None until a node has counted them."""
     shortfall: bool = False
     """Whether it lacks entries of peers that did not fit."""
+    forgot_members: bool = False
+    """Whether it has forgotten its members for a new name or id, and has met no cluster since."""
 
 
 NEW = SyncStatus(complete=False, together=0, inherited=0)

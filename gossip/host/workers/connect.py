@@ -27,6 +27,7 @@ from gossip.rpc.server import Address, local_address
 from gossip.runtime import registry
 from gossip.runtime.ports import NodePort, Unavailable
 from gossip.runtime.tasks import cancel
+from gossip.stores.loading import Contents, contents, lacks_file
 from gossip.stores.lock import EngineLock
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
 from gossip.utils.log import WARN_EVERY, get_logger
@@ -187,8 +188,13 @@ def project_node() -> RemoteNode | None:
     settings = django_settings.GOSSIP
     # Without a socket or Redis no node is running, so we need not start a thread.
     if settings.redis_url or local_address(settings.data_dir):
-        return _shared_connection().node
+        return shared_node()
     return None
+
+
+def shared_node() -> RemoteNode:
+    """Return the project's node through a connection that has a thread of its own."""
+    return _shared_connection().node
 
 
 def node_has_run() -> bool:
@@ -201,8 +207,18 @@ def node_has_run() -> bool:
 def database_port() -> NodePort:
     """Return a port that reads the database of the project's node."""
     if can_have_threads():
-        return _shared_connection().node
+        return shared_node()
     return cast("NodePort", DirectReads(django_settings.GOSSIP.database_alias))
+
+
+def stored_contents() -> Contents:
+    """Return what the database of the project's node holds. Raises `Unavailable`."""
+    alias = django_settings.GOSSIP.database_alias
+    if lacks_file(alias):
+        # A query would create the file.
+        return Contents()
+    reader = shared_node().stored if can_have_threads() else DirectReads(alias)
+    return reader.read_now(lambda: contents(alias=alias))
 
 
 def warn_if_node_is_missing() -> None:

@@ -11,13 +11,11 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from enum import Enum, auto
 from typing import Final, Protocol
 
-from gossip.conf import NodeSettings
-from gossip.conf.data_dir import joins_local_node
+from gossip.conf import NodeSettings, data_dir
 from gossip.conf.settings import DEFAULT_PORT
 from gossip.host.workers import snapshot_cache
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
-from gossip.stores.files import prepare_directory
 from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock, LockHolder
 from gossip.utils.log import get_logger
 
@@ -84,7 +82,7 @@ class Election(Protocol):
 @asynccontextmanager
 async def by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]:
     """Stand for election by the lock during this block."""
-    prepare_directory(settings.data_dir)
+    data_dir.prepare(settings)
     lock = EngineLock(settings.data_dir)
     try:
         yield _LockElection(settings, role, lock)
@@ -101,6 +99,7 @@ class _LockElection:
         self._settings = settings
         self._role = role
         self._lock = lock
+        self._joins = data_dir.local_peer_ports(settings)
 
     async def campaign(self) -> bool:
         deadline = time.monotonic() + GIVE_WAY_WITHIN
@@ -128,6 +127,7 @@ class _LockElection:
                 development=development,
                 web=self._role is Role.WEB,
                 endpoint=self._settings.gossip_public_url,
+                joins=self._joins,
             )
         except DirectoryTaken as taken:
             if development:
@@ -162,31 +162,29 @@ class _LockElection:
     def _is_usual_pair(self, holder: LockHolder) -> bool:
         """Whether one of us is the web server, and the other a `rungossip` on its default port.
 
-        Whichever runs the engine announces its own port, so peers can always reach the node.
+        By default, whichever runs the engine announces its own port, so peers reach the node.
         """
-        if joins_local_node(self._settings, holder.port):
+        if holder.port in self._joins or self._settings.port in holder.joins:
             return False
         if holder.web:
             return self._role is Role.SERVER and self._settings.port == DEFAULT_PORT
         return self._role is Role.WEB and holder.port == DEFAULT_PORT
 
     def _compare_urls(self, holder: LockHolder) -> None:
-        """Warn if a worker announces other URLs than its web server, now or after a takeover."""
-        ours = self._settings.public_url, self._settings.gossip_public_url
-        theirs = holder.url, holder.endpoint
-        if self._role is Role.WEB and holder.port == NO_PORT:
-            of_server, of_worker = ours, theirs
-        elif self._role is Role.WORKER and holder.web:
-            of_server, of_worker = theirs, ours
-        else:
+        """Warn if `rungossip` announces other URLs than its web server when it runs the node."""
+        node, is_web = self._settings, self._role is Role.WEB
+        ours, theirs = (node.public_url, node.gossip_public_url), (holder.url, holder.endpoint)
+        defaults = _default_urls(node.port), _default_urls(holder.port)
+        # With default URLs, each of two servers announces a port on which it listens.
+        both_right = self._role.has_port and (ours, theirs) == defaults
+        if is_web == holder.web or ours == theirs or both_right:
             return
-        if of_worker != of_server:
-            url, endpoint = of_server
-            detail = (
-                "peers may not reach the node while its worker runs it: give both processes the"
-                f" same URLs, such as PUBLIC_URL={url} GOSSIP_PUBLIC_URL={endpoint or 'none'}"
-            )
-            _log.warning("urls_differ", worker_announces=of_worker[1], detail=detail)
+        url, endpoint = ours if is_web else theirs
+        detail = (
+            "peers may not reach the node while `rungossip` runs it: give both processes the same"
+            f" URLs, such as PUBLIC_URL={url} GOSSIP_PUBLIC_URL={endpoint or 'none'}"
+        )
+        _log.warning("urls_differ", detail=detail)
 
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002
@@ -196,3 +194,7 @@ class _LockElection:
             snapshot_cache.publish_snapshots(settings, engine),
         ):
             yield
+
+
+def _default_urls(port: int) -> tuple[str, str]:
+    return f"http://localhost:{port}", f"ws://localhost:{port}/ws"

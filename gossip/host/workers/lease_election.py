@@ -19,7 +19,7 @@ from django.db import Error as DatabaseFailure
 from django.db import connections
 from redis.asyncio import Redis
 
-from gossip.conf import NodeSettings
+from gossip.conf import NodeSettings, data_dir
 from gossip.core.health import Problem
 from gossip.host.workers import announcements, snapshot_cache
 from gossip.host.workers.addresses import worker_hosts
@@ -33,7 +33,6 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.instruments import LayerCounts, Vitals
 from gossip.runtime.tasks import cancel, in_thread
 from gossip.runtime.timers import instant
-from gossip.stores.files import prepare_directory
 from gossip.stores.identity import resolve
 from gossip.stores.lock import EngineLock
 from gossip.stores.rows import stored_epoch
@@ -51,7 +50,7 @@ _log = get_logger()
 async def by_lease(settings: NodeSettings, url: str) -> AsyncIterator[Election]:
     """Stand for election during this block."""
     async with AsyncExitStack() as held:
-        prepare_directory(settings.data_dir)
+        data_dir.prepare(settings)
         # Workers share the directory, and keep out a node without Redis.
         lock = EngineLock(settings.data_dir)
         lock.acquire(settings.port, shared=True)

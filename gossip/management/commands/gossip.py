@@ -126,12 +126,12 @@ class Command(BaseCommand):
         return same and not self.stdout.isatty()
 
     def _print_identity(self) -> None:
+        from gossip.conf import data_dir
         from gossip.conf.admission_files import member_line
-        from gossip.stores.files import prepare_directory
         from gossip.stores.identity import resolve
 
         node = settings.GOSSIP
-        prepare_directory(node.data_dir)
+        data_dir.prepare(node)
         identity = resolve(node.node_id, node.node_state_file, node.data_dir)
         self._print_stderr(f"node id:  {identity.node_id}\nnode key: {identity.key.public}")
         line = member_line(identity.node_id, identity.key.public)

@@ -1,0 +1,35 @@
+"""A message shows an ordinary slip, and hides what a generator has made."""
+
+import base64
+from random import Random
+from uuid import UUID
+
+import pytest
+
+from gossip.utils.secrecy import named_file, without_secrets
+
+
+@pytest.mark.parametrize(
+    "slip",
+    [
+        *("192.168.100.0/33", "fd00:abcd:ef01:abcd::/129", "gossip-0.gossip-peers"),
+        *("${GOSSIP_PUBLIC_URL}", "$GOSSIP_PUBLIC_URL", "production/eu-west-1"),
+    ],
+)
+def test_an_ordinary_slip_is_shown(slip):
+    assert without_secrets(slip) == slip
+
+
+@pytest.mark.parametrize("missing", ["secrets/cluster_keys", "gossip_cluster_keys"])
+def test_a_missing_file_is_named(tmp_path, missing):
+    assert named_file("FILE", tmp_path / missing) == f"FILE={tmp_path / missing}"
+
+
+def test_generated_tokens_stay_hidden(tmp_path):
+    rng = Random(1)
+    for _ in range(2_000):
+        raw = rng.randbytes(24)
+        encoded = (encode(raw).decode() for encode in (base64.b64encode, base64.urlsafe_b64encode))
+        for token in (raw.hex(), str(UUID(bytes=raw[:16])), *encoded):
+            assert without_secrets(token) == "***"
+            assert named_file("FILE", tmp_path / token).endswith("/***")

@@ -69,6 +69,8 @@ class Lookup(registry.Fallback):
     def __init__(self) -> None:
         self._connected: dict[int, RemoteNode | None] = {}
         """The connection by process id. Without it, an import would take a fifth of each read."""
+        self._laptop_has_entries = False
+        """From then on a read uses the database, in development or not, and need not ask which."""
 
     def running(self) -> NodeHandle | None:
         if is_tested():
@@ -90,12 +92,16 @@ class Lookup(registry.Fallback):
             from gossip.testing.isolation import ISOLATION
 
             return ISOLATION.reader() or _EMPTY
-        if not apps.apps_ready or self.why_refused():
-            return None
+        return self._database() if apps.apps_ready and not self.why_refused() else None
+
+    def _database(self) -> NodePort | None:
         from gossip.host.workers import connect
 
         data_dir.warn_of_surprises(settings.GOSSIP)
+        if self._laptop_has_entries and connect.node_has_run():
+            return connect.database_port()
         if (stored := _in_development()) is not None:
+            self._laptop_has_entries = stored.entries
             return connect.database_port() if stored.entries else _EMPTY
         if not connect.node_has_run():
             return None

@@ -219,13 +219,14 @@ class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generi
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Return the list, or an explanation if no node has created the tables yet."""
+        """Return the list, or an explanation if the tables are missing or refused."""
         # In development this starts the node, which creates them.
         with suppress(services.NoEngine, services.Unavailable):
             dispatch.serving_port()
         try:
+            dispatch.check_store()
             return super().changelist_view(request, extra_context)
-        except DatabaseError as error:
+        except (DatabaseError, services.Unavailable) as error:
             context = self.admin_site.each_context(request) | (extra_context or {})
             context["message"] = str(error)
             return TemplateResponse(request, "gossip/admin/no_node.html", context, status=503)

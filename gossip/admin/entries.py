@@ -27,6 +27,7 @@ from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.rows import moment, preview, short_id
 from gossip.models import EntryRow
+from gossip.services import dispatch
 from gossip.stores.damage import damaged_keys
 from gossip.stores.integrity import RowDamaged, entry_from_row
 from gossip.stores.row_scan import select_keys
@@ -155,6 +156,7 @@ class EntryAdmin(LargeTableAdmin):
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
         """Return the row of a key, or None. Raises `Unavailable` if the node cannot tell."""
+        dispatch.check_store()
         if _is_damaged(literal(object_id)):
             raise services.Unavailable(f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, object_id, from_field)

@@ -98,7 +98,7 @@ def refusal(node: NodeSettings) -> str | None:
 
 
 def is_deployed_from_development(node: NodeSettings) -> bool:
-    """Whether `DEBUG` is off and the store has the mark. Such a node accepts no peers."""
+    """Whether `DEBUG` is off and the store has the mark. No node can then join this one."""
     return not settings.DEBUG and _is_marked(node)
 
 
@@ -106,7 +106,7 @@ def warn_of_surprises(node: NodeSettings) -> None:
     """Log, once in a process, if the directory may not have the values that its user expects."""
     if is_deployed_from_development(node):
         detail = (
-            "this store has values from development, and accepts no peers: delete the directory,"
+            "this store has values from development, and no node can join it: delete the directory,"
             f" or only its file `{MARK}` to keep them"
         )
         _warn_once("development_store", node.data_dir, detail)

@@ -117,6 +117,7 @@ def _node_settings(settings: Any) -> NodeSettings:
     # The command that runs knows its address better than the settings do.
     address = _address()
     environ |= address
+    own_port = str(given.get("PORT"))
     given = _without(given, address)
     ignored = tuple(_foreign(_without(environ, given)))
     environ = {"PORT": PORT} | _without(environ, ignored)
@@ -134,7 +135,9 @@ def _node_settings(settings: Any) -> NodeSettings:
     warnings = (*node.warnings, *misplaced)
     node = replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
     if settings.DEBUG and node.allows_development and not _may_serve_peers(settings):
-        return replace(node, data_dir=data_dir.shared_with_commands(node, int(PORT)))
+        # A port in the settings holds for the commands and for `rungossip` alike.
+        usual = int(own_port if own_port.isdecimal() else PORT)
+        return replace(node, data_dir=data_dir.shared_with_commands(node, usual))
     return node
 
 

@@ -133,7 +133,14 @@ def _decode_counter(kind: type, value: Any) -> Any:
     raise NotImplementedError(kind)
 
 
-encode: Final = msgspec.msgpack.Encoder().encode
+def _encode_text(value: object) -> str:
+    """Encode a subclass of `str`, such as a key that is a literal in a template."""
+    if isinstance(value, str):
+        return str.__str__(value)
+    raise TypeError(f"cannot encode {type(value).__name__}")
+
+
+encode: Final = msgspec.msgpack.Encoder(enc_hook=_encode_text).encode
 decode_request: Final = msgspec.msgpack.Decoder(RpcRequest).decode
 decode_requests: Final = msgspec.msgpack.Decoder(list[RpcRequest]).decode
 decode_response: Final = msgspec.msgpack.Decoder(RpcResponse).decode

@@ -71,6 +71,12 @@ def reading_port() -> NodePort:
     return port
 
 
+def check_store() -> None:
+    """Raise `Unavailable` if the store is refused. Call it before you query the tables yourself."""
+    if why := registry.fallback().why_refused():
+        raise Unavailable(why)
+
+
 def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
     """Return an awaitable, for any event loop, that gives the result of a coroutine of the port.
 

@@ -19,8 +19,7 @@ def gossip_value(key: str, default: Any = None) -> Any:
     from gossip import services
 
     try:
-        # A literal is a subclass of `str`, which cannot be sent to the node's process.
-        return services.get_value(str.__str__(str(key)), default)
+        return services.get_value(key, default)
     except GossipError as error:
         # The operators of `{% if %}`, such as `not` and `==`, turn every exception into False.
         _warnings.warn("template_read_failed", key=key, detail=str(error))

@@ -17,6 +17,7 @@ from tests.support.project import Project
 from tests.support.serving import listens, running
 from tests.support.system import program
 from tests.support.waiting import eventually
+from tests.test_lookup import ADMIN
 
 WRITE = "services.set('k', 'laptop').data"
 DAPHNE = "INSTALLED_APPS.insert(0, 'daphne')\nASGI_APPLICATION = 'shop.asgi.application'"
@@ -231,3 +232,30 @@ if os.fork() == 0:
 def test_a_child_starts_no_node_on_a_file_that_its_parent_had_open(site, before, result):
     site.evaluate(WRITE)
     assert result in site.python("-c", FORKS.format(before))[1]
+
+
+def test_a_port_in_the_settings_names_the_directory_of_all_processes(site):
+    site.add({"settings.py": f"GOSSIP = {{'PORT': {site.port}}}"})
+    site.evaluate(WRITE)
+    with site:
+        assert site.client.data() == {"k": "laptop"}
+
+
+@pytest.mark.full
+def test_the_admin_shows_the_refusal_instead_of_the_laptops_values(site):
+    urls = "from django.contrib import admin\nurlpatterns = [path('', admin.site.urls)]"
+    site.add({"settings.py": ADMIN, "urls.py": urls})
+    site.try_a_value()
+    site.deploy(GOSSIP_FOUND_AFTER="never")
+    pages = site.evaluate("""
+from django.contrib.auth.models import User
+from django.core.management import call_command
+from django.test import Client
+call_command("migrate", verbosity=0, skip_checks=True)
+browser = Client()
+browser.force_login(User.objects.create_superuser("root"))
+[browser.get(f"/gossip/entryrow/{page}", follow=True).text for page in ("", "k/change/")]
+""")
+    assert [("created in development" in it, "laptop&quot;" in it) for it in pages] == [
+        (True, False)
+    ] * 2

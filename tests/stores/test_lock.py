@@ -112,6 +112,9 @@ def test_workers_share_the_lock_of_a_data_directory(tmp_path: Path) -> None:
         "shared": True,
         "url": "",
         "development": False,
+        "web": False,
+        "endpoint": None,
+        "joins": [],
     }
     second.release()
     first.release()

@@ -217,7 +217,9 @@ def stored_contents() -> Contents:
     if lacks_file(alias):
         # A query would create the file.
         return Contents()
-    reader = shared_node().stored if can_have_threads() else DirectReads(alias)
+    # Once the main thread has ended, as in `atexit`, pools of threads take no more work.
+    has_pool = can_have_threads() and threading.main_thread().is_alive()
+    reader = shared_node().stored if has_pool else DirectReads(alias)
     return reader.read_now(lambda: contents(alias=alias))
 
 

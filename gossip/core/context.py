@@ -28,14 +28,16 @@ from gossip.core.effects import (
 )
 from gossip.core.events import Instant
 from gossip.core.links import Link, Links
-from gossip.core.members.record import CONFIRMS, MESH, NATIVE, PeerRecord
+from gossip.core.members.record import CONFIRMS, EAGER, MESH, NATIVE, PeerRecord
 from gossip.core.replica.phases import Phase
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import Stats
 from gossip.core.user_messages import CAPABILITY
 from gossip.core.wire.encoding import Encoder
 
-LATE_FOR = 60.0
+LOSSY_FOR = 60.0
+"""Seconds after a late response for which we assume that the network loses many packets."""
+LATE_FOR = LOSSY_FOR
 """Seconds after a late timer during which this node blames delays on itself. It equals `LOSSY_FOR`,
 so that an ack which we read late never counts as packet loss."""
 MOST_PATIENCE = 10
@@ -84,7 +86,7 @@ class Context:
             gossip_endpoint=config.gossip_endpoint,
             api_endpoint=config.api_endpoint,
             region=config.region,
-            capabilities=(NATIVE, CAPABILITY, CONFIRMS, MESH),
+            capabilities=(NATIVE, CAPABILITY, CONFIRMS, EAGER, MESH),
             version="1.0.0",  # As TypeScript nodes have it.
             name=config.name,
             software=config.software,

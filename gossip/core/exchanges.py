@@ -73,6 +73,8 @@ class Exchanges:
                 self._failure_detector.on_ping(link, ping)
             case messages.Ack() as ack:
                 self._on_ack(link, ack)
+            case messages.Eager(chosen):
+                link.chosen_by_peer = chosen
             case messages.LinkRequest():
                 self._topology.on_request(link)
             case messages.LinkList(links):

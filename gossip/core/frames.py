@@ -78,6 +78,8 @@ class Frames:
         message = decode(data, limits)
         if unauthenticated and not self._admission.accepts_before_proof(message):
             context.refuse("not-admitted")
+            if link.dialed is not None:
+                self._admission.refuse(link, "it proves nothing")
             return None
         if context.encoder.is_own(message.id):
             context.stats.duplicates += 1

@@ -63,6 +63,10 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     throughput: Throughput = msgspec.field(default_factory=Throughput)
     round_trip: float = 0.0
     """Seconds that the response to a probe takes on average; 0 before the first."""
+    fastest: float = 0.0
+    """The same for the fastest response."""
+    resent_at: float = -inf
+    """When a response last took so much longer that TCP has probably sent a packet again."""
     relayed_at: float = -inf
     """When we pinged the peer as a helper of another member's probe. Only the first such ping since
     its last frame counts."""
@@ -83,6 +87,10 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     """When we last pinged the peer during a stream."""
     ping_open: bool = False
     """We pinged the peer during a stream of its frames, and its ack has not come yet."""
+    clear_at: float = -inf
+    """When such a ping last got its ack at once, which shows that the link has room."""
+    kept_alive_at: float = -inf
+    """When we last pinged the peer because the link was about to close for its silence."""
     sent_at: float = -inf
     """When we last sent entries, or an exchange about a set."""
     acked_at: float = -inf

@@ -81,6 +81,9 @@ class Link(msgspec.Struct, kw_only=True):
     """One end dialed this link to replace the older ones."""
     joined: bool = False
     """The peer's `join` was accepted on this link."""
+    chosen: bool = False
+    """We want new entries forwarded on it, in both directions (`members.eager_links`)."""
+    chosen_by_peer: bool = False
     leaves: bool = False
     """The peer is about to stop, and has asked us to fetch what only it has."""
     closing: bool = False
@@ -100,7 +103,7 @@ class Link(msgspec.Struct, kw_only=True):
     """We sent a trailer on this link, which says how many frames of messages we have sent."""
     heartbeat_pending: bool = False
     """We sent a ping with our heartbeat: the next ack counts as the peer's heartbeat."""
-    doubted: float = -inf
+    probe_failed_at: float = -inf
     """Monotonic seconds when a probe last timed out."""
     timing: LinkTiming = msgspec.field(default_factory=LinkTiming)
     faults: int = 0
@@ -123,6 +126,16 @@ class Link(msgspec.Struct, kw_only=True):
         if self.receive_cipher is not None and self.proven is not None:
             return "keys"
         return "tls" if self.tls else "none"
+
+    @property
+    def eager(self) -> bool:
+        """Whether it carries forwarded entries."""
+        return self.chosen or self.chosen_by_peer
+
+    @property
+    def silent(self) -> bool:
+        """Whether a probe has gone unanswered since its last frame."""
+        return self.probe_failed_at >= self.received
 
     @property
     def usable(self) -> bool:

@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import TOPOLOGY_MAX_LINKS
 from gossip.core.members.record import PeerRecord
+from gossip.core.members.sizes import OLDER_MESH_DEGREE
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import display_name
 from gossip.services import Record, Sample

@@ -17,7 +17,7 @@ from tests.benchmarks.http import Connection
 from tests.benchmarks.nodes import PATIENCE, REST, cpu
 from tests.benchmarks.spreading import write_once
 from tests.benchmarks.streams import following
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, with_key
 from tests.support.process import NodeProcess
 
 WRITES = 20
@@ -54,6 +54,10 @@ class Watchers:
                         self.heard.setdefault(event, {})[port] = time.perf_counter()
                     self._news.set()
 
+    def count(self, kind: str) -> int:
+        """How many pairs of a watcher and a subject have had this kind of event."""
+        return sum(len(at) for (each, _), at in self.heard.items() if each == kind)
+
     async def all_heard(self, kind: str, subject: str, nodes: Collection[NodeProcess]) -> float:
         """Wait until the event has come at all these nodes; return the time of the last."""
         times = self.heard.setdefault((kind, subject), {})
@@ -72,11 +76,12 @@ def many(size: int, at_once: int, checkout: Path | None = None) -> Values:
 
 @contextmanager
 def started(
-    size: int, at_once: int, checkout: Path | None = None
+    size: int, at_once: int, checkout: Path | None = None, *, keyed: bool = False
 ) -> Iterator[tuple[Cluster, float]]:
     """Yield nodes that have started through one seed and rested, and the seconds of their start."""
     with tempfile.TemporaryDirectory() as directory:
-        nodes = Cluster(Path(directory), size)
+        settings = with_key(Path(directory)) if keyed else {}
+        nodes = Cluster(Path(directory), size, settings=settings)
         seed, *others = nodes
         for node in nodes:
             node.prefix = () if checkout is None else ("env", "-C", str(checkout))
@@ -106,6 +111,7 @@ async def _measure(cluster: Cluster) -> Values:
     values["row"] = await _write(watchers, nodes, WRITES, IN_A_ROW)
     values["cpu"] = sum(map(cpu, nodes)) - before
     await asyncio.to_thread(cluster.wait_whole, PATIENCE)
+    values["lost"] = watchers.count("peer_removed")
     values["false"] = await _restart(watchers, cluster)
     for name, fail in ("frozen", NodeProcess.pause), ("killed", NodeProcess.kill):
         values[name] = median([await _fail(watchers, cluster, fail) for _ in range(VICTIMS)])
@@ -132,7 +138,7 @@ async def _restart(watchers: Watchers, nodes: Cluster) -> int:
         await asyncio.to_thread(node.bring_up)
         await watchers.watch(node)
     await asyncio.to_thread(nodes.wait_whole)
-    return sum(len(at) for (kind, _), at in watchers.heard.items() if kind == "peer_suspected")
+    return watchers.count("peer_suspected")
 
 
 async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess], None]) -> float:
@@ -170,6 +176,9 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
                 "one client awaits each response; once",
             ),
             "cpu": Figure("their processor time", Unit.SECONDS, "of all nodes together"),
+            "lost": Figure(
+                "running members listed as lost meanwhile", Unit.COUNT, "at all watchers"
+            ),
             "killed": Figure("all suspect a crashed node", Unit.SECONDS, f"median of {VICTIMS}"),
             "frozen": Figure("all suspect a frozen node", Unit.SECONDS, "likewise"),
             "false": Figure(

@@ -54,7 +54,7 @@ def limited(nodes: Sequence[NodeProcess], cores: list[float]) -> Iterator[None]:
 
 def shortage(size: int = 50, checkout: Path | None = None) -> Values:
     """Measure what the idle nodes need, and give them a part of that, then twice as much."""
-    with started(size, 10, checkout) as (cluster, _):
+    with started(size, 10, checkout, keyed=True) as (cluster, _):
         return asyncio.run(measure(cluster.nodes))
 
 
@@ -79,7 +79,7 @@ async def measure(nodes: Sequence[NodeProcess]) -> Values:
     return {
         "lists": max([ended, *changes]) - ended,
         "load": normal_from - ended,
-        "lost": sum(len(at) for (kind, _), at in watchers.heard.items() if kind == "peer_removed"),
+        "lost": watchers.count("peer_removed"),
     }
 
 
@@ -100,7 +100,8 @@ def _any_silent(watchers: Watchers) -> bool:
 
 CASE = Case(
     "Fifty nodes without processor time",
-    f"The nodes are idle. For {SECONDS} s they get a fifth of the processor time that they need"
+    "The nodes have a cluster key, and are idle."
+    f" For {SECONDS} s they get a fifth of the processor time that they need"
     " together, and then twice their need. They are paused whenever they have used up their share."
     " Times run from the end of the shortage; once.",
     shortage,

@@ -75,7 +75,7 @@ def test_a_dry_run_sends_no_write_and_keeps_the_keys_of_the_node_itself(strict, 
 def test_a_dry_run_finds_the_same_at_a_node_that_has_no_check(strict, local, tmp_path, admission):
     settings = strict.settings | {"GOSSIP_ADMISSION": admission}
     old, new = (NodeProcess(free_port(), tmp_path / name, settings=settings) for name in "ab")
-    released.run_from(old, released.checkout(tmp_path / "code", released.WITHHOLDING))
+    released.run_from(old, released.checkout(tmp_path / "code", released.RELEASE_0_3))
     with old, new:
         for how in ([], ["--restore"]):
             asked = ("import", "-", "--dry-run", *how, "--url")

@@ -237,7 +237,7 @@ print(sys.modules["gossipnode"].__file__)
 
 @pytest.mark.parametrize("old", ["client", "node"])
 def test_the_last_release_works_with_this_one(tmp_path: Path, old: str) -> None:
-    code = released.checkout(tmp_path / "code", released.UNENCRYPTED)
+    code = released.checkout(tmp_path / "code", released.RELEASE_0_2)
     node = NodeProcess(free_port(), tmp_path / "node")
     released.run_from(node, code if old == "node" else None)
     source = code if old == "client" else ROOT
@@ -263,7 +263,7 @@ def test_the_last_release_works_with_this_one(tmp_path: Path, old: str) -> None:
 
 
 def test_a_service_returns_to_a_restarted_node_of_the_last_release(tmp_path: Path) -> None:
-    code = released.checkout(tmp_path / "code", released.UNENCRYPTED)
+    code = released.checkout(tmp_path / "code", released.RELEASE_0_2)
     cluster = Cluster(tmp_path, 2)
     own, other = cluster
     released.run_from(own, code)

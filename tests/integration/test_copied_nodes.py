@@ -9,7 +9,7 @@ from tests.support.ports import free_port
 from tests.support.postgres import Postgres
 from tests.support.process import NodeProcess
 from tests.support.project import Project
-from tests.support.released import LARGE_MESH, checkout, run_from
+from tests.support.released import RELEASE_0_4, checkout, run_from
 from tests.support.serving import listens, running
 from tests.support.waiting import eventually
 
@@ -37,7 +37,7 @@ def test_a_disk_under_another_name_or_id_keeps_its_keys_and_dials_no_stored_memb
 
 @pytest.mark.full
 def test_a_store_of_0_4_keeps_its_members_on_the_way_here_and_back(tmp_path: Path) -> None:
-    old, named = checkout(tmp_path / "code", LARGE_MESH), {"GOSSIP_CLUSTER": "production"}
+    old, named = checkout(tmp_path / "code", RELEASE_0_4), {"GOSSIP_CLUSTER": "production"}
     with NodeProcess(free_port(), tmp_path / "first", settings=named) as first:
         first.client.set("k", 1)
         joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}

@@ -13,7 +13,7 @@ from tests.support.cluster import Cluster
 from tests.support.marks import mostly_full
 from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
-from tests.support.released import UNENCRYPTED, WITHHOLDING, checkout, run_from
+from tests.support.released import RELEASE_0_2, RELEASE_0_3, checkout, run_from
 from tests.support.scaled import ScaledNode
 from tests.support.serving import SERVERS
 from tests.support.traffic import Traffic
@@ -81,7 +81,7 @@ def change_key(cluster: Cluster, old: str, new: str) -> None:
 
 
 RELEASES = pytest.mark.parametrize(
-    ("revision", "to_old"), [(UNENCRYPTED, "none"), (WITHHOLDING, "keys")], ids=["0.2.0", "0.3.0"]
+    ("revision", "to_old"), [(RELEASE_0_2, "none"), (RELEASE_0_3, "keys")], ids=["0.2.0", "0.3.0"]
 )
 """Each with the encryption of a link to it."""
 

@@ -1,9 +1,10 @@
-"""Upgrade forty real nodes of release 0.3.0 one by one, under writes.
+"""Upgrade forty real nodes of an earlier release one by one, under writes.
 
 python -m tests.interop.prove_upgrade
 
-That release closes the links beyond eighteen in such a cluster. The upgraded nodes must not dial
-them again and again, and must link all to all once the last one is gone.
+Seed 1 starts from 0.5.0, with a cluster key. Seed 2 starts from 0.3.0, which closes the links
+beyond eighteen in such a cluster. The upgraded nodes must not dial them again and again, and must
+link all to all once the last one is gone.
 """
 
 import random
@@ -13,8 +14,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.support import proof
-from tests.support.cluster import Cluster
-from tests.support.released import WITHHOLDING, checkout, run_from
+from tests.support.cluster import Cluster, with_key
+from tests.support.released import RELEASE_0_3, RELEASE_0_5, checkout, run_from
 from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
@@ -28,7 +29,7 @@ PATIENCE = 120.0
 
 
 class Run(proof.Run, frozen=True, kw_only=True):
-    """The result of one seed, which chooses the order of the nodes."""
+    """The result of one seed, which chooses the release and the order of the nodes."""
 
     keys: int
     dials: float
@@ -38,7 +39,10 @@ def prove(seed: int, at: str) -> Run:
     """Run one seed."""
     began = time.monotonic()
     with TemporaryDirectory() as directory:
-        old, nodes = checkout(Path(directory, "code"), WITHHOLDING), Cluster(Path(directory), NODES)
+        old = checkout(Path(directory, "code"), RELEASE_0_5 if seed % 2 else RELEASE_0_3)
+        nodes = Cluster(
+            Path(directory), NODES, settings=with_key(Path(directory)) if seed % 2 else {}
+        )
         for node in nodes:
             node.settings["GOSSIP_BOOTSTRAP_PEERS"] = nodes.nodes[0].url
             run_from(node, old)
@@ -81,4 +85,4 @@ def _dials(nodes: Cluster) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=1).main())
+    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=2).main())

@@ -14,7 +14,7 @@ from gossipnode.client import Client
 from tests.support.asked_node import url
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
-from tests.support.released import UNENCRYPTED, checkout, run_from
+from tests.support.released import RELEASE_0_2, checkout, run_from
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -31,7 +31,7 @@ def listening(node: NodeProcess) -> Iterator[Iterator[Any]]:
 
 def test_version_0_2_forwards_a_deadline_and_its_queries_have_none(tmp_path: Path) -> None:
     old, left, right = nodes = [NodeProcess(port, tmp_path / str(port)) for port in free_ports(3)]
-    run_from(old, checkout(tmp_path / "code", UNENCRYPTED))
+    run_from(old, checkout(tmp_path / "code", RELEASE_0_2))
     for node in left, right:
         # Nobody can dial them, so they reach each other only through the old node.
         node.settings |= {"GOSSIP_BOOTSTRAP_PEERS": old.url, "GOSSIP_PUBLIC_URL": "none"}

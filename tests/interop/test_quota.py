@@ -9,7 +9,7 @@ import pytest
 from gossipnode.client import Client, StateFull, Write
 from tests.support.cluster import Cluster
 from tests.support.process import NodeProcess
-from tests.support.released import UNENCRYPTED, checkout, run_from
+from tests.support.released import RELEASE_0_2, checkout, run_from
 
 pytestmark = pytest.mark.full
 
@@ -29,7 +29,7 @@ def test_a_state_that_fills_one_release_is_whole_on_both_and_after_the_upgrade(
 ) -> None:
     cluster = Cluster(tmp_path, 2, settings={"GOSSIP_MAX_STATE_BYTES": "400000"})
     old, new = cluster
-    run_from(old, checkout(tmp_path / "released", UNENCRYPTED))
+    run_from(old, checkout(tmp_path / "released", RELEASE_0_2))
     with cluster:
         written = fill(old if filled_by == "old" else new, value)
         assert len(cluster.wait_equal()) == written > 0

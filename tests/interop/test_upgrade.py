@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
-from tests.support.released import FORMAT_2, REVISION, UNENCRYPTED, WITHHOLDING, checkout, run_from
+from tests.support.released import FORMAT_2, RELEASE_0_2, RELEASE_0_3, REVISION, checkout, run_from
 from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
@@ -18,7 +18,7 @@ LISTED = 10.0
 """Seconds from the start of a node until all nodes list each other."""
 
 
-@pytest.fixture(scope="module", params=[REVISION, FORMAT_2, UNENCRYPTED, WITHHOLDING])
+@pytest.fixture(scope="module", params=[REVISION, FORMAT_2, RELEASE_0_2, RELEASE_0_3])
 def old(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Path:
     return checkout(tmp_path_factory.mktemp("released") / "code", request.param)
 

@@ -12,7 +12,7 @@ from tests.support.cluster import Cluster
 from tests.support.filling import fill
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
-from tests.support.released import UNENCRYPTED, WITHHOLDING, checkout, run_from
+from tests.support.released import RELEASE_0_2, RELEASE_0_3, checkout, run_from
 from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
@@ -27,7 +27,7 @@ LEASES = dict.fromkeys(f"lease/{number}" for number in range(1_500))
 """More deletes than a node with that quota keeps after their grace."""
 ROUNDS = 10
 """Rounds without a pull that show that a cluster is at rest."""
-CODE = {"0.2.0": UNENCRYPTED, "0.3.0": WITHHOLDING}
+CODE = {"0.2.0": RELEASE_0_2, "0.3.0": RELEASE_0_3}
 CONFIG = {f"config/{number}": number for number in range(60)}
 READINGS = {f"reading/{number}": number for number in range(25)}
 REVOKED = {f"revoked/{number}": number for number in range(25)}

@@ -9,15 +9,17 @@ from itertools import count
 
 from msgspec.structs import replace
 
+from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.sim.cluster import Cluster, name_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault
-from gossip.sim.judge.members import ISOLATED_WITHIN, RECOVERY, MemberJudge, MemberReport
 from tests.simulation.busy import BusyCluster
 from tests.simulation.clusters import CALM
+from tests.simulation.member_judge import ISOLATED_WITHIN, RECOVERY, MemberJudge, MemberReport
 from tests.support import proof
 
 RIGHT = "right"
+_KEYED = Rules(mode=Admission.REQUIRE, keys=(ClusterKey(b"k" * 32),))
 _SIZES = {(40, 70): 20, (71, 80): 65, (81, 110): 12, (111, 250): 3}
 """Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
 _RESTARTED = 16
@@ -36,6 +38,7 @@ class Run(proof.Run, frozen=True, kw_only=True):
     fault: str
     nodes: int
     behind_nat: int
+    keyed: bool
     false_suspicions: int
     virtual_seconds: float
     frames: int
@@ -45,7 +48,13 @@ class Trial:
     """A cluster that starts through one seed, and the judge that listens to it."""
 
     def __init__(
-        self, seed: int, nodes: int | None = None, *, busy: bool = False, nat: bool = False
+        self,
+        seed: int,
+        nodes: int | None = None,
+        *,
+        busy: bool = False,
+        nat: bool = False,
+        keyed: bool = False,
     ) -> None:
         """`busy`: events cost processor time. `nat`: nobody can dial a fifth of the nodes."""
         self.rng = rng = random.Random(f"members/{seed}")
@@ -56,6 +65,9 @@ class Trial:
         self.cluster = (BusyCluster if busy else Cluster)(
             seed, size, conditions=conditions, unreachable=self.hidden, keep_notices=()
         )
+        if keyed:
+            for host in self.cluster.hosts.values():
+                host.config = replace(host.config, admission=_KEYED)
         self.complaints: list[str] = []
         """The errors that the judge does not look for."""
         self.names = list(self.cluster.hosts)
@@ -219,14 +231,24 @@ _TURNS = [*FAULTS, *(name for name in FAULTS if "minutes" not in name and name n
 """The fault of each seed. Those that last minutes cost most, and get half as many turns."""
 
 
-def prove(seed: int, at: str, *, fault: str | None = None, nodes: int | None = None) -> Run:
-    """Run one seed. It chooses the fault and the size, unless they are given.
+def prove(
+    seed: int,
+    at: str,
+    *,
+    fault: str | None = None,
+    nodes: int | None = None,
+    keyed: bool | None = None,
+) -> Run:
+    """Run one seed. It chooses the fault, the size and the cluster key, unless they are given.
 
     Two of seven seeds have nodes behind NAT. In time they meet each fault.
     """
     fault = fault or _TURNS[(seed - 1) % len(_TURNS)]
+    if keyed is None:
+        # Every other seed, and in the next turn of the faults the others.
+        keyed = sum(divmod(seed - 1, len(_TURNS))) % 2 == 0
     begun = time.monotonic()
-    trial = Trial(seed, nodes, busy=fault in SHORTAGES, nat=seed % 7 in {0, 4})
+    trial = Trial(seed, nodes, busy=fault in SHORTAGES, nat=seed % 7 in {0, 4}, keyed=keyed)
     # The nodes make little cyclic garbage, and each collection would scan all their tables.
     gc.collect()
     gc.disable()
@@ -244,6 +266,7 @@ def prove(seed: int, at: str, *, fault: str | None = None, nodes: int | None = N
         fault=fault,
         nodes=len(trial.names),
         behind_nat=len(trial.hidden),
+        keyed=keyed,
         false_suspicions=trial.judge.false_suspicions,
         virtual_seconds=round(trial.cluster.now, 1),
         frames=trial.cluster.world.network.traffic.frames,

@@ -2,9 +2,11 @@
 
 import pytest
 
+from gossip.core.user_messages import Outgoing
 from gossip.sim.cluster import Cluster
 from gossip.sim.conditions import Conditions
-from tests.simulation.clusters import formed, meshed
+from tests.benchmarks.forwarding import settled, spread
+from tests.simulation.clusters import SPARSE, formed, meshed
 
 
 @pytest.mark.parametrize("size", [2, 5, 17])
@@ -133,3 +135,33 @@ def test_a_future_version_of_one_key_does_not_raise_the_versions_of_others() -> 
     honest = cluster.get("n001", "honest")
     assert honest is not None
     assert honest.version <= cluster.hosts["n000"].clock().wall
+
+
+@pytest.mark.parametrize(
+    ("size", "options", "frames"),
+    [
+        (33, {}, 3),
+        (40, {"settings": SPARSE}, 5),
+        (20, {"unreachable": [f"n{number:03}" for number in range(3, 20)]}, 5),
+    ],
+    ids=["full mesh", "sparse", "most behind NAT"],
+)
+def test_a_few_pushes_for_each_node_reach_all(size, options, frames) -> None:
+    result = spread(settled(size, **options))
+    assert (result["missed"], 1 <= result["frames"] <= frames) == (0, True), result
+
+
+def test_only_a_message_and_its_last_trailer_take_all_links() -> None:
+    cluster, receivers, counts = settled(40, settings=SPARSE), [], []
+    cluster.world.network.arrived = lambda end, frame: (
+        b'"x":"post"' in frame and b'"origin"' in frame and receivers.append(end.owner.name)
+    )
+    cluster.send("n005", Outgoing(topic="t", value=b"1"))
+    for seconds in 0.5, 3, 3, 12:
+        cluster.run(seconds)
+        assert len(set(receivers)) == 39
+        counts.append(len(receivers) / 39)
+        receivers.clear()
+    message, first, second, last = counts
+    assert max(first, second) < 5
+    assert min(message, last) > 10

@@ -6,7 +6,7 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.core.limits import Limits
-from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
+from gossip.core.members.sizes import SLACK, SPARSE_DEGREE
 from gossip.sim.cluster import Cluster
 from tests.simulation.clusters import CALM, SPARSE, crowd, parts, suspected_by_all, tables
 

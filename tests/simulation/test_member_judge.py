@@ -7,9 +7,9 @@ import pytest
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from gossip.sim.host import Host
-from gossip.sim.judge.members import MemberJudge, MemberReport
 from tests.simulation.clusters import crowd
 from tests.simulation.member_faults import FAULTS, RIGHT, SHORTAGES, Trial, prove
+from tests.simulation.member_judge import MemberJudge, MemberReport
 
 NAMES = "abc"
 
@@ -107,6 +107,12 @@ def test_a_node_that_reaches_nobody_must_list_nobody(at: float, found: list[str]
     assert list(judge.findings) == found
 
 
+def test_no_fault_excuses_the_refusal_of_a_member() -> None:
+    judge = judging(InjectedFault(10, "b", FaultKind.STARVED, 20))
+    judge.noticed(15, "a", Notice(NoticeKind.NOT_ADMITTED, "b"))
+    assert list(judge.findings) == ["refused"]
+
+
 def test_the_notices_must_add_up_to_the_list() -> None:
     judge = judging()
     judge.noticed(1, "a", Notice(NoticeKind.PEER_LEFT, "b"))
@@ -122,8 +128,9 @@ def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("fault", SHORTAGES)
-def test_overload_ends_when_its_cause_ends(fault: str) -> None:
-    assert prove(1, "", fault=fault, nodes=40).outcome == RIGHT
+@pytest.mark.parametrize("keyed", [False, True])
+def test_overload_ends_when_its_cause_ends(fault: str, keyed: bool) -> None:
+    assert prove(1, "", fault=fault, nodes=40, keyed=keyed).outcome == RIGHT
 
 
 @pytest.mark.full

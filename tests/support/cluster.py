@@ -5,6 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
+from gossip.conf.cluster_key import new_key, write_key
 from tests.support.client import Client
 from tests.support.ports import free_ports
 from tests.support.process import Launch, NodeProcess, Startable
@@ -113,3 +114,10 @@ def comparable(state: dict[str, Any]) -> dict[str, Any]:
         key: {name: value for name, value in entry.items() if name != "timestamp"}
         for key, entry in state.items()
     }
+
+
+def with_key(directory: Path) -> dict[str, str]:
+    """Put a new cluster key into this directory; return the setting that names its file."""
+    (file := directory / "cluster.keys").touch(0o600)
+    file.write_text(write_key(new_key()))
+    return {"GOSSIP_CLUSTER_KEYS_FILE": str(file)}

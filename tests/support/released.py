@@ -11,12 +11,14 @@ REVISION = "f57af44"
 """The commit of version 0.1."""
 FORMAT_2 = "50b48b6"
 """The last commit whose stores do not record whether their state is complete."""
-UNENCRYPTED = "d9bb923b"
+RELEASE_0_2 = "d9bb923b"
 """Version 0.2.0, which has cluster keys and encrypts no link."""
-WITHHOLDING = "5e61b347"
+RELEASE_0_3 = "5e61b347"
 """Version 0.3.0, which withholds the old keys of a node that was away."""
-LARGE_MESH = "1c074e5d"
+RELEASE_0_4 = "1c074e5d"
 """Version 0.4.0, which does not store the name of its cluster."""
+RELEASE_0_5 = "e87d26e2"
+"""Version 0.5.0, which cannot choose the links for forwarded entries."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:

@@ -68,7 +68,7 @@ class Claims:
         if link.id not in self._waiting:
             self._waiting[link.id] = Claim(link, record, empty, self._context.now.monotonic)
             if self._context.links.linked(record.node_id):
-                self._table.doubted(record.node_id)
+                self._table.probe_now(record.node_id)
             elif self._dials.may_dial(member):
                 self._dials.dial_member(member)
         return True

@@ -19,7 +19,9 @@
     clock_skew         compares our clock with those of the peers
 
     dial_scheduler     which address is dialed when: bootstrap, backoff, rate limit
+    sizes              the sizes of a cluster at which a rule changes
     overlay            how many links a node keeps, and to whom
+    eager_links        the few links on which new entries are forwarded
     join               the handshake on a new link
     admission          mutual authentication before a join
     admission_rules    cluster keys, the members file, and what a proof signs

@@ -397,8 +397,12 @@ class AdmissionControl:
             return
         cutoff = self._context.now.monotonic - PROOF_TIMEOUT
         for link in self._context.links:
-            reason = self._check_link(link, cutoff)
-            if reason is not None:
+            if self.awaits_proof(link) and not link.joined:
+                # A slow proof is not a wrong one. `Node` times our own dials out, as without keys.
+                if link.dialed is None and link.opened <= cutoff:
+                    self._context.refuse("links")
+                    self._context.close(link, CloseCode.TOO_MANY, "no proof in time")
+            elif (reason := self._check_link(link, cutoff)) is not None:
                 self.refuse(link, reason, link.peer or "")
             elif link.dialed is None and self._has_better_key(link):
                 self._challenge(link)
@@ -407,8 +411,7 @@ class AdmissionControl:
         """Why the other end of a link may no longer take part, or None."""
         proven = link.proven
         if proven is None:
-            over = self.awaits_proof(link) and (link.joined or link.opened <= cutoff)
-            return "it proves nothing" if over else None
+            return "it proves nothing" if self.awaits_proof(link) else None
         if not self._rules.allows(proven.node_id, proven.node_key):
             return _UNLISTED
         if self._table.reserved_ids.belongs_to_another(proven.node_id, proven.node_key):

@@ -174,7 +174,7 @@ class DialScheduler:
                 del self._members[node_id]
                 if member.url is None:
                     # A partition may keep it from dialing us again.
-                    self._table.suspect(member, "its connection broke", doubtful=True)
+                    self._table.suspect(member, "its connection broke", maybe_partitioned=True)
                 elif self.may_dial(member):
                     self.dial_member(member)
         dues = [*(each.due for each in self._targets.values()), *self._members.values()]

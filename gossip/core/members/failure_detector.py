@@ -35,7 +35,7 @@ from math import inf
 
 import msgspec
 
-from gossip.core.context import Context
+from gossip.core.context import LOSSY_FOR, Context
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Member, Status, Verdict
@@ -50,16 +50,13 @@ PERIOD_TIMER = "probe"
 
 MAX_HELPERS = 18
 """Helpers of one probe. Each costs four frames, which make further acks late in a busy cluster."""
-LOSSY_FOR = 60.0
-"""Seconds after a late response for which we assume that the network loses many packets."""
+_RESENT = 0.19
+"""Seconds of delay that suggest a lost packet: just less than TCP waits before it sends again."""
 LOSSY_FACTOR = 3
 """How many times as long a response may take then. It allows for repeated retransmissions, so that
 packet loss makes few living members suspected."""
 ISOLATION_PENALTY = 3
 """Added to the self-doubt if all helpers are silent as well."""
-_SEEK_CHANCE = 0.1
-"""The share of periods in which an isolated node dials a member. It is low because each failed dial
-accuses one more member."""
 MAX_SELF_DOUBT = 8
 """The greatest self-doubt (Lifeguard)."""
 ROUND_TRIPS = 4
@@ -169,8 +166,8 @@ class FailureDetector:
         self._probes: dict[str, _Probe] = {}
         """By node id."""
         self._schedule = ProbeSchedule(context)
-        self._late_ack = "", -inf
-        """The member whose ack was last late, and the monotonic seconds of that."""
+        self._lagged_at = -inf
+        """When our timer last fired so late that delays of `_RESENT` may be our own."""
         self._due = 0.0
         """When the timer fires: for the next probe, or for a deadline before it."""
         self.self_doubt = 0
@@ -185,7 +182,7 @@ class FailureDetector:
     def timeout(self) -> float:
         """Seconds that a response may take now: at least half a period."""
         # Any late ack extends the timeout, even if this node caused the delay: waiting is free.
-        lately = self._context.now.monotonic - self._late_ack[1] < LOSSY_FOR
+        lately = self._context.now.monotonic < self._context.lossy_until
         factor = LOSSY_FACTOR if lately else 1
         return self._interval / 2 * (self.self_doubt + 1) * factor
 
@@ -211,6 +208,8 @@ class FailureDetector:
     def _on_timer(self) -> None:
         """Begin the next probe if a period has passed, and handle the expired ones."""
         now = self._context.now.monotonic
+        if now - self._due > _RESENT / 4:
+            self._lagged_at = now
         late = now - self._due > self.timeout / 2
         if late:
             # This node was paused, and acks may still be unread.
@@ -228,23 +227,14 @@ class FailureDetector:
                 # No member needed a ping: that counts as a successful probe.
                 self._adjust_self_doubt(-1)
             self._schedule.plan(self.self_doubt + 1)
-            self._seek_way_out()
         for node_id, probe in list(self._probes.items()):
             if now >= probe.deadline:
                 self._on_deadline(node_id, probe)
         self._set_timer()
 
-    def _seek_way_out(self) -> None:
-        """While isolated, dial any member now and then: perhaps only our own peers are gone."""
-        rng, suspected = self._context.rng, self._table.with_status(Status.SUSPECTED)
-        if self._table.isolation.isolated and suspected and rng.random() < _SEEK_CHANCE:
-            member = rng.choice(list(suspected))
-            if self._dials.may_dial(member):
-                self._dials.dial_member(member)
-
     # Probes
 
-    def doubt(self, node_id: str) -> None:
+    def probe_now(self, node_id: str) -> None:
         """Probe a member with a link to us now, since others find it silent."""
         if node_id not in self._probes:
             self._begin(node_id)
@@ -264,7 +254,7 @@ class FailureDetector:
     def _begin(self, node_id: str) -> None:
         now = self._context.now.monotonic
         member = self._table.get(node_id)
-        silent = member is not None and (not member.responsive or bool(member.doubt))
+        silent = member is not None and (not member.responsive or bool(member.pending_suspicion))
         deadline = now + self._timeout_of(node_id)
         self._probes[node_id] = _Probe(now, deadline, self._links.to(node_id), excused=silent)
         self._send(node_id, Ping())
@@ -284,7 +274,9 @@ class FailureDetector:
     def on_ping(self, link: Link, ping: Ping) -> None:
         """Ack a ping. If it requests an indirect probe, ping its target too."""
         self._send(link.peer or "", Ack(asker=ping.asker))
-        if not ping.target:
+        target = self._table.get(ping.target)
+        # If we have found it silent too, one more ping would only add to its backlog.
+        if target is None or not target.responsive:
             return
         self._send(ping.target, Ping(asker=link.peer or ""))
         for each in self._links.to(ping.target):
@@ -315,8 +307,11 @@ class FailureDetector:
 
     def _measure(self, link: Link, took: float) -> None:
         """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
-        timing = link.timing
+        timing, now = link.timing, self._context.now.monotonic
         timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
+        if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
+            timing.resent_at = now
+        timing.fastest = min(timing.fastest or took, took)
 
     # Results
 
@@ -336,7 +331,7 @@ class FailureDetector:
         elif probe.helpers is None:
             self._probe_indirectly(node_id, probe)
             for link in self._links.to(node_id):
-                link.doubted = probe.indirect_at
+                link.probe_failed_at = probe.indirect_at
             if member.url is not None:
                 # Perhaps only the link is dead.
                 self._dials.dial(member.url, loopback=member.loopback, anew=True)
@@ -351,16 +346,16 @@ class FailureDetector:
             self._adjust_self_doubt(ISOLATION_PENALTY)
             # The helpers are a sample of all peers, and stand for them.
             for link in self._links.native():
-                link.doubted = probe.indirect_at
-        if member.status is Status.ACTIVE and not member.doubt:
+                link.probe_failed_at = probe.indirect_at
+        if member.status is Status.ACTIVE and not member.pending_suspicion:
             self._context.stats.probes_failed += 1
             # Only acks count: other frames may have come after a partition healed. So a peer that
-            # we did not ask for help also makes the suspicion doubtful.
+            # we did not ask for help may be behind a partition too.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
             silent = peers - probe.acked - {member.record.node_id}
             # Members without a link to us may be on the other side of a partition as well.
-            doubtful = bool(silent) or not self._table.linked_to_all()
-            self._table.suspect(member, "it does not answer", doubtful=doubtful)
+            maybe_partitioned = bool(silent) or not self._table.linked_to_all()
+            self._table.suspect(member, "it does not answer", maybe_partitioned=maybe_partitioned)
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:
         """Whether a long frame may be in the way of the response, on this link or beside it."""
@@ -403,12 +398,7 @@ class FailureDetector:
             member.mark_alive(now)
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:
-            (other, then), self._late_ack = self._late_ack, (node_id, now)
-            # One member may merely be slow. In a large cluster, all its peers would then forward
-            # each write to a dozen others. So a large cluster counts as lossy only after late acks
-            # from two members. A small one sends fewer pings, and would see the second too late.
-            if not self._table.large or (other != node_id and now - then < LOSSY_FOR):
-                self._context.lossy_until = now + LOSSY_FOR
+            self._context.lossy_until = now + LOSSY_FOR
 
     # Local health
 

@@ -7,7 +7,8 @@ active only when it responds itself, since the silent ones may really have faile
 
 from gossip.core.context import Context
 from gossip.core.members.member import Member, Status, Verdict
-from gossip.core.members.member_list import FEW_PEERS, MemberList
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.sizes import FEW_PEERS
 
 _ISOLATION_PERIODS = 3
 """Probe periods without any frame before a node is isolated, so that a hiccup changes no list."""
@@ -33,14 +34,14 @@ class Isolation:
         if config.suspicion_timeout_is_set:
             patience = config.suspicion_timeout
         return self._context.now.monotonic - self._table.heard_at >= patience and all(
-            link.doubted > link.received for link in self._context.links.best()
+            link.probe_failed_at > link.received for link in self._context.links.best()
         )
 
     def begin(self) -> None:
         """Show every active member as suspected."""
         self.isolated = True
         for member in list(self._table.active()):
-            member.unheard, member.silent_since = True, self._context.now.wall
+            member.mark_unheard(self._context.now.wall)
             self._table.changed(member, "no peer responds")
 
     def on_heard_again(self, heard: Member) -> None:
@@ -51,7 +52,7 @@ class Isolation:
         over = sum(member.responsive for member in self._table.active()) >= FEW_PEERS
         for member in self.unheard():
             if self._context.links.linked(member.record.node_id) and not over:
-                self._table.doubted(member.record.node_id)
+                self._table.probe_now(member.record.node_id)
             elif over or member.url is None or member.unreachable:
                 # The isolation is over, or we cannot dial this member. `Overlay` dials the others.
                 self._clear_unheard(member)
@@ -59,10 +60,9 @@ class Isolation:
     def unheard(self) -> list[Member]:
         """The members that only our isolation makes suspected."""
         suspected = self._table.with_status(Status.SUSPECTED)
-        # The index still has a legacy member that is joining, so we check the flag too.
-        return [each for each in suspected if each.unheard and each.verdict is Verdict.ALIVE]
+        return [each for each in suspected if each.verdict is Verdict.ALIVE]
 
     def _clear_unheard(self, member: Member) -> None:
         if member.unheard:
-            member.unheard = False
+            member.mark_heard()
             self._table.changed(member, "a peer responds again")

@@ -11,6 +11,7 @@ from gossip.core.context import CloseCode, Context
 from gossip.core.errors import EntryFault
 from gossip.core.links import Link
 from gossip.core.members.admission import AdmissionControl
+from gossip.core.members.eager_links import choose_eager_links
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
 from gossip.core.members.record import MESH, PeerRecord
@@ -129,6 +130,7 @@ class JoinHandler:
             # Send a frame on the surviving link at once, so that its duplicates can close.
             # Comparing roots also finds the updates that were lost with them.
             self._data.send_root(survivor)
+        choose_eager_links(self._context, self._table)
         if (member := self._table.get(node_id)) is not None:
             self._table.send_verdict(member)
         for anti_entropy, root in (self._data, theirs.data), (self._members, theirs.members):

@@ -15,19 +15,13 @@ from gossip.core.effects import Notice, NoticeKind, StorePeer
 from gossip.core.health import Problem
 from gossip.core.members.member import Member, Status, Verdict, verdict_of
 from gossip.core.members.record import MESH, PeerRecord
+from gossip.core.members.sizes import FEW_PEERS, OLDER_MESH_DEGREE, PACED_FROM, SPARSE_DEGREE
 from gossip.core.members.tags import notify_change
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
-OLDER_MESH_DEGREE = 30
-"""`Limits.full_mesh` while a member of an earlier release is active: it would close more links."""
-LARGE = 30
-"""The number of other members from which a cluster counts as large. Dials are then paced, and
-writes share more frames and are always forwarded."""
 _LOST_LATELY = 600.0
 """Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
-FEW_PEERS = 6
-"""Half of the links that a node wants in a sparse cluster."""
 _SILENT = Status.SUSPECTED, Status.LOST
 _Groups = defaultdict[str | None, dict[str, Member]]
 
@@ -64,7 +58,7 @@ class MemberList:
         self._followers: list[dict[str, None]] = []
         self.heard_at = -inf
         """Monotonic seconds of the last frame of any member."""
-        self.doubted: Callable[[str], None] = lambda _: None
+        self.probe_now: Callable[[str], None] = lambda _: None
         """Called with the id of a linked member that may have failed, so that it is probed now."""
 
     def __iter__(self) -> Iterator[Member]:
@@ -147,7 +141,7 @@ class MemberList:
 
         It would take minutes to dial half of them, and so to count a minority.
         """
-        if not self.sparse or len(self._of_status[Status.SUSPECTED]) < 2 * FEW_PEERS:
+        if not self.sparse or len(self._of_status[Status.SUSPECTED]) < SPARSE_DEGREE:
             return False
         peers = (self._members.get(link.peer or "") for link in self._context.links.best())
         return sum(peer is not None and peer.responsive for peer in peers) < FEW_PEERS
@@ -177,9 +171,9 @@ class MemberList:
         return len(self._native) > self.mesh_degree
 
     @property
-    def large(self) -> bool:
-        """Whether more than `LARGE` other members are active."""
-        return len(self.active()) > LARGE
+    def paced(self) -> bool:
+        """Whether so many members are active that pushes are spread over time."""
+        return len(self.active()) >= PACED_FROM
 
     def linked_to_all(self) -> bool:
         """Whether we have a link to every member that seems to be alive."""
@@ -193,7 +187,7 @@ class MemberList:
         also needs other paths if the network loses many packets, or if the cluster has so many
         links that even a rare loss often hits one of them.
         """
-        if self.large or self._context.lossy or not self.linked_to_all():
+        if self.paced or self._context.lossy or not self.linked_to_all():
             return self._most_hops()
         return 0
 
@@ -214,8 +208,7 @@ class MemberList:
         _list(self._native, node_id, native)
         older = native and MESH not in native.record.capabilities
         _list(self._older, node_id, native if older else None)
-        unreachable = active and active.unreachable and not active.responsive
-        _list(self._unreachable, node_id, active if unreachable else None)
+        _list(self._unreachable, node_id, active if active and active.unreachable else None)
         _list(self._lately, node_id, member if status in _SILENT else None)
         if node_id in self._indexed:
             before, since = self._indexed.pop(node_id)

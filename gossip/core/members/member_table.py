@@ -37,6 +37,7 @@ from gossip.core.members.clock_skew import Clocks
 from gossip.core.members.isolation import Isolation
 from gossip.core.members.member import (
     Member,
+    Observation,
     Status,
     Verdict,
     Verdicts,
@@ -50,17 +51,15 @@ from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.members.reserved_ids import ReservedIds, conflicts_with_live_member
 from gossip.core.members.row_delta import from_delta, to_delta
+from gossip.core.members.sizes import CROWDED_DEGREE, SPARSE_DEGREE
 from gossip.core.members.tags import OwnTags
 from gossip.core.members.unlisted import UnlistedRows
-from gossip.core.replica.broadcast import MOST_FOLLOWERS, Broadcaster
+from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
 
 _SLICE_ROWS = 50
 """Rows merged before the node yields to other work: each may need a signature check."""
-_MOST_PUSHES = 73
-"""A node with more links than this pushes a new row to a random few. That concerns only a seed that
-many nodes dial at once: a full mesh has fewer links."""
 _LATE = 2.0
 """Seconds of age from which a verdict is late. A push reaches all nodes much sooner."""
 _BACKDATED = 3.0
@@ -158,20 +157,21 @@ class MemberTable(MemberList):
         sender = self._members.get(link.peer or "")
         who = link.peer if sender is None else sender.record.called
         if known is not None:
-            known.trusted_until = self._trust(known, row)
+            self._trust_if_late(known, row)
         self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
         return True
 
-    def _trust(self, member: Member, row: Entry) -> float:
-        """Return until when a member stays active despite a peer's row, or 0 if it applies now.
+    def _trust_if_late(self, member: Member, row: Entry) -> None:
+        """Keep a member active for a while if a peer's verdict on it is late.
 
         The refutation takes the same paths as the verdict, so it gets as much time as that took.
         """
         now, wall = self._context.now
         age = (wall - row.timestamp) / 1000
         if age < _LATE or member.status is not Status.ACTIVE or not member.record.native:
-            return 0.0
-        return member.trusted_until or now + min(age, _MOST_TRUST)
+            member.end_trust()
+        else:
+            member.trust(now + min(age, _MOST_TRUST))
 
     def _unlist(self, row: Entry) -> None:
         self.unlisted[row.key], self.touched[row.key] = row, None
@@ -197,8 +197,8 @@ class MemberTable(MemberList):
             raise EntryFault("record")
         known = self._members.get(entry.key)
         if known is not None and not known.record.native:
-            # The flag described the legacy node that had this id until now.
-            known.responsive = False
+            # The contact described the legacy node that had this id until now.
+            known.observe(Observation.SILENCE)
         _, new, _ = self._merge_remote(text, link)
         if new:
             self._push(entry, but=link.peer)
@@ -219,13 +219,13 @@ class MemberTable(MemberList):
     def on_frame(self, member: Member) -> None:
         """Note a frame from a member itself: it has not failed."""
         self._seen(member)
-        was_responsive, member.responsive = member.responsive, True
+        if not (was_responsive := member.responsive):
+            member.observe(Observation.FRAME)
         member.mark_alive(self._context.now.monotonic)
         if member.unheard or not was_responsive:
             self.isolation.on_heard_again(member)
         if was_responsive:
             return
-        member.accused = member.unreachable = False
         if member.record.native:
             self.send_verdict(member)
         elif member.verdict is not Verdict.ALIVE:
@@ -252,27 +252,28 @@ class MemberTable(MemberList):
 
     def unlinked(self, member: Member) -> None:
         """Note that the last link to a member is gone: from now on its row decides its status."""
-        member.responsive, member.clock = False, None
+        member.observe(Observation.SILENCE)
+        member.clock = None
         self.changed(member, "")
 
     def suspect(
-        self, member: Member, why: str, *, proven: bool = False, doubtful: bool = False
+        self, member: Member, why: str, *, proven: bool = False, maybe_partitioned: bool = False
     ) -> None:
         """Suspect a silent member. It is dead after `cleanup_timeout`, unless it refutes that.
 
         If the operator set `suspicion_timeout`, the suspicion waits until the silence has lasted
-        that long. `proven`: its process is gone, so there is nothing to wait for. `doubtful`: a
-        partition would explain the silence as well.
+        that long. `proven`: its process is gone, so there is nothing to wait for.
+        `maybe_partitioned`: a partition would explain the silence as well.
 
         Of two suspicions the one that ends first counts: the clock of the other node may be ahead.
         """
         if not proven and self._start_or_await_timeout(member):
-            member.doubt = why
+            member.postpone_suspicion(why)
             self.index(member.record.node_id)
             return
-        member.responsive, member.doubt, member.trusted_until = False, "", 0.0
+        member.mark_silent()
         alone = self.isolation.hears_nobody()
-        self._accuse(member, why, backdated=_BACKDATED if doubtful or alone else 0.0)
+        self._accuse(member, why, backdated=_BACKDATED if maybe_partitioned or alone else 0.0)
         if alone:
             self.isolation.begin()
 
@@ -285,7 +286,8 @@ class MemberTable(MemberList):
         if over or alive or (member.until is not None and member.until <= ends):
             self.changed(member, why)
             return
-        member.accused = member.record.native
+        if member.record.native:
+            member.observe(Observation.ACCUSATION)
         since = self._context.now.wall - round(backdated * 1000)
         self.set_verdict(member, Verdict.SUSPECTED, since, ends, why)
 
@@ -356,19 +358,13 @@ class MemberTable(MemberList):
             member = Member(record=record, since=now.monotonic, last_seen=now.wall)
             self._members[row.key] = member
         if record.incarnation > member.record.incarnation:
-            # A member that refutes our suspicion in time is alive, but unreachable for us. If it
-            # was lost first, the others could not reach it either.
-            in_time = member.verdict is not Verdict.DEAD
-            member.unreachable = in_time and (member.unreachable or member.accused)
-            member.accused = member.unheard = False
-            member.since, member.failures = now.monotonic, 0
-            member.mark_alive(now.monotonic)
+            member.mark_renewed(now.monotonic)
         changed = first or member.since == now.monotonic or verdict_of(row) is not member.verdict
         member.record = record
         member.loopback = member.loopback or loopback
         member.verdict = verdict_of(row)
         if member.verdict in (Verdict.ALIVE, Verdict.FORGOTTEN):
-            member.trusted_until = 0.0
+            member.end_trust()
         member.until = self.verdicts.next_step(row, record)
         if member.verdict is not Verdict.ALIVE:
             # The writer's clock may be ahead.
@@ -386,12 +382,12 @@ class MemberTable(MemberList):
         if row is not None and not alive:
             links = [link for link in self._context.links.native() if link.peer == row.key]
             self.broadcaster.push(row, links, 0)
-            self.doubted(row.key)
+            self.probe_now(row.key)
 
     def _push(self, row: Entry, text: bytes | None = None, but: str | None = None) -> None:
         links = [link for link in self._context.links.native() if link.peer != but]
-        if len(links) > _MOST_PUSHES:
-            links = self._context.rng.sample(links, MOST_FOLLOWERS)
+        if len(links) > CROWDED_DEGREE:
+            links = self._context.rng.sample(links, SPARSE_DEGREE)
         # Peers always forward a row: its member may not be linked to all, as after a partition.
         self.broadcaster.push(row, links, self._most_hops(), text)
 
@@ -483,13 +479,15 @@ class MemberTable(MemberList):
             self._end_native(record.node_id)
         changed = member.record != record or member.notified_status is None
         member.record, member.verdict, member.until = record, Verdict.ALIVE, None
-        member.loopback, member.responsive, member.trusted_until = loopback, True, 0.0
+        member.loopback = loopback
+        member.end_trust()
+        member.observe(Observation.FRAME)
         self._seen(member)
         member.mark_alive(now.monotonic)
-        self.isolation.on_heard_again(member)
         if changed:
             self._store(member)
         self.changed(member, "")
+        self.isolation.on_heard_again(member)
         return True
 
     def _end_native(self, node_id: str) -> None:

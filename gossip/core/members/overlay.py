@@ -12,8 +12,8 @@ second try, and cannot be kept out.
 `Topology` collects the links of the peers, so that the overlay can be drawn.
 """
 
-from collections.abc import Collection
-from math import inf
+from collections.abc import Collection, Iterator
+from math import ceil, inf
 
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import CloseCode, Context
@@ -21,18 +21,13 @@ from gossip.core.links import SETTLED, Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Member, Status
-from gossip.core.members.member_list import LARGE
 from gossip.core.members.member_table import MemberTable
+from gossip.core.members.sizes import PACED_FROM, SLACK, SPARSE_DEGREE
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
 
-SPARSE_DEGREE = 12
-"""Links that a node wants in a larger cluster: it then stays connected even if half of it is
-gone."""
-SLACK = 6
-"""Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
 _DIALS = 2
-"""Dials at a time with which a node completes a large full mesh, once it has a dozen links."""
+"""Dials at a time with which a node completes a paced full mesh, once it has a dozen links."""
 _SILENT_PERIODS = 1.5
 """Probe periods without any frame after which we seek other peers. Isolation takes three."""
 _SAMPLE = 100
@@ -61,11 +56,9 @@ class Overlay:
 
     def tick(self) -> None:
         """Open and close links. Called once a second."""
-        self._grow()
         self._prune()
-        self._seek_other_peers()
-        self._dial_unheard()
-        self._dial_lost()
+        for members, per_second in self._wanted():
+            self._dial(members, per_second)
         self._dial_unreachable()
         if self._context.rng.random() < max(
             1 / SHUFFLE_INTERVAL, self._deficit() / UNREACHABLE_INTERVAL
@@ -87,54 +80,38 @@ class Overlay:
             members = self._context.rng.sample(list(members), _SAMPLE)
         return list(filter(self._dials.may_dial, members))
 
-    def _grow(self) -> None:
-        """Dial random members if we have fewer links than we want, but none that just failed."""
-        deficit = self._deficit()
-        if deficit <= 0:
-            return
-        if self._degree > LARGE:
-            # Thousands of handshakes at once would make the probes of a new cluster fail.
-            underway = len(self._dials)
-            missing = SPARSE_DEGREE - len(self._links.native())
-            deficit = min(deficit, max(0, max(missing, _DIALS) - underway))
-        members = [each for each in self._candidates(self._table.native()) if not each.failures]
-        for member in self._context.rng.sample(members, min(deficit, len(members))):
-            self._dials.dial_member(member)
+    def _wanted(self) -> Iterator[tuple[Collection[Member], float]]:
+        """Yield each group of members that we dial, and how many of them in this second."""
+        context, table = self._context, self._table
+        if (deficit := self._deficit()) > 0:
+            if self._degree >= PACED_FROM:
+                # Thousands of handshakes at once would make the probes of a new cluster fail.
+                missing = SPARSE_DEGREE - len(self._links.native())
+                deficit = min(deficit, max(missing, _DIALS) - len(self._dials))
+            yield [each for each in self._candidates(table.native()) if not each.failures], deficit
+        silence = context.now.monotonic - table.heard_at
+        overdue = silence - _SILENT_PERIODS * context.config.probe_interval
+        if table.sparse and 0 <= overdue < 1 and not context.late:
+            # All our peers have just fallen silent. A split may have put them on the other side.
+            yield table.native(), SPARSE_DEGREE
+        if table.isolation.isolated and table.active():
+            yield table.isolation.unheard(), SPARSE_DEGREE - len(self._dials)
+        elif table.isolation.isolated:
+            # Seldom, because each failed dial accuses one more member.
+            yield table.with_status(Status.SUSPECTED), 1 / UNREACHABLE_INTERVAL
+        # The whole cluster dials about one lost member a second.
+        yield table.with_status(Status.LOST), 1 / (len(table.active()) + 1)
 
-    def _seek_other_peers(self) -> None:
-        """Dial a dozen other members once, when all our peers have just fallen silent.
-
-        A split may have put all of them on the other side. We would soon call ourselves isolated,
-        although half of the cluster is within reach.
-        """
-        silence = self._context.now.monotonic - self._table.heard_at
-        overdue = silence - _SILENT_PERIODS * self._context.config.probe_interval
-        if self._table.sparse and 0 <= overdue < 1 and not self._context.late:
-            members = self._candidates(self._table.native())
-            for member in self._context.rng.sample(members, min(SPARSE_DEGREE, len(members))):
+    def _dial(self, members: Collection[Member], number: float) -> None:
+        """Dial so many of these members at random. A number below one is a chance."""
+        rng = self._context.rng
+        if members and number > 0 and (number >= 1 or rng.random() < number):
+            free = self._candidates(members)
+            for member in rng.sample(free, min(ceil(number), len(free))):
                 self._dials.dial_member(member)
-
-    def _dial_unheard(self) -> None:
-        """Dial the unheard members, a dozen at a time, once a peer responds during isolation."""
-        if self._table.isolation.isolated and self._table.active():
-            members = self._candidates(self._table.isolation.unheard())
-            for member in members[: max(0, SPARSE_DEGREE - len(self._dials))]:
-                self._dials.dial_member(member)
-
-    def _dial_lost(self) -> None:
-        """Dial a lost member now and then: the whole cluster dials about one a second."""
-        rng, lost = self._context.rng, self._table.with_status(Status.LOST)
-        due = lost and rng.random() * (len(self._table.active()) + 1) < 1
-        if due and (members := self._candidates(lost)):
-            self._dials.dial_member(rng.choice(members))
 
     def _dial_unreachable(self) -> None:
-        """Schedule a dial of each unreachable member: health names it until one succeeds.
-
-        In a full mesh, `_shuffle` chooses those members often enough.
-        """
-        if not self._table.sparse:
-            return
+        """Schedule a dial of each unreachable member: health names it until one succeeds."""
         members = self._table.unreachable()
         wait = max(UNREACHABLE_INTERVAL, len(members))
         for member in self._candidates(members):

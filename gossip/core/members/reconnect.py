@@ -13,7 +13,7 @@ from gossip.core.events import DialFailed
 from gossip.core.health import Problem
 from gossip.core.links import SETTLED, Link
 from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler, backoff
-from gossip.core.members.member import Member, Status
+from gossip.core.members.member import Member, Observation, Status
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.overlay import UNREACHABLE_INTERVAL
 
@@ -32,7 +32,7 @@ CLOSE_REASONS = {
     None: "the connection broke before a join",
     CloseCode.SILENT: "it accepts connections, but does not join",
     CloseCode.OWN_ID: "it has this node's id",
-    CloseCode.TOO_MANY: "it has too many connections",
+    CloseCode.TOO_MANY: "it has too many connections, or our proof came too late",
     CloseCode.NOT_ADMITTED: "it does not let this node in; its log says why",
     CloseCode.ELSEWHERE: "another node answers there, and is dialed at its own address",
     1013: "it is not ready",
@@ -106,12 +106,14 @@ class Reconnector:
                 self._dials.again(node_id, 0.0)
                 continue
             if not self._is_between_keys(member):
-                self._table.suspect(member, why, proven=proven, doubtful=not proven)
-            if member.doubt or member.status not in (Status.ACTIVE, Status.LOST):
+                self._table.suspect(member, why, proven=proven, maybe_partitioned=not proven)
+            if member.pending_suspicion or member.status not in (Status.ACTIVE, Status.LOST):
                 config = self._config
                 # While a configured `suspicion_timeout` runs, redial quickly: a long pause between
                 # two dials would count as the member's silence.
-                longest = config.dial_backoff if member.doubt else config.dial_backoff_max
+                longest = (
+                    config.dial_backoff if member.pending_suspicion else config.dial_backoff_max
+                )
                 wait = backoff(config.dial_backoff, member.failures, longest)
                 self._dials.again(node_id, self._context.rng.uniform(0, wait))
 
@@ -169,7 +171,7 @@ class Reconnector:
         """
         member = self._table.get(link.peer or "")
         if self._config.suspicion_timeout_is_set and link.joined and member is not None:
-            member.doubt = member.doubt or "it is silent"
+            member.postpone_suspicion(member.pending_suspicion or "it is silent")
             self._table.index(member.record.node_id)
 
     def closed(self, link: Link, code: int | None) -> None:
@@ -235,7 +237,8 @@ class Reconnector:
         """Dial the members at this address less and less often, since they do not admit us."""
         for member in self._table.at(url):
             if not member.responsive:
-                member.unreachable, member.failures = True, member.failures + 1
+                member.observe(Observation.REFUSAL)
+                member.failures += 1
                 self._table.index(member.record.node_id)
                 wait = backoff(UNREACHABLE_INTERVAL, member.failures, MAX_BACKOFF)
                 self._dials.again(member.record.node_id, self._context.rng.uniform(0.5, 1) * wait)

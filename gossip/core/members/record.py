@@ -27,6 +27,8 @@ CONFIRMS = "keep1"
 MESH = "mesh64"
 """The capability of nodes that keep links to all members in a cluster of up to 64. Earlier releases
 do so up to 31."""
+EAGER = "eager1"
+"""The capability of nodes that choose the links on which they get forwarded entries."""
 
 SIGNATURE = 88
 """Characters of the signature before a record."""

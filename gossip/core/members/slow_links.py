@@ -5,7 +5,7 @@ unsolicited acks, on the direction of the link that is free:
 
     ack {follows}   before a long frame: the receiver waits as long as the slowest link needs
     ack {waiting}   twice a period, while such a frame keeps the receiver waiting
-    ack {busy}      twice a period to all other peers of either end, meanwhile
+    ack {busy}      likewise to all other peers of either end; less often in a paced cluster
     ack             twice a period, while frames stream in; `waiting` if they hold up a ping
 
 Nodes of earlier releases announce nothing, so we wait for their responses as for announced frames.
@@ -33,6 +33,9 @@ alive, but only an ack shows that we read. It is a third of `Limits.blocked_for`
 _LAGS_FOR = 5
 """Periods for which a link counts as saturated after it kept us waiting. Pings show a saturation
 only now and then."""
+_CLEAR_FOR = 10
+"""Periods without a further ping after a prompt ack in a paced cluster. All its nodes forward a
+stream of writes, so their pings and acks would be a third of its frames."""
 _BUSY_FOR = 2
 """Periods for which the network counts as busy after a frame kept an end waiting."""
 
@@ -95,7 +98,8 @@ class SlowLinks:
         """Ack a stream of frames, and find out by a ping whether it saturates the link."""
         context, timing, now = self._context, link.timing, self._context.now.monotonic
         waited = now - timing.pinged_at
-        if waited >= (context.config.suspicion_timeout if timing.ping_open else 2 * self._period):
+        due = waited >= (context.config.suspicion_timeout if timing.ping_open else 2 * self._period)
+        if due and now - timing.clear_at >= _CLEAR_FOR * self._period:
             timing.pinged_at, timing.ping_open = now, True
             context.send([link], framed(Ping()))
         elif timing.ping_open and waited >= self._period:
@@ -119,6 +123,8 @@ class SlowLinks:
             # The peer reads, as fast as the network allows.
             link.blocked_since = now
         if ack == Ack():
+            if now - link.timing.pinged_at < self._period / 2 and self._table.paced:
+                link.timing.clear_at = now
             link.timing.ping_open = False
         if ack.busy:
             link.timing.busy_at = now
@@ -152,13 +158,16 @@ class SlowLinks:
                 self._report_waiting(link)
         busy = now - self._busy_at < _BUSY_FOR * self._period
         if busy:
+            # Many nodes that are merely short of processor time would flood each other.
+            periods = _BUSY_FOR if self._table.paced else 0.5
             for link in links:
-                self._ack(link, Ack(busy=True))
+                self._ack(link, Ack(busy=True), periods)
         if awaited or busy:
             self._start_polling()
 
-    def _ack(self, link: Link, ack: Ack) -> None:
+    def _ack(self, link: Link, ack: Ack, periods: float = 0.5) -> None:
+        """Send an ack, unless the last one is less than so many periods old."""
         now = self._context.now.monotonic
-        if now - link.timing.acked_at >= self._period / 2:
+        if now - link.timing.acked_at >= periods * self._period:
             link.timing.acked_at = now
             self._context.send([link], framed(ack))

@@ -51,8 +51,10 @@ class MemberTimeouts:
     def _schedule(self, node_id: str) -> None:
         member, row = self._table.get(node_id), self._table.unlisted.get(node_id)
         times: list[float] = [] if row is None else [row.expires_at or 0]
-        if member is not None and (member.doubt or member.until is not None):
-            times.append(0 if member.doubt or member.trusted_until else member.until or 0)
+        if member is not None and (member.pending_suspicion or member.until is not None):
+            times.append(
+                0 if member.pending_suspicion or member.trusted_until else member.until or 0
+            )
         elif member is not None and _is_hidden(member):
             now, wall = self._context.now
             times.append(wall + (member.since + RENEWED_WITHIN - now) * 1000)
@@ -63,10 +65,10 @@ class MemberTimeouts:
 
     def _time_out(self, member: Member) -> None:
         now, wall = self._context.now
-        if member.doubt:
-            self._table.suspect(member, member.doubt, doubtful=True)
+        if member.pending_suspicion:
+            self._table.suspect(member, member.pending_suspicion, maybe_partitioned=True)
         if 0 < member.trusted_until <= now:
-            member.trusted_until = 0.0
+            member.end_trust()
             self._table.changed(member, "it did not refute the verdict of another node")
         if member.until is None:
             if _is_hidden(member) and now - member.since >= RENEWED_WITHIN:

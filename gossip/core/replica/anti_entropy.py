@@ -52,6 +52,8 @@ _LARGE = 100
 """If a part has more elements than this, its sketch is shorter than a list of its elements."""
 MAX_FORWARDED_PAGE = 50
 """The longest page whose entries are forwarded like new writes. A guess."""
+_PUSHES_WITHIN = 3.0
+"""Seconds between two pushes of one stream of writes: more than `pacing` holds them back."""
 _BACKOFF = 0.02
 """Seconds that each refused entry delays the next pull from its peer."""
 _MAX_BACKOFF = 60.0
@@ -299,13 +301,22 @@ class AntiEntropy:
         # Forward only one short page. When the halves of a split cluster meet again, each node
         # finds the same entries, and would flood the others. They get the new root instead, and
         # pull what they lack.
-        few = only and len(page.entries) <= MAX_FORWARDED_PAGE
+        few = only and (len(page.entries) <= MAX_FORWARDED_PAGE or self._overtakes_pushes())
         self._root_unsent = self._root_unsent or not few
         entries, valid = Entries(map(bytes, page.entries), None if few else 0), list[Entry]()
         yield from self.broadcaster.take(link, entries, valid)
         taken += (entry for entry in valid if not entry.supersedes(self._state.get(entry.key)))
         if taken:
             self._sync(link).gained_at = self._context.now.monotonic
+
+    def _overtakes_pushes(self) -> bool:
+        """Whether a page probably has writes whose pushes are still on their way to us.
+
+        We will drop those pushes as duplicates. Unless we forward the page in their place, the
+        nodes behind us must pull too, and then the nodes behind them.
+        """
+        lately = self._context.now.monotonic - self.broadcaster.pushed_at < _PUSHES_WITHIN
+        return lately and self.broadcaster.name == "data" and self._context.phase.caught_up
 
     def _end(self, pull: _Pull, *, complete: bool) -> None:
         """End the pull: let the peer pull what it lacks, and begin with the next peer."""

@@ -14,6 +14,7 @@ under packet loss they delay the slowest writes far more.
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
+from math import inf
 
 import msgspec
 
@@ -41,15 +42,6 @@ PAGE = 116_000
 make its names six times as long, the page fits into a frame."""
 _SIGNATURE_COST = 10
 """A signature is slow to check, so it counts as this many entries of a slice."""
-FOLLOWERS = 5
-"""Native peers to which a node forwards a new entry. Anti-entropy delivers it to a node that is
-missed."""
-MOST_FOLLOWERS = 12
-"""The same if we are not linked to all members. With five, about one node in 250 would be nobody's
-follower, and would get writes and refutations only by anti-entropy."""
-FOLLOWERS_IN_LARGE_MESH = 2
-"""The same for writes in a large full mesh. The writer reaches everybody itself, so these copies
-only bypass a link that has lost a packet. Under heavy loss a node takes `MOST_FOLLOWERS`."""
 
 MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
 """Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
@@ -164,6 +156,8 @@ class Broadcaster:
         self._slice = slice_entries
         self._queue = BroadcastQueue(context.config.limits)
         self.pacer = Pacer()
+        self.pushed_at = -inf
+        """Monotonic seconds when a peer last pushed entries to us."""
         self._flush_set = False
         self._unflushed = 0
         """Bytes of the entries that were queued since the last flush. Older ones that wait for
@@ -177,6 +171,7 @@ class Broadcaster:
 
     def receive(self, link: Link, entries: Entries) -> None:
         """Merge the entries of one frame."""
+        self.pushed_at = self._context.now.monotonic
         self._context.work(self.take(link, entries))
 
     def take(
@@ -213,7 +208,7 @@ class Broadcaster:
     def _forward(self, entry: Entry, link: Link, hops: int | None, text: bytes | None) -> None:
         if not link.native:
             hops = None
-        if hops == 0 or not (others := self._followers(link)):
+        if hops == 0 or not (others := self._onward_links(link)):
             return
         hops = self._members.full_hops() if hops is None else hops - 1
         hops = self._context.config.hops_left(hops, forwarded=True)
@@ -227,22 +222,16 @@ class Broadcaster:
         else:
             self.push(entry, others, hops)
 
-    def _followers(self, sender: Link) -> list[Link]:
-        """Choose the peers to which we forward a new entry: the next ones in the ring of node ids.
+    def _onward_links(self, sender: Link) -> list[Link]:
+        """The links on which we forward a new entry: those that either end chose (`eager_links`).
 
-        In a full mesh every node then has equally many senders, so few are enough and none is
-        missed. An entry of a legacy node enters the gossip here, so all peers get it, like a write.
+        An entry of a legacy node enters the gossip here, so all peers get it, like a write.
         """
-        links, me = self._context.links, self._context.config.node_id
-        native = [other for other in links.native() if other.peer != sender.peer]
-        native.sort(key=lambda other: ((other.peer or "") < me, other.peer or ""))
-        if not self._members.linked_to_all():
-            return native[:MOST_FOLLOWERS]
-        if not sender.native:
-            return native
-        if self.name == "data" and self._members.large:
-            return native[: MOST_FOLLOWERS if self._context.lossy else FOLLOWERS_IN_LARGE_MESH]
-        return native[:FOLLOWERS]
+        return [
+            link
+            for link in self._context.links.native()
+            if (link.eager or not sender.native) and link.peer != sender.peer
+        ]
 
     def push(
         self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None
@@ -295,7 +284,7 @@ class Broadcaster:
         if self._forward_delay:
             # The delay already lets these entries share frames, so they cost nothing.
             frames, own = 0, False
-        self.pacer.flushed(self._context.now.monotonic, frames, large=self._members.large, own=own)
+        self.pacer.flushed(self._context.now.monotonic, frames, paced=self._members.paced, own=own)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""

@@ -317,11 +317,20 @@ class UserMessages:
         hops = self._context.config.hops_left(post.hops - 1, forwarded=True)
         if hops >= 0 and post.to != self._me:
             onward = replace(post, hops=hops)
-            self._context.stats.posts_forwarded += self._router.spread(onward, link)
+            self._context.stats.posts_forwarded += self._router.spread(
+                onward, link, eager_only=self._is_early_trailer(post)
+            )
         if post.to in ("", self._me):
             self._take(member, post, messages, age)
         if post.flood and post.to == self._me:
             self._advertise_route()
+
+    def _is_early_trailer(self, post: Post) -> bool:
+        """Whether a few links suffice for this frame, because a later trailer takes all of them."""
+        # The reverse paths of a few links are longer, and might exceed the operator's hop limit.
+        if post.items or post.to or self._context.config.max_ttl_is_set:
+            return False
+        return TRAILERS[0] <= post.idle / 1000 < TRAILERS[-1]
 
     def _advertise_route(self) -> None:
         """Send a trailer to all, so that further frames for us have a route and need no flood."""

@@ -74,7 +74,7 @@ class MessageRouter:
     def _works(self, link: Link) -> bool:
         """Whether no probe has gone unanswered on this link since its last frame."""
         member = self._table.get(link.peer or "")
-        return link.received > link.doubted and member is not None and member.responsive
+        return not link.silent and member is not None and member.responsive
 
     def direct(self, to: str) -> list[Link] | None:
         """The links to all addressees; None if one of them has no link that works."""
@@ -103,9 +103,10 @@ class MessageRouter:
         if post.hops + 1 >= path.hops and len(path.links) < _MAX_PATHS:
             path.links.append(link.id)
 
-    def spread(self, post: Post, came_on: Link | None = None) -> int:
+    def spread(self, post: Post, came_on: Link | None = None, *, eager_only: bool = False) -> int:
         """Send a signed frame on its way. Returns the number of links that it takes."""
-        links, sender = self.links(), came_on.peer if came_on else None
+        links = [link for link in self.links() if link.eager or not eager_only]
+        sender = came_on.peer if came_on else None
         chosen = (self.direct(post.to) or []) if post.to else []
         if post.to and not chosen and not post.flood:
             chosen = self._reverse_path(post.to, links, sender)

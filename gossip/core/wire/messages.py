@@ -251,6 +251,12 @@ class Ack(Exchange, frozen=True, tag="ack"):
     """Long frames saturate the sender's network, so its next responses may be late."""
 
 
+class Eager(Exchange, frozen=True, tag="eager"):
+    """Whether the sender has chosen this link for forwarded entries."""
+
+    chosen: bool
+
+
 class LinkRequest(Exchange, frozen=True, tag="links-req"):
     """Requests the receiver's `LinkList`."""
 

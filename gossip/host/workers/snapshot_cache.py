@@ -30,6 +30,8 @@ LIFETIME: Final = 86_400
 """Seconds after which the snapshot of a node that is gone leaves the cache."""
 POLL_INTERVAL: Final = 1.0
 """Seconds between two polls for a change; all changes between them cost one write."""
+LOCAL_POLL_INTERVAL: Final = 9.0
+"""The same for a cache in this process's memory. It leaves a second to keep `REFRESH`."""
 REFRESH: Final = 10.0
 """Seconds after which the snapshot is written without a change: the cache may have lost it."""
 REST: Final = 100
@@ -49,7 +51,9 @@ async def publish_snapshots(
         # No other process could read it, and the caches of a site are not ours to fill.
         yield
         return
-    task = asyncio.create_task(_publish(_Cache(settings), engine, in_doubt), name="view")
+    # Without Redis no other process reads the snapshot, so nothing waits for its changes.
+    poll = POLL_INTERVAL if settings.redis_url else LOCAL_POLL_INTERVAL
+    task = asyncio.create_task(_publish(_Cache(settings), engine, in_doubt, poll), name="view")
     task.add_done_callback(report_failure)
     try:
         yield
@@ -67,7 +71,9 @@ class _Listed(NamedTuple):
     """Seconds of processor time."""
 
 
-async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]) -> None:
+async def _publish(
+    cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool], poll: float
+) -> None:
     written: object = None
     listed: _Listed | None = None
     due, pause = 0.0, POLL_INTERVAL
@@ -79,13 +85,14 @@ async def _publish(cache: "_Cache", engine: Engine, in_doubt: Callable[[], bool]
             continue
         began, used = monotonic(), thread_time()
         fingerprint = _fingerprint(now := await engine.port.overview())
-        if fingerprint == written and began < due:
+        if fingerprint == written and began + poll < due:
+            pause = poll
             continue
         if listed is None or snapshot.members_outdated(listed.overview, now, began - listed.at):
             members = snapshot.EncodedMembers(await engine.port.members())
             listed = _Listed(members, now, began, thread_time() - used)
         plain = await snapshot.take(engine.port, listed.members)
-        pause = min(max(POLL_INTERVAL, REST * listed.took), REFRESH)
+        pause = min(max(poll, REST * listed.took), REFRESH)
         if await cache.write(plain):
             written, due = fingerprint, began + REFRESH
 

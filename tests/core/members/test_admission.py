@@ -9,7 +9,7 @@ from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core import closed, dials, kinds, notices, sent, strict_json
-from tests.support.frames import endpoint, exchange, join, plain_join, sync
+from tests.support.frames import endpoint, entry, exchange, join, plain_join, sync
 from tests.support.meeting import (
     ACCEPTOR,
     DIALER,
@@ -96,7 +96,21 @@ def test_a_stranger_has_five_seconds_to_prove_itself() -> None:
     subject = node(ACCEPTOR, rules())
     subject.accept(LINK)
     assert closed(subject.wait(4.0)) == {}
-    assert closed(subject.wait(2.5)) == {LINK: CloseCode.NOT_ADMITTED}
+    assert closed(subject.wait(2.5)) == {LINK: CloseCode.TOO_MANY}
+
+
+def test_a_dialed_node_that_is_slow_is_dropped_but_not_reported_as_a_stranger() -> None:
+    subject = node(ACCEPTOR, rules())
+    subject.reach(LINK, endpoint("x"))
+    assert closed(subject.wait(8.0)) == {}
+    effects = subject.wait(3.0)
+    assert (closed(effects), notices(effects)) == ({LINK: CloseCode.SILENT}, [])
+
+
+def test_a_dialed_legacy_node_is_refused_at_its_first_frame() -> None:
+    subject = node(ACCEPTOR, rules())
+    subject.reach(LINK, endpoint("x"))
+    assert closed(subject.receive(LINK, sync("x", entry()))) == {LINK: CloseCode.NOT_ADMITTED}
 
 
 def test_a_stranger_that_sends_a_long_frame_is_disconnected() -> None:

@@ -10,7 +10,7 @@ from gossip.core.members.record import MESH, NATIVE
 from tests.support.core import Subject, closed, dials, hops, sent
 from tests.support.frames import endpoint, exchange, row
 from tests.support.members import deliver_rows
-from tests.support.probing import helped, probing, spoken
+from tests.support.probing import OTHERS, helped, probing, spoken
 
 
 def late_by(subject: Subject, seconds: float) -> list[Effect]:
@@ -82,22 +82,19 @@ def test_a_slow_response_makes_no_node_busy_if_its_peer_would_have_announced_it(
     assert any(frame["data"].get("busy") for frame in to_b if "x" in frame["data"]) == busy
 
 
-def test_one_slow_member_of_a_large_cluster_is_no_packet_loss() -> None:
-    peers = {f"p{link}": link for link in range(1, 34)}
-    subject = probing(*peers)
+def test_a_silent_peer_gets_few_pings_before_its_link_closes() -> None:
+    subject = Subject()
+    subject.joined(1, "a")
+    effects = subject.wait(32)
+    assert [frame["data"] for frame in sent(effects, 1)].count({"x": "ping"}) == 2
+    assert closed(effects) == {1: CloseCode.SILENT}
 
-    def acks_late(slow: str) -> None:
-        others = {name: link for name, link in peers.items() if name != slow}
-        asked = {"x": "ping", "target": slow}
-        while not any(frame["data"] == asked for frame in sent(spoken(subject, 0.1, **others))):
-            assert subject.monotonic < 1_030
-        subject.receive(peers[slow], exchange(slow, "ack"))
 
-    acks_late("p1")
-    acks_late("p1")
-    assert not subject.node._context.lossy
-    acks_late("p2")
-    assert subject.node._context.lossy
+def test_a_helper_does_not_ping_a_member_that_it_has_found_silent_itself() -> None:
+    subject = helped()
+    spoken(subject, 1, **OTHERS)
+    effects = subject.receive(2, exchange("b", "ping", target="a"))
+    assert (len(sent(effects, 2)), sent(effects, 1)) == (1, [])
 
 
 def test_a_late_probe_timer_alone_makes_a_node_late() -> None:

@@ -77,16 +77,6 @@ def test_a_late_verdict_stays_late_when_it_is_forwarded(refutations: int) -> Non
     assert notices(subject.wait(1.1)) == [(NoticeKind.PEER_SUSPECTED, "x")]
 
 
-def test_a_refutation_is_forwarded_to_a_dozen_peers_beyond_the_full_mesh() -> None:
-    """With fewer, some nodes get it from nobody before the wait ends."""
-    subject, links = knowing_x(), range(20, 32)
-    deliver_rows(subject, *map(row, FAR), aged(suspicion("x"), 3))
-    for link in links:
-        subject.joined(link, f"peer{link}")
-    effects = deliver_rows(subject, row(later("x")), hops=1) + subject.wait(0.2)
-    assert all("x" in pushed_rows(effects, link) for link in links)
-
-
 def test_our_own_evidence_ends_the_wait() -> None:
     subject = knowing_x()
     deliver_rows(subject, aged(suspicion("x"), 100))

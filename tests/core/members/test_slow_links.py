@@ -10,6 +10,7 @@ from gossip.core.wire.fields import to_json
 from tests.support.core import Subject, closed, dials, kinds, sent
 from tests.support.frames import entry, exchange, root, sync
 from tests.support.members import deliver_rows, suspicion
+from tests.support.probing import spoken
 
 
 def linked(*peers: str) -> Subject:
@@ -147,3 +148,17 @@ def test_an_ack_behind_a_long_frame_is_no_sign_of_packet_loss() -> None:
     subject.wait(2)
     subject.receive(1, exchange("a", "ack"))
     assert not subject.node._context.lossy
+
+
+@pytest.mark.parametrize("full", [True, False])
+def test_a_stream_costs_a_paced_cluster_few_pings_and_acks(full: bool) -> None:
+    peers = {f"p{link}": link for link in range(1, 34)}
+    subject, effects = linked(*peers), []
+    for number in range(80):
+        frame = sync("p1", entry(f"k{number}", value=to_json("x" * 500)), hops=0)
+        latest = subject.receive(1, frame) + spoken(subject, 0.1, **peers)
+        if "ping" in kinds(latest, 1) and not full:
+            subject.receive(1, exchange("p1", "ack"))
+        effects += latest
+    assert kinds(effects, 1).count("ping") == 1
+    assert sum("busy" in frame["data"] for frame in sent(effects, 2)) == (4 if full else 0)

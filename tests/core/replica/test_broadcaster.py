@@ -4,11 +4,10 @@ import pytest
 
 from gossip.core.events import FrameReceived, LinkBlocked, LinkId
 from gossip.core.limits import Limits
-from gossip.core.replica.broadcast import FOLLOWERS, FOLLOWERS_IN_LARGE_MESH, MOST_FOLLOWERS
 from gossip.core.wire.fields import to_json
 from tests.support.core import Subject, hops, mesh, pushed, stored
 from tests.support.frames import entry, row, sync
-from tests.support.members import deliver_rows, later, pushed_rows
+from tests.support.members import deliver_rows, pushed_rows
 
 
 def linked_to(peers: list[str], me: str = "m") -> Subject:
@@ -27,19 +26,13 @@ def test_fewer_large_entries_than_small_ones_are_merged_in_one_step() -> None:
     assert 0 < merged_at_once(15_000) < merged_at_once(1) == 50
 
 
-def test_an_entry_is_forwarded_to_the_next_peers_in_the_ring_of_ids_and_counted() -> None:
+def test_an_entry_is_forwarded_to_the_nearest_ids_of_a_full_mesh_and_counted() -> None:
     peers = list("ndzcbyax")
     subject = linked_to(peers, me="m")
     before = subject.node.stats.forwarded
     effects = subject.receive(1, sync("n", entry(), hops=1)) + subject.wait(0.1)
-    assert {peer for link, peer in enumerate(peers, 1) if pushed(effects, link)} == set("xyzab")
-    assert subject.node.stats.forwarded == before + 5
-
-
-def test_an_entry_is_forwarded_to_fewer_peers_in_a_large_mesh() -> None:
-    subject = linked_to([f"p{number}" for number in range(34)])
-    effects = subject.receive(1, sync("p0", entry(), hops=1)) + subject.wait(0.2)
-    assert sum(len(pushed(effects, link)) for link in subject.open) == FOLLOWERS_IN_LARGE_MESH
+    assert {peer for link, peer in enumerate(peers, 1) if pushed(effects, link)} == set("cdx")
+    assert subject.node.stats.forwarded == before + 3
 
 
 def test_the_hops_of_a_legacy_node_are_ignored() -> None:
@@ -91,15 +84,6 @@ def test_a_writable_link_is_not_backed_up_by_rows_that_await_their_flush() -> No
     deliver_rows(subject, *(row(f"x{number}") for number in range(8)), hops=1)
     node = subject.node
     assert not any(map(node._table.broadcaster.is_backed_up, node._context.links))
-
-
-def test_rows_and_lossy_networks_get_more_followers_in_a_large_mesh() -> None:
-    subject = linked_to([f"p{number}" for number in range(34)])
-    effects = deliver_rows(subject, row(later("p0")), hops=1) + subject.wait(0.2)
-    assert sum("p0" in pushed_rows(effects, link) for link in subject.open) == FOLLOWERS
-    subject.node._context.lossy_until = subject.monotonic + 10
-    effects = subject.receive(1, sync("p0", entry(), hops=1)) + subject.wait(0.2)
-    assert sum(len(pushed(effects, link)) for link in subject.open) == MOST_FOLLOWERS
 
 
 def test_rows_are_not_paced_like_a_stream_of_writes() -> None:

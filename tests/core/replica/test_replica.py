@@ -4,7 +4,7 @@ import pytest
 
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable, Started
 from gossip.core.limits import Limits
-from gossip.core.replica.broadcast import FOLLOWERS, PAGE
+from gossip.core.replica.broadcast import PAGE
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from tests.support.core import Subject, closed, hops, mesh, pushed, replies, sent, stored
@@ -198,12 +198,6 @@ def test_only_new_entries_are_passed_on() -> None:
     effects = subject.receive(1, sync("a", entry("known", 1), entry("known", 2), entry("new")))
     assert pushed(effects, 2) == ["new"]
     assert pushed(subject.receive(2, sync("b", entry("new"), hops=3)), 1) == []
-
-
-def test_a_received_entry_is_passed_on_to_a_few_peers() -> None:
-    subject = mesh(8)
-    effects = subject.receive(1, sync("a", entry(), hops=3))
-    assert len([link for link in range(2, 9) if pushed(effects, link)]) == FOLLOWERS
 
 
 def test_an_entry_of_a_legacy_node_goes_to_all_peers_but_that_node() -> None:

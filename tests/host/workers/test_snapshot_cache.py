@@ -31,6 +31,7 @@ class Past(EmptyPast):
 @pytest.fixture
 async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     monkeypatch.setattr(snapshot_cache, "POLL_INTERVAL", 0.001)
+    monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 0.001)
     monkeypatch.setattr(snapshot_cache, "REFRESH", 3600.0)
     caches["node"].delete("view")
     config = Config(
@@ -98,6 +99,15 @@ async def test_a_worker_that_may_have_been_replaced_writes_nothing(engine: Engin
     ):
         await polls.some()
     assert caches["node"].get("view") is None
+
+
+async def test_a_node_without_redis_rests_after_its_first_view(engine, monkeypatch) -> None:
+    monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 600.0)
+    monkeypatch.setattr(snapshot_cache, "REST", 0)
+    async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):
+        await until(lambda: caches["node"].get("view"))
+        await asyncio.sleep(0.1)
+    assert polls.count == 1
 
 
 async def test_a_site_without_redis_keeps_no_view(engine: Engine) -> None:

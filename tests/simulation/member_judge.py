@@ -8,6 +8,7 @@ follows the notices, and needs the lists themselves only a few times in a run. I
     named       at that time, a health reason still names a node that runs
     ghost       a node lists one as active that has been down or cut off for half a minute
     unisolated  a node that has reached nobody for `ISOLATED_WITHIN` still lists an active member
+    refused     a node did not admit another, though all have the same cluster key
     untold      a node's list of active members differs from what its notices have reported
 
 A fault excuses a suspicion only between the nodes that it affects, and only for half a minute after
@@ -72,7 +73,9 @@ class MemberJudge:
 
     def noticed(self, at: float, host: str, notice: Notice) -> None:
         """Judge one notice of the node on this host."""
-        if notice.kind in _ACTIVE:
+        if notice.kind is NoticeKind.NOT_ADMITTED:
+            self._find("refused", at, host, notice.subject, notice.detail)
+        elif notice.kind in _ACTIVE:
             self._told[host].add(notice.subject)
         elif notice.kind in _SILENT or notice.kind is NoticeKind.PEER_LEFT:
             self._told[host].discard(notice.subject)

@@ -1,0 +1,73 @@
+"""What a write costs each node of a large simulated cluster, and whether pushes alone reach all."""
+
+import gc
+from statistics import median
+
+from gossip.sim.cluster import Cluster
+from tests.benchmarks.case import Case, Figure, Unit, Values
+
+SIZES = 66, 250, 1_000
+WRITES = 20
+PAUSE = 0.3
+
+
+def settled(size: int, **options) -> Cluster:
+    """Return a cluster whose nodes have listed each other for a while."""
+    cluster = Cluster(1, size, keep_notices=(), **options)
+    cluster.world.trace.enabled = False
+    cluster.start(apart=0.02)
+    cluster.wait_for(
+        lambda: all(host.node.listed == size - 1 for host in cluster.up), within=120, every=1.0
+    )
+    cluster.run(20)
+    return cluster
+
+
+def spread(cluster: Cluster) -> Values:
+    """Write at some nodes in turn, and count the pushes that arrive at the others."""
+    receivers: list[str] = []
+
+    def arrived(end, frame: bytes) -> None:
+        if frame.startswith(b'{"type":"sync","from"'):
+            receivers.append(end.owner.name)
+
+    cluster.world.network.arrived = arrived
+    names, frames, missed, times = list(cluster.hosts), 0, 0, []
+    for number in range(WRITES):
+        writer, key = names[number * len(names) // WRITES], f"{cluster.now}"
+        cluster.write(writer, key, b"1")
+        visible = lambda key=key: cluster.visible(key, b"1")  # noqa: E731
+        times.append(cluster.wait_for(visible, within=30, every=0.001))
+        cluster.run(PAUSE)
+        frames += len(receivers)
+        missed += len({*names} - {writer, *receivers})
+        receivers.clear()
+    return {"frames": frames / WRITES / (len(names) - 1), "time": median(times), "missed": missed}
+
+
+def measure() -> Values:
+    # Each collection would scan the tables of all nodes.
+    gc.disable()
+    try:
+        results = {size: spread(settled(size)) for size in SIZES}
+    finally:
+        gc.enable()
+    return {f"{name} {size}": it for size in SIZES for name, it in results[size].items()}
+
+
+_FIGURES = {
+    "frames": Figure("frames that a node gets for a write", Unit.COUNT, "mean"),
+    "time": Figure("a write is on all", Unit.MILLISECONDS, "median, in virtual time"),
+    "missed": Figure("nodes that no push reached", Unit.COUNT, "sum"),
+}
+CASE = Case(
+    "A write in large simulated clusters",
+    f"These nodes run in the simulator, on a calm network, with one seed. {WRITES} of them write"
+    " in turn.",
+    measure,
+    {
+        f"{name} {size}": figure._replace(what=f"{size:,} nodes: {figure.what}")
+        for size in SIZES
+        for name, figure in _FIGURES.items()
+    },
+)

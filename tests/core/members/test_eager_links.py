@@ -1,0 +1,124 @@
+"""A link carries forwarded entries if either end has chosen it."""
+
+import pytest
+from msgspec.structs import replace
+
+from gossip.core.events import LinkBlocked, LinkId, LinkWritable
+from gossip.core.members.failure_detector import PERIOD_TIMER
+from gossip.core.members.record import EAGER, MESH, NATIVE
+from tests.support.core import Subject, pushed, sent
+from tests.support.frames import entry, exchange, row, sync
+from tests.support.members import deliver_rows
+from tests.support.probing import probing, spoken
+
+PEERS = {f"p{link:02}": link for link in range(1, 34)}
+SENDER = "p17"
+
+
+def linked(*, meshed, capabilities=(NATIVE, MESH, EAGER), **changes) -> Subject:
+    subject = probing(**changes)
+    for name, link in PEERS.items():
+        subject.joined(link, name, capabilities=capabilities)
+    if not meshed:
+        deliver_rows(subject, row("far"))
+    spoken(subject, 1.1, **PEERS)
+    return subject
+
+
+def forwarded_on(subject):
+    """The links that get an entry from one sender or another."""
+    links = set()
+    for sender in SENDER, "p18":
+        frame = sync(sender, entry(f"{subject.monotonic}"), hops=3)
+        effects = subject.receive(PEERS[sender], frame) + subject.wait(0.01)
+        links |= {link for link in subject.open if pushed(effects, link)}
+    return links
+
+
+def choices(effects, link=None):
+    frames = (frame["data"] for frame in sent(effects, link))
+    return [data["chosen"] for data in frames if "chosen" in data]
+
+
+def go_silent(subject, *slow):
+    """Return once a probe of each of these peers has timed out."""
+    others, asked = {name: link for name, link in PEERS.items() if name not in slow}, set()
+    for _ in range(600):
+        frames = sent(spoken(subject, 0.1, **others))
+        asked |= {frame["data"]["target"] for frame in frames if "target" in frame["data"]}
+        if asked >= set(slow):
+            return others
+    raise AssertionError("no probe has timed out")
+
+
+@pytest.mark.parametrize(
+    ("options", "count"),
+    [
+        ({"meshed": True}, 2),
+        ({"meshed": False}, 4),
+        ({"meshed": False, "max_ttl_is_set": True}, 12),
+        ({"meshed": True, "capabilities": (NATIVE, MESH)}, 4),
+        ({"meshed": False, "capabilities": (NATIVE, MESH)}, 12),
+    ],
+)
+def test_the_number_of_links_that_a_calm_node_chooses(options, count):
+    assert len(forwarded_on(linked(**options))) == count
+
+
+def test_a_peer_that_keeps_changing_its_choice_gets_the_last_one_and_causes_no_work():
+    subject = linked(meshed=True)
+    for chosen in [False, True] * 1_000:
+        assert subject.receive(9, exchange("p09", "eager", chosen=chosen)) == []
+    assert forwarded_on(subject) == {1, 9, 33}
+    subject.receive(9, exchange("p09", "eager", chosen=False))
+    subject.receive(1, exchange("p01", "eager", chosen=False))
+    assert forwarded_on(subject) == {1, 33}
+
+
+def test_a_link_that_closes_is_replaced_at_once():
+    subject = linked(meshed=False)
+    assert choices(subject.lose(min(forwarded_on(subject)))) == [True]
+    assert len(forwarded_on(subject)) == 4
+
+
+def test_a_blocked_link_learns_of_our_choice_once_it_drains():
+    subject = linked(meshed=True)
+    subject.handle(LinkBlocked(LinkId(1)))
+    assert choices(subject.joined(40, "p00", capabilities=(NATIVE, MESH, EAGER)), 1) == []
+    subject.handle(LinkWritable(LinkId(1)))
+    assert choices(spoken(subject, 1.1, **PEERS, p00=40), 1) == [False]
+
+
+@pytest.mark.parametrize("meshed", [True, False])
+def test_one_slow_member_of_a_large_cluster_is_no_packet_loss(meshed):
+    subject = linked(meshed=meshed)
+    calm, more = len(forwarded_on(subject)), []
+    for slow in "p01", "p01", "p02":
+        go_silent(subject, slow)
+        subject.receive(PEERS[slow], exchange(slow, "ack"))
+        spoken(subject, 1.1, **PEERS)
+        more.append(len(forwarded_on(subject)) - calm)
+    assert more == [0, 0, 1]
+
+
+@pytest.mark.parametrize(("silent", "late", "count"), [(1, False, 4), (2, False, 12), (2, True, 4)])
+def test_several_silent_peers_may_be_a_split_unless_we_are_late(silent, late, count):
+    subject = linked(meshed=False)
+    links = sorted(forwarded_on(subject) - {17, 18})[:silent]
+    others = go_silent(subject, *(f"p{link:02}" for link in links))
+    subject.monotonic += 3 * late
+    for name, timer in subject.timers.items():
+        subject.timers[name] = replace(timer, at=max(timer.at, subject.monotonic))
+    spoken(subject, 1.1, **others)
+    assert len(forwarded_on(subject) - set(links)) == count
+
+
+def test_a_node_that_waits_for_a_core_does_not_take_late_acks_for_loss():
+    subject = linked(meshed=False)
+    timer = subject.timers[PERIOD_TIMER]
+    subject.timers[PERIOD_TIMER] = replace(timer, at=timer.at + 0.1)
+    for slow in "p01", "p02":
+        go_silent(subject, slow)
+        subject.receive(PEERS[slow], exchange(slow, "ack"))
+    spoken(subject, 1.1, **PEERS)
+    assert len(forwarded_on(subject)) == 4

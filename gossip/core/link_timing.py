@@ -80,6 +80,8 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     """When frames of the peer last kept us waiting."""
     busy_at: float = -inf
     """When the peer last said that long frames saturate its network."""
+    told_busy_at: float = -inf
+    """When we last said so to the peer."""
     arrived: int = 0
     """Bytes received since `counted_from`."""
     counted_from: float = -inf

@@ -252,7 +252,7 @@ class DialScheduler:
             return
         config, context = self._config, self._context
         overdue = len(self._overdue) if target.kind is AddressSource.OVERDUE else 0
-        # All nodes share the retries, so each waits longer in a large cluster. Not while searching:
+        # All nodes share the retries, so each waits longer the more they are. Not while searching:
         # no cluster is founded until each node has reached its bootstrap peers itself.
         sharing = 1 if context.phase.searching else max(1, len(self._table.active()) + overdue)
         longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)

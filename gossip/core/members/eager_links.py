@@ -21,12 +21,12 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
     """Bring our choice up to date."""
     meshed = table.linked_to_all()
     left = wanted = _wanted(context, table, meshed=meshed)
-    for rank, link in enumerate(_ranked(context, meshed=meshed)):
+    for rank, link in enumerate(_ranked(context, table, meshed=meshed)):
         member = table.get(link.peer or "")
         if member is None or EAGER not in member.record.capabilities:
-            # A peer of an earlier release cannot choose. It expects a dozen senders, or in a full
-            # mesh those on one side of its id.
-            link.chosen = rank < (2 * wanted if meshed else SPARSE_DEGREE)
+            # A peer of an earlier release cannot choose. It expects a dozen senders, or in a paced
+            # full mesh the next few on one side of its id.
+            link.chosen = rank < (3 * wanted if meshed and table.paced else SPARSE_DEGREE)
             continue
         # A link that does not drain must not collect our changes.
         if link.chosen != (left > 0) and link.blocked_since is None:
@@ -35,7 +35,7 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
         left -= link.chosen
 
 
-def _ranked(context: Context, *, meshed: bool) -> list[Link]:
+def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
     """Return the native links, the best first. Those that left a probe unanswered come last."""
     links, me = context.links.native(), context.config.node_id
     if meshed:
@@ -43,8 +43,10 @@ def _ranked(context: Context, *, meshed: bool) -> list[Link]:
         links.sort(key=lambda link: ((link.peer or "") < me, link.peer or ""))
         distances = {link.id: min(at, len(links) - 1 - at) for at, link in enumerate(links)}
         return sorted(links, key=lambda link: (link.silent, distances[link.id]))
+    # Nodes behind NAT may reach only us, so the links between the others hold the cluster together.
+    hidden = {link.id for link in links if (it := table.get(link.peer or "")) and it.url is None}
     # The id of a `join` ends in random digits, and a random graph needs few hops.
-    return sorted(links, key=lambda link: (link.silent, link.join_id[::-1]))
+    return sorted(links, key=lambda link: (link.silent, link.id in hidden, link.join_id[::-1]))
 
 
 def _wanted(context: Context, table: MemberList, *, meshed: bool) -> int:

@@ -26,4 +26,4 @@ peer that many nodes dial at once: a full mesh has fewer links."""
 EAGER_DEGREE = 4
 """Links that a node chooses for forwarded entries in a calm network: see `eager_links`."""
 EAGER_DEGREE_IN_MESH = 2
-"""The same if every writer reaches it directly. These copies only bypass a lost packet."""
+"""The same if it is linked to all. Writes and rows then come directly, unless a packet is lost."""

@@ -159,15 +159,17 @@ class SlowLinks:
         busy = now - self._busy_at < _BUSY_FOR * self._period
         if busy:
             # Many nodes that are merely short of processor time would flood each other.
-            periods = _BUSY_FOR if self._table.paced else 0.5
+            pause = (_BUSY_FOR - 0.5) * self._period if self._table.paced else 0.0
             for link in links:
-                self._ack(link, Ack(busy=True), periods)
+                if now - link.timing.told_busy_at >= pause:
+                    self._ack(link, Ack(busy=True))
         if awaited or busy:
             self._start_polling()
 
-    def _ack(self, link: Link, ack: Ack, periods: float = 0.5) -> None:
-        """Send an ack, unless the last one is less than so many periods old."""
+    def _ack(self, link: Link, ack: Ack) -> None:
         now = self._context.now.monotonic
-        if now - link.timing.acked_at >= periods * self._period:
+        if now - link.timing.acked_at >= self._period / 2:
             link.timing.acked_at = now
+            if ack.busy:
+                link.timing.told_busy_at = now
             self._context.send([link], framed(ack))

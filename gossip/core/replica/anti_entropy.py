@@ -51,7 +51,7 @@ limit is lower for a smaller page."""
 _LARGE = 100
 """If a part has more elements than this, its sketch is shorter than a list of its elements."""
 MAX_FORWARDED_PAGE = 50
-"""The longest page whose entries are forwarded like new writes. A guess."""
+"""The longest page whose entries are forwarded like new writes while no pushes arrive. A guess."""
 _PUSHES_WITHIN = 3.0
 """Seconds between two pushes of one stream of writes: more than `pacing` holds them back."""
 _BACKOFF = 0.02
@@ -298,7 +298,7 @@ class AntiEntropy:
         self, link: Link, page: EntryPage, taken: list[Entry], *, only: bool
     ) -> Iterator[None]:
         """Merge a page, and append the accepted entries to `taken`. `only`: it is the only page."""
-        # Forward only one short page. When the halves of a split cluster meet again, each node
+        # Forward only a single page. When the halves of a split cluster meet again, each node
         # finds the same entries, and would flood the others. They get the new root instead, and
         # pull what they lack.
         few = only and (len(page.entries) <= MAX_FORWARDED_PAGE or self._overtakes_pushes())

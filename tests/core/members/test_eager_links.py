@@ -8,7 +8,7 @@ from gossip.core.members.failure_detector import PERIOD_TIMER
 from gossip.core.members.record import EAGER, MESH, NATIVE
 from tests.support.core import Subject, pushed, sent
 from tests.support.frames import entry, exchange, row, sync
-from tests.support.members import deliver_rows
+from tests.support.members import deliver_rows, pushed_rows
 from tests.support.probing import probing, spoken
 
 PEERS = {f"p{link:02}": link for link in range(1, 34)}
@@ -57,7 +57,7 @@ def go_silent(subject, *slow):
         ({"meshed": True}, 2),
         ({"meshed": False}, 4),
         ({"meshed": False, "max_ttl_is_set": True}, 12),
-        ({"meshed": True, "capabilities": (NATIVE, MESH)}, 4),
+        ({"meshed": True, "capabilities": (NATIVE, MESH)}, 6),
         ({"meshed": False, "capabilities": (NATIVE, MESH)}, 12),
     ],
 )
@@ -122,3 +122,21 @@ def test_a_node_that_waits_for_a_core_does_not_take_late_acks_for_loss():
         subject.receive(PEERS[slow], exchange(slow, "ack"))
     spoken(subject, 1.1, **PEERS)
     assert len(forwarded_on(subject)) == 4
+
+
+def test_rows_take_the_same_links_as_writes():
+    subject = linked(meshed=False)
+    effects = deliver_rows(subject, row("new"), link=17, hops=3) + subject.wait(0.2)
+    links = {link for link in subject.open if "new" in pushed_rows(effects, link)}
+    assert links == forwarded_on(subject) - {17}
+
+
+@pytest.mark.parametrize("hub", [3, 12, 25])
+def test_a_hub_chooses_another_hub_before_the_nodes_behind_nat(hub):
+    subject = probing()
+    for name, link in PEERS.items():
+        address = {} if link == hub else {"gossip_endpoint": None}
+        subject.joined(link, name, capabilities=(NATIVE, MESH, EAGER), **address)
+    deliver_rows(subject, row("far"))
+    spoken(subject, 1.1, **PEERS)
+    assert hub in forwarded_on(subject)

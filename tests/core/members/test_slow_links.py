@@ -161,4 +161,4 @@ def test_a_stream_costs_a_paced_cluster_few_pings_and_acks(full: bool) -> None:
             subject.receive(1, exchange("p1", "ack"))
         effects += latest
     assert kinds(effects, 1).count("ping") == 1
-    assert sum("busy" in frame["data"] for frame in sent(effects, 2)) == (4 if full else 0)
+    assert sum("busy" in frame["data"] for frame in sent(effects, 2)) == (5 if full else 0)

@@ -26,13 +26,13 @@ def test_fewer_large_entries_than_small_ones_are_merged_in_one_step() -> None:
     assert 0 < merged_at_once(15_000) < merged_at_once(1) == 50
 
 
-def test_an_entry_is_forwarded_to_the_nearest_ids_of_a_full_mesh_and_counted() -> None:
+def test_an_entry_is_forwarded_to_the_peers_of_an_earlier_release_and_counted() -> None:
     peers = list("ndzcbyax")
     subject = linked_to(peers, me="m")
     before = subject.node.stats.forwarded
     effects = subject.receive(1, sync("n", entry(), hops=1)) + subject.wait(0.1)
-    assert {peer for link, peer in enumerate(peers, 1) if pushed(effects, link)} == set("cdx")
-    assert subject.node.stats.forwarded == before + 3
+    assert {peer for link, peer in enumerate(peers, 1) if pushed(effects, link)} == set("abcdxyz")
+    assert subject.node.stats.forwarded == before + 7
 
 
 def test_the_hops_of_a_legacy_node_are_ignored() -> None:

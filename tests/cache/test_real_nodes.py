@@ -69,8 +69,8 @@ cache = caches["gossip"]
 cache.add("started", 0)
 cache.add("count", 0, 600)
 cache.incr("started")
-while cache.get("started") < 3:
-    pass
+from tests.support.waiting import eventually
+eventually(lambda: cache.get("started") == 3)
 ends = services.get("count").expires_at
 print(*(cache.incr("count") for _ in range(100)), sep="\\n")
 assert services.get("count").expires_at == ends

@@ -124,7 +124,10 @@ def test_trouble_with_redis_loses_no_write_and_stops_no_request(
                 failures.append(error)
             return all(event in worker.output.read_text() for event in events)
 
-        eventually(logged)
+        try:
+            eventually(logged)
+        finally:
+            print(*failures, sep="\n")
         assert failures == []
 
     with node:

@@ -4,6 +4,7 @@ The node uses PostgreSQL, which refuses more texts than SQLite.
 """
 
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 from playwright.sync_api import Browser, Page, expect
@@ -100,6 +101,20 @@ def test_the_admin_finds_changes_and_deletes(visit: Visit, node: NodeProcess, ke
     page.get_by_role("button", name="Yes").click()
     expect(page.locator(".messagelist")).to_contain_text("was deleted")
     assert key not in node.client.data()
+
+
+def test_the_list_is_an_ordinary_table_on_a_laptop(browser: Browser, node: NodeProcess) -> None:
+    keys = "laptop/sale", "laptop/" + "long" * 40
+    for key in keys:
+        node.client.set(key, {"text": "Back soon"})
+    with closing(Visit(browser, node.port, viewport={"width": 1200, "height": 740})) as laptop:
+        logged_in(laptop).get_by_role("button", name="Log out").wait_for()
+        page = laptop.open(f"{LIST}?q=laptop", live=False)
+        for column in "shown_key", "preview":
+            expect(header := page.locator(f"th.column-{column}")).to_be_in_viewport(ratio=1)
+            assert header.bounding_box()["width"] >= 160
+    for key in keys:
+        node.client.delete(key)
 
 
 def test_the_admin_deletes_the_selected_key_and_no_similar_one(

@@ -173,7 +173,7 @@ class Unsure(Unavailable):
 class Incomplete(Unsure):
     """The node has not caught up, and does not expect to soon: it is provisional, or stalled.
 
-    The HTTP read routes of the specification still respond, with the header `Gossip-Stale`.
+    `/gossip/data`, `data/:key` and `state` still respond, with the header `Gossip-Stale`.
     """
 
 

@@ -165,7 +165,7 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
         partial(many, size, at_once),
         {
             "start": Figure(
-                "all start through one seed",
+                "all start through one bootstrap peer",
                 Unit.SECONDS,
                 f"from the launch of {launched} until each is ready and lists all; once",
             ),
@@ -184,7 +184,7 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
             "false": Figure(
                 "false suspicions in a rolling restart",
                 Unit.COUNT,
-                f"at all watchers, while {RESTARTS} nodes restart in turn, the seed first",
+                f"at all watchers, while {RESTARTS} nodes restart in turn, that peer first",
             ),
         },
     )

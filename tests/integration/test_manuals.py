@@ -62,7 +62,7 @@ class Stage:
     def local(self, text: str, quote: Callable[[str], str] = shlex.quote) -> str:
         directory = quote(str(self.directory))
         text = re.sub(r"\b300[1-4]\b", lambda match: str(self._ports[match[0]]), text)
-        text = text.replace("/var/lib/gossip", f"{directory}/lib")
+        text = text.replace("/var/lib/gossipnode", f"{directory}/lib")
         text = text.replace("~/", f"{directory}/")
         text = text.replace("/var/backups", f"{directory}/backups")
         text = text.replace(" state.jsonl", f" {directory}/state.jsonl")
@@ -163,10 +163,10 @@ def test_daphne_serves_a_worker_and_the_first_user_opens_the_admin(stage: Stage)
 def test_the_commands_of_import_and_export_bring_a_deleted_key_back(stage: Stage) -> None:
     for text in (
         "alias gossipnode='.venv/bin/python -m gossipnode'",
-        "GOSSIP_DATA_DIR=/var/lib/gossip/one make run",
+        "GOSSIP_DATA_DIR=/var/lib/gossipnode/one make run",
         "PORT=3002 make run",
         "gossipnode set config/limit 10",
-        "GOSSIP_DATA_DIR=/var/lib/gossip/one gossipnode backup /var/backups/one",
+        "GOSSIP_DATA_DIR=/var/lib/gossipnode/one gossipnode backup /var/backups/one",
     ):
         stage.perform(Command(text, ""))
     for command in commands("docs/operating/import-export.md"):

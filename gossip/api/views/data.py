@@ -3,8 +3,8 @@
 No serializer renders these responses: the values are JSON text already, and a list may be larger
 than the memory that is left.
 
-The reads that the specification names are `partial`: a provisional or stalled node responds with
-what it has, and a mark. The specification's example has bootstrap peers that do not exist.
+The reads of `data`, `data/:key` and `state` are `partial`: a provisional or stalled node responds
+with what it has, and a mark. Legacy nodes answer them even if no bootstrap peer exists.
 """
 
 from collections.abc import AsyncIterator, Iterable, Sequence

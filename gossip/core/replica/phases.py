@@ -35,7 +35,7 @@ class Phase(Enum):
 
     @property
     def catching_up(self) -> bool:
-        """Whether a read of a missing key fails even on the HTTP routes of the specification.
+        """Whether a read of a missing key fails even at `/gossip/data` and `/gossip/state`.
 
         In the other phases before `caught_up`, those routes respond, and mark the result as stale.
         """

@@ -33,8 +33,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime import registry
 from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
 from gossip.runtime.registry import NodeHandle
-from gossip.stores.identity import KEY_FILE, resolve
-from gossip.stores.location import database_name, external_database
+from gossip.stores.location import KEY_FILE, database_name, external_database
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads, is_tested
 
 if TYPE_CHECKING:
@@ -173,5 +172,7 @@ def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:
     if node.node_id or node.node_state_file:
         # Every container with these settings has that id.
         return external_database(node.data_dir) != database_name(alias)
+    from gossip.stores.identity import resolve
+
     has_key = os.access(node.data_dir / KEY_FILE, os.R_OK)
     return not has_key or resolve(None, None, node.data_dir).node_id != stored.node_id

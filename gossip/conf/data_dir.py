@@ -25,8 +25,7 @@ from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.stores.files import create_once, prepare_directory
-from gossip.stores.identity import KEY_FILE
-from gossip.stores.location import ELSEWHERE_FILE, SQLITE_FILE
+from gossip.stores.location import ELSEWHERE_FILE, KEY_FILE, SQLITE_FILE
 from gossip.utils.log import get_logger
 
 MARK: Final = "development"

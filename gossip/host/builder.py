@@ -26,7 +26,7 @@ from gossip.runtime.history import Record
 from gossip.runtime.ports import Committed, Failed
 from gossip.stores.errors import database_error
 from gossip.stores.files import keep_private
-from gossip.stores.identity import KEY_FILE, resolve
+from gossip.stores.identity import resolve
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import (
     Epoch,
@@ -39,6 +39,7 @@ from gossip.stores.loading import (
 )
 from gossip.stores.location import (
     ELSEWHERE_FILE,
+    KEY_FILE,
     SQLITE_FILE,
     database_name,
     keep_location,

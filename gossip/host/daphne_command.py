@@ -14,7 +14,6 @@ from typing import Any, Final
 
 from gossip.conf import data_dir
 from gossip.core.errors import ConfigurationError
-from gossip.host.process import force_exit_soon
 
 SHUTDOWN_GRACE: Final = 0.2
 """Seconds between the end of the node and that of the server."""
@@ -75,6 +74,9 @@ def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
     """
     from twisted.internet import reactor
     from twisted.internet.defer import Deferred
+
+    # Imported here, because it loads the node's servers, and every command imports this module.
+    from gossip.host.process import force_exit_soon
 
     ending = asyncio.Event()
 

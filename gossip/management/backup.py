@@ -22,9 +22,8 @@ from gossip.core.errors import ConfigurationError
 from gossip.management.archiving import missing_keys
 from gossip.management.terminating import exit_at_sigterm
 from gossip.stores.files import sync_path
-from gossip.stores.identity import KEY_FILE
 from gossip.stores.integrity import RowDamaged, entry_from_row, key_of
-from gossip.stores.location import SQLITE_FILE
+from gossip.stores.location import KEY_FILE, SQLITE_FILE
 from gossip.stores.sqlite import uri_to_read
 
 _OTHER_FILES: Final = (KEY_FILE, SECRET_FILE)

@@ -4,6 +4,7 @@ A command names its database on standard error as soon as it connects. An error 
 one line; `--traceback` shows the traceback instead.
 """
 
+import gc
 import os
 import sys
 from importlib import import_module
@@ -46,6 +47,9 @@ def run(arguments: list[str]) -> None:
 
     if name not in SILENT:
         connection_created.connect(on_connection, weak=False)
+    if name == "rungossip":
+        # Imports leave little garbage. The command enables the collector once they are done.
+        gc.disable()
     try:
         if runserver_command.is_running(arguments):
             runserver_command.settle_address(os.environ, arguments)
@@ -59,6 +63,8 @@ def run(arguments: list[str]) -> None:
         if isinstance(exit_error.code, str):
             exit_error.code = for_stream(exit_error.code, sys.stderr)
         raise
+    finally:
+        gc.enable()
 
 
 def _report_database(*, needs_tables: bool) -> None:

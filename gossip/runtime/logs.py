@@ -1,17 +1,14 @@
 """Structured logs: one line of `key=value` pairs for each event that matters, on standard error.
 
-Our own events come from structlog, those of libraries from `logging`; both get the same format.
+Our own events and the messages of libraries get the same format.
 """
 
 import logging
-from typing import Any, Final
-
-import structlog
-from structlog.typing import EventDict, Processor
+from datetime import UTC, datetime
+from typing import Final
 
 from gossip.core.effects import Notice, NoticeKind
-from gossip.utils.escaping import in_line
-from gossip.utils.log import NAME, get_logger
+from gossip.utils.log import NAME, get_logger, logfmt
 from gossip.utils.stderr import unblocked
 
 _log = get_logger()
@@ -46,13 +43,8 @@ _LIBRARY_LEVELS: Final = {
     "asyncio": logging.WARNING,
 }
 
-_COMMON: Final[tuple[Processor, ...]] = (
-    structlog.stdlib.add_log_level,
-    structlog.stdlib.ExtraAdder(),
-    structlog.processors.TimeStamper(fmt="iso", utc=True),
-    # Makes a traceback one value with escaped line ends, so that the event stays on one line.
-    structlog.processors.format_exc_info,
-)
+_USUAL: Final = {"message", *vars(logging.makeLogRecord({}))}
+"""The attributes of every record. Any others are fields that a library has added."""
 
 
 def log_notice(notice: Notice) -> None:
@@ -71,18 +63,7 @@ def configure(level: str, *, embedded: bool = False) -> None:
     if embedded:
         _configure_embedded(level)
         return
-    structlog.configure(
-        processors=[
-            structlog.stdlib.filter_by_level,
-            *_COMMON,
-            structlog.stdlib.ProcessorFormatter.wrap_for_formatter,
-        ],
-        logger_factory=structlog.stdlib.LoggerFactory(),
-        wrapper_class=structlog.stdlib.BoundLogger,
-        cache_logger_on_first_use=True,
-    )
-    handler = _handler(*_COMMON, structlog.stdlib.add_logger_name)
-    logging.basicConfig(level=level.upper(), handlers=[handler], force=True)
+    logging.basicConfig(level=level.upper(), handlers=[_handler()], force=True)
     for name, threshold in _LIBRARY_LEVELS.items():
         logging.getLogger(name).setLevel(threshold)
     logging.getLogger("django.request").addFilter(_has_exception)
@@ -91,30 +72,29 @@ def configure(level: str, *, embedded: bool = False) -> None:
 def _configure_embedded(level: str) -> None:
     logger = logging.getLogger(NAME)
     if not logger.hasHandlers():
-        logger.addHandler(_handler(*_COMMON, _unpack_fields))
+        logger.addHandler(_handler())
         logger.setLevel(level.upper())
 
 
-def _handler(*for_records: Processor) -> logging.Handler:
-    """Return a handler for standard error; `for_records` make events of plain records."""
+def _handler() -> logging.Handler:
     handler = logging.StreamHandler(unblocked())
-    handler.setFormatter(
-        structlog.stdlib.ProcessorFormatter(
-            foreign_pre_chain=for_records,
-            processors=[
-                structlog.stdlib.ProcessorFormatter.remove_processors_meta,
-                structlog.processors.LogfmtRenderer(key_order=["timestamp", "level", "event"]),
-                # It only escapes line feeds, and strangers choose the ids of their nodes.
-                lambda _logger, _name, line: in_line(str(line)),
-            ],
-        )
-    )
+    handler.setFormatter(_Formatter())
     return handler
 
 
-def _unpack_fields(_logger: Any, _name: str, event: EventDict) -> EventDict:
-    fields = event.pop(NAME, {})
-    return {**event, **fields}
+class _Formatter(logging.Formatter):
+    """Makes one line of a record, even if it has a traceback."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        added = {name: value for name, value in vars(record).items() if name not in _USUAL}
+        fields = {
+            "timestamp": f"{datetime.fromtimestamp(record.created, UTC):%Y-%m-%dT%H:%M:%S.%fZ}",
+            "level": record.levelname.lower(),
+            **(added.get(NAME) or {"event": record.getMessage(), **added}),
+        }
+        if record.exc_info:
+            fields["exception"] = self.formatException(record.exc_info)
+        return logfmt(fields if NAME in added else fields | {"logger": record.name})
 
 
 def _has_exception(record: logging.LogRecord) -> bool:

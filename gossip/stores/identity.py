@@ -17,11 +17,9 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, bound_id
 from gossip.stores.files import create_once
+from gossip.stores.location import KEY_FILE
 from gossip.utils.secrecy import named_file
 from gossip.utils.texts import Undecodable, utf8
-
-KEY_FILE = "identity.pem"
-"""In the data directory: the node's private key, PKCS #8 in PEM, mode 0600."""
 
 
 class Identity(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,6 +15,8 @@ from django.db import connections
 from gossip.core.errors import ConfigurationError
 
 SQLITE_FILE: Final = "gossip.sqlite3"
+KEY_FILE: Final = "identity.pem"
+"""In the data directory: the node's private key, PKCS #8 in PEM, mode 0600."""
 ELSEWHERE_FILE: Final = "database"
 """In the data directory: names the server's database that has the state. Missing for SQLite."""
 

@@ -10,9 +10,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Final, NamedTuple
-
-from cryptography import x509
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gossip.conf.followed_files import POLL_INTERVAL, WatchedFiles
 from gossip.core.errors import ConfigurationError
@@ -21,6 +19,10 @@ from gossip.runtime.config_reload import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger
 from gossip.utils.secrecy import named_file
+
+if TYPE_CHECKING:
+    # Loaded late, because most nodes have no certificate.
+    from cryptography import x509
 
 WARN_SHARE: Final = 0.1
 """The final fraction of a certificate's lifetime in which health warns. Tools renew when a third is
@@ -42,7 +44,7 @@ class _Loaded(NamedTuple):
     """A context, and the certificates that it presents: its own, then those of the issuers."""
 
     context: ssl.SSLContext
-    chain: list[x509.Certificate]
+    chain: "list[x509.Certificate]"
 
     @property
     def warning(self) -> str:
@@ -66,7 +68,7 @@ class _Loaded(NamedTuple):
         return all(map(_is_valid, self.chain))
 
 
-def _is_valid(certificate: x509.Certificate) -> bool:
+def _is_valid(certificate: "x509.Certificate") -> bool:
     return certificate.not_valid_before_utc <= datetime.now(UTC) < certificate.not_valid_after_utc
 
 
@@ -184,8 +186,10 @@ def _load_for_peers(authorities: Path | None, certificate: Path | None) -> _Load
     return _Loaded(context, _chain(certificate))
 
 
-def _chain(file: Path) -> list[x509.Certificate]:
+def _chain(file: Path) -> "list[x509.Certificate]":
     """Return the certificates of a file that OpenSSL has accepted."""
+    from cryptography import x509
+
     try:
         with suppress(ValueError, x509.InvalidVersion):
             return x509.load_pem_x509_certificates(file.read_bytes())
@@ -202,6 +206,8 @@ def _refuse_wrong_order(file: Path, name: str) -> None:
 
     OpenSSL compares the key with the first certificate, and would blame the key.
     """
+    from cryptography import x509
+
     with suppress(OSError, ValueError, x509.InvalidVersion):
         first, *others = x509.load_pem_x509_certificates(file.read_bytes())
         if any(each.issuer == first.subject != each.subject for each in others):

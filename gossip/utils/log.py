@@ -1,60 +1,72 @@
 """The logger of the node's events: `_log = get_logger()`, then `_log.info("event", field=value)`.
 
-The configuration of structlog is global, so it belongs to the program that runs the node. If that
-program has configured structlog, the events go there. Otherwise they go to the logger `gossip` of
-`logging`, each as one line, with its fields in the attribute `gossip` of the record.
+If the program that runs the node has configured structlog, the events go there. Otherwise they go
+to the logger `gossip` of `logging`, each as one line, with its fields in the attribute `gossip` of
+the record. We never load structlog ourselves, because it loads Twisted, Rich and Pygments.
 
 `ThrottledWarnings` and `Outage` keep repeated failures from flooding the log.
 """
 
 import logging
+import sys
 from collections import Counter
-from functools import cache
+from collections.abc import Mapping
+from functools import partial
 from time import monotonic
 from typing import Any, Final
-
-import structlog
-from structlog.typing import EventDict
 
 from gossip.utils.escaping import in_line
 
 NAME: Final = "gossip"
 WARN_EVERY: Final = 60.0
 """Seconds between two warnings of one kind."""
-
-_render: Final = structlog.processors.LogfmtRenderer(key_order=["event"], drop_missing=True)
+_LEVELS: Final = {
+    "debug": logging.DEBUG,
+    "info": logging.INFO,
+    "warning": logging.WARNING,
+    "error": logging.ERROR,
+    "exception": logging.ERROR,
+}
 
 
 def get_logger() -> Any:
-    """Return a logger with the methods of structlog's."""
+    """Return a logger with the methods `debug`, `info`, `warning`, `error` and `exception`."""
     return _Logger()
 
 
 class _Logger:
     """Chooses the destination for each event, because a program may configure structlog late."""
 
-    def __init__(self) -> None:
-        self._configured = structlog.get_logger(NAME)
-
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._configured if structlog.is_configured() else _standard(), name)
+        if "structlog" in sys.modules:
+            import structlog
+
+            if structlog.is_configured():
+                return getattr(structlog.get_logger(NAME), name)
+        if name not in _LEVELS:
+            raise AttributeError(name)
+        return partial(_emit, _LEVELS[name], exc_info=name == "exception")
 
 
-@cache
-def _standard() -> Any:
-    # Made at the first event: `LOGGING` may disable the loggers that exist before Django reads it.
-    return structlog.wrap_logger(
-        logging.getLogger(NAME),
-        processors=[structlog.stdlib.filter_by_level, _as_record],
-        wrapper_class=structlog.stdlib.BoundLogger,
-    )
+def _emit(level: int, event: str, /, exc_info: Any, **fields: object) -> None:
+    # Not at import: `LOGGING` may disable the loggers that exist before Django reads it.
+    logger = logging.getLogger(NAME)
+    if logger.isEnabledFor(level):
+        fields = {"event": event, **fields}
+        logger.log(level, logfmt(fields), exc_info=exc_info or None, extra={NAME: fields})
 
 
-def _as_record(logger: Any, name: str, event: EventDict) -> tuple[tuple[str], dict[str, Any]]:
-    # Kept separate for tools that collect errors.
-    error = event.pop("exc_info", None)
-    extra = {NAME: dict(event)}
-    return (in_line(str(_render(logger, name, event))),), {"exc_info": error, "extra": extra}
+def logfmt(fields: Mapping[str, object]) -> str:
+    """Return one line of `key=value` pairs, without control characters."""
+    pairs = (key if value is True else f"{key}={_spelled(value)}" for key, value in fields.items())
+    return in_line(" ".join(pairs).replace("\n", r"\n"))
+
+
+def _spelled(value: object) -> str:
+    text = "" if value is None else "false" if value is False else str(value)
+    if set(text).isdisjoint(' ="'):
+        return text
+    return '"' + text.replace("\\", r"\\").replace('"', r"\"") + '"'
 
 
 _log = get_logger()

@@ -1,8 +1,10 @@
 """The client that a command uses: its warnings are printed, and its errors become exit codes."""
 
 import logging
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
 from gossipnode.cli.exit_codes import ExitCode, Failure
@@ -35,6 +37,7 @@ _EXIT_CODES: Final = {
 @contextmanager
 def node(url: str | None, token: str | None) -> Iterator["Client"]:
     """Yield the client of a node; its errors end the command."""
+    _load_httpx()
     from gossipnode.client import Client, ClientError
 
     handler = _WarningPrinter()
@@ -46,6 +49,17 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
         raise Failure(str(error), _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)) from error
     finally:
         CLIENT_LOG.removeHandler(handler)
+
+
+def _load_httpx() -> None:
+    """Load httpx without its own command line, which it loads if click and Rich are installed."""
+    if "click" not in sys.modules:
+        # Python refuses to import a name that maps to None.
+        sys.modules["click"] = None  # type: ignore[assignment]
+        try:
+            import_module("gossipnode.client")
+        finally:
+            del sys.modules["click"]
 
 
 def read_entry(key: str, url: str | None, token: str | None) -> "Entry":

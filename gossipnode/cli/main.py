@@ -36,13 +36,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _run(arguments: Sequence[str]) -> int:
     try:
-        # Scripts call a plain `get` most, and loading the parser would nearly double its time.
-        match arguments:
-            case ["get", key] if not key.startswith("-"):
-                return _get(key, None)
-            case ["get", key, "--url", url] if not key.startswith("-"):
-                return _get(key, url)
-        return _parse_and_run(arguments)
+        return _dispatch(arguments)
     except Failure as failure:
         print_stderr(str(failure))
         return failure.code
@@ -55,6 +49,18 @@ def _run(arguments: Sequence[str]) -> int:
         # Output that is still buffered would fail again when the process ends.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return ExitCode.FAILED
+
+
+def _dispatch(arguments: Sequence[str]) -> int:
+    # Scripts call a plain `get` most, and loading the parser would nearly double its time.
+    match arguments:
+        case ["get", key] if not key.startswith("-"):
+            return _get(key, None)
+        case ["get", key, "--url", url] if not key.startswith("-"):
+            return _get(key, url)
+        case ["get", key, option] if option.startswith("--url=") and not key.startswith("-"):
+            return _get(key, option.removeprefix("--url="))
+    return _parse_and_run(arguments)
 
 
 def _get(key: str, url: str | None) -> int:

@@ -38,7 +38,7 @@ def test_a_command_loads_only_the_packages_it_needs(script: Script, node: NodePr
     assert {"django", "httpx"} & loaded(script, "--version") == set()
     assert {"django", "httpx"} & loaded(script, "get", "quick", "--json") == {"httpx"}
     assert "httpx" not in loaded(script, "key")
-    assert {"typer", "pydantic"} & loaded(script, "get", "quick") == set()
+    assert {"typer", "pydantic", "click", "rich"} & loaded(script, "get", "quick") == set()
 
 
 @pytest.mark.parametrize("key", ["plain/a", "plain/none", "", "plain/\x1b ü", "k" * 5000])
@@ -50,6 +50,7 @@ def test_a_plain_get_ends_as_it_would_through_the_parser(
     assert script("get", key) == script("get", "--", key)
     for url in (script.environment["GOSSIP_URL"], "", "--json"):
         assert script("get", key, "--url", url) == script("get", "--url", url, "--", key)
+        assert script("get", key, f"--url={url}") == script("get", f"--url={url}", "--", key)
 
 
 def test_the_package_installs_the_command() -> None:

@@ -104,3 +104,10 @@ def test_reads_share_a_connection_and_miss_no_commit_and_no_new_directory(tmp_pa
         shutil.rmtree(project.data_dir)
         (tmp_path / "backup").rename(project.data_dir)
         assert shell("value('k')") == "backup"
+
+
+def test_a_command_of_a_site_loads_neither_servers_nor_a_library_for_logs(tmp_path):
+    with Project(tmp_path).shell() as shell:
+        shell("from django.core.checks import run_checks\nlen(run_checks())")
+        loaded = set(shell("list(sys.modules)"))
+    assert loaded & {"structlog", "twisted", "rich", "websockets", "cryptography.x509"} == set()

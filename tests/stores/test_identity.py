@@ -10,7 +10,8 @@ from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_pri
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from gossip.core.errors import ConfigurationError
-from gossip.stores.identity import KEY_FILE, Identity, resolve
+from gossip.stores.identity import Identity, resolve
+from gossip.stores.location import KEY_FILE
 
 GIVEN = {"nodeId": "0xabc", "publicKey": "0xdef", "privateKey": "of no interest"}
 

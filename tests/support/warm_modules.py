@@ -15,7 +15,6 @@ for name in (
     "django.core.management",
     "django.db.backends.sqlite3.base",
     "django.db.migrations.autodetector",
-    "structlog",
     "psycopg",
     "requests",
     "yaml",

@@ -35,6 +35,8 @@ COSTS = {
 }
 TRANSACTION = 1.5 * MS
 """For the entries that the journal writes behind, together."""
+STEP = 0.1
+"""Seconds within which a change of `Processor.cores` takes effect."""
 
 
 class Processor:
@@ -63,7 +65,14 @@ class Processor:
         self.used += spent
         if process.awake:
             self._ready.append(process)
-        self._scheduler.after(spent / self.cores, self._turn)
+        self._spend(spent)
+
+    def _spend(self, work: float) -> None:
+        """Wait until the work is done. A starved slice takes seconds, and `cores` may change."""
+        if work > STEP * self.cores:
+            self._scheduler.after(STEP, self._spend, work - STEP * self.cores)
+        else:
+            self._scheduler.after(work / self.cores, self._turn)
 
 
 class _LinkEvents:

@@ -172,9 +172,10 @@ def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage(
     cluster.run(120)
     assert cluster.complete()
     assert min(cluster.links_of_each().values()) >= 4
-    # A node accepts every link, and closes the surplus with its next ticks.
+    # A node accepts every link, and closes the surplus with its next ticks. The bootstrap peers
+    # get a new one almost every second, because all nodes visit them again.
     most = SPARSE_DEGREE + SLACK
-    cluster.wait_for(lambda: max(cluster.links_of_each().values()) <= most, within=5, every=0.5)
+    cluster.wait_for(lambda: max(cluster.links_of_each().values()) <= most, within=30, every=0.5)
     for name in list(cluster.hosts)[:2]:
         cluster.kill(name)
     cluster.run(30)

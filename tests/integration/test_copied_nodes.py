@@ -121,9 +121,9 @@ def test_only_the_nodes_own_database_must_not_be_mysql(tmp_path: Path, alias: st
 @pytest.mark.full
 def test_a_renamed_node_waits_for_a_peer_even_across_a_crash(tmp_path: Path) -> None:
     def write_to_all() -> int:
-        return first.client.request("POST", "/gossip/data?copies=all", body).status
+        return first.client.request("POST", "/gossip/data", body).status
 
-    body = b'{"key": "all", "value": 1}'
+    body = b'{"key": "all", "value": 1, "copies": "all"}'
     with NodeProcess(free_port(), tmp_path / "first") as first:
         joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}
         with NodeProcess(free_port(), tmp_path / "second", settings=joins) as second:

@@ -19,7 +19,7 @@ def test_only_its_owner_can_open_the_data_directory(tmp_path: Path) -> None:
     data_dir = tmp_path / "data" / "3001"
     prepare_directory(data_dir)
     assert stat.S_IMODE(data_dir.stat().st_mode) == 0o700
-    assert list(data_dir.iterdir()) == []
+    assert list(data_dir.iterdir()) == [data_dir / ".gitignore"]
 
 
 def test_preparing_the_database_again_keeps_its_data(empty: str) -> None:

@@ -84,7 +84,7 @@ async def test_the_local_redis_listens_on_a_private_socket_and_stops_after_use(
             assert await client.config_get("port") == {"port": "0"}
             assert await client.config_get("save") == {"save": ""}
     assert not is_running(process)
-    assert files(data_dir) == []
+    assert files(data_dir) == [data_dir / ".gitignore"]
 
 
 async def test_the_data_directory_may_have_characters_that_are_special_in_a_url(

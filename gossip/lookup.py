@@ -69,7 +69,7 @@ class Lookup(registry.Fallback):
         self._connected: dict[int, RemoteNode | None] = {}
         """The connection by process id. Without it, an import would take a fifth of each read."""
         self._laptop_has_entries = False
-        """From then on a read uses the database, in development or not, and need not ask which."""
+        """Once it has, every read uses the database, so we skip the query of `_in_development`."""
 
     def running(self) -> NodeHandle | None:
         if is_tested():
@@ -149,7 +149,7 @@ def _in_development() -> "Contents | None":
 
     `DEBUG` alone is not enough. A node that knows other members must not join them from a shell,
     and its database may lack what they have written. And a node that starts on the database of
-    another one stops that for good.
+    another node stops that node for good.
     """
     node = settings.GOSSIP
     if not (settings.DEBUG and node.allows_development):

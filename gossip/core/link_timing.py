@@ -64,7 +64,7 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     round_trip: float = 0.0
     """Seconds that the response to a probe takes on average; 0 before the first."""
     fastest: float = 0.0
-    """The same for the fastest response."""
+    """Seconds that the fastest response took; 0 before the first."""
     resent_at: float = -inf
     """When a response last took so much longer that TCP has probably sent a packet again."""
     relayed_at: float = -inf

@@ -117,7 +117,7 @@ def _node_settings(settings: Any) -> NodeSettings:
     # The command that runs knows its address better than the settings do.
     address = _address()
     environ |= address
-    own_port = str(given.get("PORT"))
+    port_in_settings = str(given.get("PORT"))
     given = _without(given, address)
     ignored = tuple(_foreign(_without(environ, given)))
     environ = {"PORT": PORT} | _without(environ, ignored)
@@ -136,7 +136,7 @@ def _node_settings(settings: Any) -> NodeSettings:
     node = replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
     if settings.DEBUG and node.allows_development and not _may_serve_peers(settings):
         # A port in the settings holds for the commands and for `rungossip` alike.
-        usual = int(own_port if own_port.isdecimal() else PORT)
+        usual = int(port_in_settings if port_in_settings.isdecimal() else PORT)
         return replace(node, data_dir=data_dir.shared_with_commands(node, usual))
     return node
 

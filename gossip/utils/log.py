@@ -58,11 +58,13 @@ def _emit(level: int, event: str, /, exc_info: Any, **fields: object) -> None:
 
 def logfmt(fields: Mapping[str, object]) -> str:
     """Return one line of `key=value` pairs, without control characters."""
-    pairs = (key if value is True else f"{key}={_spelled(value)}" for key, value in fields.items())
+    pairs = (
+        key if value is True else f"{key}={_logfmt_value(value)}" for key, value in fields.items()
+    )
     return in_line(" ".join(pairs).replace("\n", r"\n"))
 
 
-def _spelled(value: object) -> str:
+def _logfmt_value(value: object) -> str:
     text = "" if value is None else "false" if value is False else str(value)
     if set(text).isdisjoint(' ="'):
         return text

@@ -57,11 +57,12 @@ def _wanted(context: Context, table: MemberList, *, meshed: bool) -> int:
     """
     links = [] if context.late else context.links.native()
     since = context.now.monotonic - LOSSY_FOR
-    more = sum(link.timing.resent_at > since for link in links) // 2
+    against_loss = sum(link.timing.resent_at > since for link in links) // 2
     if meshed:
-        return min(SPARSE_DEGREE, EAGER_DEGREE_IN_MESH + more)
-    # A split may take all sources of a node at once. And few links need more hops.
+        return min(SPARSE_DEGREE, EAGER_DEGREE_IN_MESH + against_loss)
+    # A split may take all sources of a node at once. And a write needs more hops on few links,
+    # so it might exceed the operator's hop limit.
     split = links and sum(link.silent for link in links) + len(table.unreachable()) > 1
     if split or context.config.max_ttl_is_set:
         return SPARSE_DEGREE
-    return min(SPARSE_DEGREE, EAGER_DEGREE + more)
+    return min(SPARSE_DEGREE, EAGER_DEGREE + against_loss)

@@ -301,9 +301,9 @@ class AntiEntropy:
         # Forward only a single page. When the halves of a split cluster meet again, each node
         # finds the same entries, and would flood the others. They get the new root instead, and
         # pull what they lack.
-        few = only and (len(page.entries) <= MAX_FORWARDED_PAGE or self._overtakes_pushes())
-        self._root_unsent = self._root_unsent or not few
-        entries, valid = Entries(map(bytes, page.entries), None if few else 0), list[Entry]()
+        forward = only and (len(page.entries) <= MAX_FORWARDED_PAGE or self._overtakes_pushes())
+        self._root_unsent = self._root_unsent or not forward
+        entries, valid = Entries(map(bytes, page.entries), None if forward else 0), list[Entry]()
         yield from self.broadcaster.take(link, entries, valid)
         taken += (entry for entry in valid if not entry.supersedes(self._state.get(entry.key)))
         if taken:

@@ -157,9 +157,9 @@ class _LockElection:
         if holder.port == self._settings.port:
             return self._role is Role.SIBLING
         # The default URL has the port in it.
-        return holder.url == self._settings.public_url or self._is_usual_pair(holder)
+        return holder.url == self._settings.public_url or self._is_web_beside_rungossip(holder)
 
-    def _is_usual_pair(self, holder: LockHolder) -> bool:
+    def _is_web_beside_rungossip(self, holder: LockHolder) -> bool:
         """Whether one of us is the web server, and the other a `rungossip` on its default port.
 
         By default, whichever runs the engine announces its own port, so peers reach the node.

@@ -230,7 +230,9 @@ async def test_a_link_waits_until_the_work_of_its_frame_is_done() -> None:
     assert kinds[:6] == ["big", "light", Resumed(), Resumed(), Resumed(), "next"]
 
 
-async def test_a_busy_link_does_not_wait_for_the_work_of_another() -> None:
+async def test_a_busy_link_does_not_wait_for_the_work_of_another(monkeypatch) -> None:
+    # A slow machine would need more slices for the frames than the work has steps.
+    monkeypatch.setattr("gossip.runtime.driver.SLICE_SECONDS", math.inf)
     left = 3
 
     def script(event: Event) -> list[Effect]:

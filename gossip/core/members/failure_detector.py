@@ -31,6 +31,7 @@ who sets `suspicion_timeout` makes it wait (`MemberTable.suspect`).
 
 from bisect import bisect
 from collections.abc import Iterator
+from itertools import chain
 from math import inf
 
 import msgspec
@@ -218,9 +219,8 @@ class FailureDetector:
             for node_id in self._probes:
                 self._begin(node_id)
         if self._schedule.advance():
-            silent = next(
-                (each for each in self._schedule.silent() if each not in self._probes), None
-            )
+            candidates = chain(self._overdue(), self._schedule.silent())
+            silent = next((each for each in candidates if each not in self._probes), None)
             if silent is not None:
                 self._begin(silent)
             elif not late:
@@ -231,6 +231,19 @@ class FailureDetector:
             if now >= probe.deadline:
                 self._on_deadline(node_id, probe)
         self._set_timer()
+
+    def _overdue(self) -> Iterator[str]:
+        """The responsive members that have left a keep-alive ping unanswered.
+
+        They go first, because the schedule skips peers while links come and go. After a split, we
+        may be the only node on our side that watches one of them.
+        """
+        before = self._context.now.monotonic - self.timeout
+        for link in self._links.native():
+            if link.received < link.timing.kept_alive_at < before and not link.silent:
+                member = self._table.get(link.peer or "")
+                if member is not None and member.responsive:
+                    yield member.record.node_id
 
     # Probes
 

@@ -6,6 +6,7 @@ from gossip.core.context import CloseCode
 from gossip.core.effects import NoticeKind
 from gossip.core.events import LinkBlocked, LinkId, LinksWanted
 from gossip.core.members.failure_detector import PERIOD_TIMER
+from gossip.core.members.record import MESH, NATIVE
 from tests.support.core import Subject, dials, kinds, notices, sent
 from tests.support.frames import endpoint, exchange, heartbeat, join, plain_join
 from tests.support.members import deliver_rows, suspicion
@@ -323,3 +324,18 @@ def test_a_member_that_answers_only_on_the_link_of_our_redial_is_a_sign_of_packe
     subject.lose(1)
     spoken(subject, 1, **OTHERS)
     assert subject.node._context.lossy
+
+
+@pytest.mark.parametrize("victim", [1, 21, 41])
+def test_a_peer_that_ignores_a_keep_alive_is_probed_out_of_turn(victim):
+    names = {link: f"p{link:02}" for link in range(1, 61)}
+    subject = probing(suspicion_timeout=30.0)
+    for link, name in names.items():
+        subject.joined(link, name, capabilities=(NATIVE, MESH))
+    for _ in range(200):
+        effects = subject.wait(0.1)
+        for link in names.keys() - {victim}:
+            if "ping" in kinds(effects, link):
+                subject.receive(link, exchange(names[link], "ack"))
+    silent = [name for name, status in subject.statuses().items() if status != "active"]
+    assert silent == [names[victim]]

@@ -21,7 +21,7 @@ def lines(plan: StudyPlan, study: Study) -> Iterator[str]:
         f" {_percent(conditions.loss)} of the frames lost{for_good}, seed {plan.seed}"
     )
     formed = "not in time" if study.formed is None else f"{study.formed:.1f} s after the last start"
-    yield f"  all list all: {formed}"
+    yield f"  every node lists all others: {formed}"
     if study.settled is None:
         yield "  then traffic fell for more than five minutes, and was not at rest yet"
     else:
@@ -34,15 +34,12 @@ def lines(plan: StudyPlan, study: Study) -> Iterator[str]:
     if plan.churn:
         yield f"  nodes that crashed and came back meanwhile: {study.crashes}"
     yield from _written(study)
-    yield _spread("end of a process seen on a list", study.noticed, study.missed)
-    yield _spread("end of a host seen on a list", study.hosts_noticed, study.hosts_missed)
+    yield _spread("a crashed process is suspected", study.noticed, study.missed)
+    yield _spread("a silent host is suspected", study.hosts_noticed, study.hosts_missed)
     if missed := study.missed + study.hosts_missed:
-        yield f"  lists on which a dead node stayed active: {missed}"
-    yield _spread("either off a list", study.gone)
-    yield (
-        f"  nodes that ran: suspected {study.suspected} times on some list,"
-        f" removed {study.removed} times"
-    )
+        yield f"  member lists on which a dead node stayed active: {missed}"
+    yield _spread("a dead node is removed", study.gone)
+    yield f"  running nodes were suspected {study.suspected} times, removed {study.removed} times"
     yield (
         f"  looked for writes every {WRITE_POLL_INTERVAL * 1e3:g} ms,"
         f" at lists every {LIST_POLL_INTERVAL * 1e3:g} ms: times are exact to that"
@@ -64,7 +61,7 @@ def _written(study: Study) -> Iterator[str]:
     if arrived := study.hops.total():
         hops = (f"{away} for {of / arrived:.1%}" for away, of in sorted(study.hops.items()))
         yield f"  hops from the writer to a node: {', '.join(hops)}"
-    yield f"  it comes to a node {study.copies:.1f} times"
+    yield f"  each node receives it {study.copies:.1f} times"
 
 
 def _spread(what: str, times: Sequence[float], never: int = 0) -> str:
@@ -90,8 +87,8 @@ def picture(plan: StudyPlan, study: Study) -> str:
     """Return an SVG of the share of nodes that know of a write or a failure, over time."""
     curves = {
         "a write has arrived": (study.coverage, len(study.arrivals) * study.nodes),
-        "the end of a process is seen": (study.noticed, len(study.noticed) + study.missed),
-        "the end of a host is seen": (
+        "a crashed process is suspected": (study.noticed, len(study.noticed) + study.missed),
+        "a silent host is suspected": (
             study.hosts_noticed,
             len(study.hosts_noticed) + study.hosts_missed,
         ),

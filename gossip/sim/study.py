@@ -182,9 +182,9 @@ class _Run:
             self._study.formed = cluster.wait_for(
                 self._all_listed, within=_FORMED_WITHIN, every=0.1
             )
-            self._progress(f"all list all after {self._study.formed:.1f} s")
+            self._progress(f"every node lists all others after {self._study.formed:.1f} s")
         except InvariantBroken:
-            self._progress(f"some do not list all after {_FORMED_WITHIN:.0f} s")
+            self._progress(f"some member lists are incomplete after {_FORMED_WITHIN:.0f} s")
         self._settle()
         self._count_notices()
         held = cluster.links_of_each()

@@ -197,7 +197,7 @@ def test_a_network_that_loses_everything_forms_no_cluster() -> None:
     assert lonely.everywhere == [None]
     text = "\n".join(lines(plan, lonely))
     assert "100% of the frames lost for good" in text
-    assert "all list all: not in time" in text
+    assert "every node lists all others: not in time" in text
     assert "everywhere after never, 1 were not" in text
     assert "at  50% of the nodes never in the median" in text
 
@@ -212,7 +212,7 @@ def test_the_report_describes_all_figures_in_words(small: Study) -> None:
     assert "at  50% of the nodes after 55 ms in the median" in text
     assert "at 100% of the nodes after 55 ms in the median" in text
     assert "hops from the writer to a node: 0 for 12.5%, 1 for 87.5%" in text
-    assert "suspected 0 times on some list, removed 0 times" in text
+    assert "suspected 0 times, removed 0 times" in text
     assert text.endswith(
         "looked for writes every 5 ms, at lists every 50 ms: times are exact to that"
     )
@@ -247,10 +247,10 @@ def test_a_curve_ends_at_the_share_of_nodes_that_ever_noticed() -> None:
 def test_the_report_names_failures_that_no_list_ever_showed() -> None:
     blind = Study(nodes=4, links=[1], missed=1, hosts_missed=6)
     report = "\n".join(lines(StudyPlan(nodes=4), blind))
-    assert "end of a process seen on a list: never\n" in report
-    assert "end of a host seen on a list: never\n" in report
+    assert "a crashed process is suspected: never\n" in report
+    assert "a silent host is suspected: never\n" in report
     assert "stayed active: 7" in report
-    assert "not measured" in report  # off a list
+    assert "not measured" in report  # the removal
     root = ET.fromstring(picture(StudyPlan(nodes=4), blind))  # our own
     for curve in root.findall(f"{SVG}polyline"):
         heights = {point.split(",")[1] for point in curve.attrib["points"].split()}
@@ -271,7 +271,7 @@ def test_the_command_prints_figures_and_writes_a_picture(tmp_path: Path) -> None
     options = {"nodes": 5, "writes": 1, "kills": 1, "quiet_seconds": 5, "picture": file}
     call_command("simulategossip", stdout=output, stderr=progress, **options)
     assert output.getvalue().startswith("5 nodes, 0.5 to 1.5 ms")
-    assert "all list all" in progress.getvalue()
+    assert "every node lists all others" in progress.getvalue()
     assert file.read_text().startswith("<svg")
 
 

@@ -43,8 +43,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     fanout: int = 3
     """`GOSSIP_FANOUT`: peers per round."""
     max_ttl: int = 5
-    """`GOSSIP_MAX_TTL`: how many hops a new entry may travel. Unless it is set, a large cluster
-    allows more."""
+    """`GOSSIP_MAX_TTL`: how many hops a new entry may travel. Unless it is set, the limit grows
+    with the cluster."""
     max_ttl_is_set: bool = False
     """Whether the operator set it. It is then a maximum: see `hops_left`."""
     heartbeat_interval: float = 10.0

@@ -8,6 +8,8 @@ and a node gets about as many copies of an entry as it has chosen links.
 Our choice never depends on a peer's, so a peer that keeps changing its mind only sets a flag here.
 """
 
+from itertools import count
+
 from gossip.core.context import LOSSY_FOR, Context
 from gossip.core.links import Link
 from gossip.core.members.member_list import MemberList
@@ -21,12 +23,16 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
     """Bring our choice up to date."""
     meshed = table.linked_to_all()
     left = wanted = _wanted(context, table, meshed=meshed)
+    older = count()
     for rank, link in enumerate(_ranked(context, table, meshed=meshed)):
         member = table.get(link.peer or "")
         if member is None or EAGER not in member.record.capabilities:
             # A peer of an earlier release cannot choose. It expects a dozen senders, or in a paced
             # full mesh the next few on one side of its id.
-            link.chosen = rank < (3 * wanted if meshed and table.paced else SPARSE_DEGREE)
+            if meshed and table.paced:
+                link.chosen = rank < 3 * wanted
+            else:
+                link.chosen = next(older) < SPARSE_DEGREE
             continue
         # A link that does not drain must not collect our changes.
         if link.chosen != (left > 0) and link.blocked_since is None:
@@ -62,7 +68,8 @@ def _wanted(context: Context, table: MemberList, *, meshed: bool) -> int:
         return min(SPARSE_DEGREE, EAGER_DEGREE_IN_MESH + against_loss)
     # A split may take all sources of a node at once. And a write needs more hops on few links,
     # so it might exceed the operator's hop limit.
-    split = links and sum(link.silent for link in links) + len(table.unreachable()) > 1
-    if split or context.config.max_ttl_is_set:
+    missed = {link.peer for link in links if link.silent}
+    missed.update(member.record.node_id for member in table.unreachable())
+    if (links and len(missed) > 1) or context.config.max_ttl_is_set:
         return SPARSE_DEGREE
     return min(SPARSE_DEGREE, EAGER_DEGREE + against_loss)

@@ -322,9 +322,9 @@ class FailureDetector:
         """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
         timing, now = link.timing, self._context.now.monotonic
         timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
+        timing.fastest = min(timing.fastest or took, took)
         if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
             timing.resent_at = now
-        timing.fastest = min(timing.fastest or took, took)
 
     # Results
 

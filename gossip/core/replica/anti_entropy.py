@@ -52,8 +52,6 @@ _LARGE = 100
 """If a part has more elements than this, its sketch is shorter than a list of its elements."""
 MAX_FORWARDED_PAGE = 50
 """The longest page whose entries are forwarded like new writes while no pushes arrive. A guess."""
-_PUSHES_WITHIN = 3.0
-"""Seconds between two pushes of one stream of writes: more than `pacing` holds them back."""
 _BACKOFF = 0.02
 """Seconds that each refused entry delays the next pull from its peer."""
 _MAX_BACKOFF = 60.0
@@ -315,8 +313,8 @@ class AntiEntropy:
         We will drop those pushes as duplicates. Unless we forward the page in their place, the
         nodes behind us must pull too, and then the nodes behind them.
         """
-        lately = self._context.now.monotonic - self.broadcaster.pushed_at < _PUSHES_WITHIN
-        return lately and self.broadcaster.name == "data" and self._context.phase.caught_up
+        relayed = self.broadcaster.expects_relayed_pushes()
+        return relayed and self.broadcaster.name == "data" and self._context.phase.caught_up
 
     def _end(self, pull: _Pull, *, complete: bool) -> None:
         """End the pull: let the peer pull what it lacks, and begin with the next peer."""

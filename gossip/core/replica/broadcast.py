@@ -42,6 +42,8 @@ PAGE = 116_000
 make its names six times as long, the page fits into a frame."""
 _SIGNATURE_COST = 10
 """A signature is slow to check, so it counts as this many entries of a slice."""
+_PUSHES_WITHIN = 3.0
+"""Seconds between two pushes of one stream of writes: more than `pacing` holds them back."""
 
 MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
 """Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
@@ -156,7 +158,7 @@ class Broadcaster:
         self._slice = slice_entries
         self._queue = BroadcastQueue(context.config.limits)
         self.pacer = Pacer()
-        self.pushed_at = -inf
+        self._pushed_at = -inf
         """Monotonic seconds when a peer last pushed entries to us."""
         self._flush_set = False
         self._unflushed = 0
@@ -171,8 +173,13 @@ class Broadcaster:
 
     def receive(self, link: Link, entries: Entries) -> None:
         """Merge the entries of one frame."""
-        self.pushed_at = self._context.now.monotonic
+        self._pushed_at = self._context.now.monotonic
         self._context.work(self.take(link, entries))
+
+    def expects_relayed_pushes(self) -> bool:
+        """Whether a stream of pushes is arriving, and its writer may have no link to us."""
+        lately = self._context.now.monotonic - self._pushed_at < _PUSHES_WITHIN
+        return lately and not self._members.linked_to_all()
 
     def take(
         self, link: Link, entries: Entries, valid: list[Entry] | None = None

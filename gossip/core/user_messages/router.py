@@ -1,6 +1,6 @@
 """Routing and backpressure of user messages: which links a frame takes, and who waits for them.
 
-Theory of operation. A frame for all goes to every peer: no anti-entropy follows, so a sample of
+Theory of operation. A message for all goes to every peer: no anti-entropy follows, so a sample of
 them is not enough. A frame for one member takes its link, else the *reverse path*: the link on
 which the latest signed frame of that member came first. A node that knows neither floods the frame,
 and so do all nodes after it, since their reverse paths may lead to the one that is stuck.

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.members.failure_detector import PERIOD_TIMER
 from gossip.core.members.record import EAGER, MESH, NATIVE
-from tests.support.core import Subject, pushed, sent
-from tests.support.frames import entry, exchange, row, sync
+from tests.support.core import Subject, kinds, pushed, sent
+from tests.support.frames import entry, exchange, record, row, sync
 from tests.support.members import deliver_rows, pushed_rows
 from tests.support.probing import probing, spoken
 
@@ -49,6 +49,14 @@ def go_silent(subject, *slow):
         if asked >= set(slow):
             return others
     raise AssertionError("no probe has timed out")
+
+
+def ack_after(subject, seconds, peer):
+    """Wait for a probe of this peer, and answer it so much later."""
+    others = {name: link for name, link in PEERS.items() if name != peer}
+    assert any("ping" in kinds(spoken(subject, 0.1, **others), PEERS[peer]) for _ in range(600))
+    spoken(subject, seconds, **others)
+    subject.receive(PEERS[peer], exchange(peer, "ack"))
 
 
 @pytest.mark.parametrize(
@@ -94,8 +102,8 @@ def test_one_slow_member_of_a_large_cluster_is_no_packet_loss(meshed):
     subject = linked(meshed=meshed)
     calm, more = len(forwarded_on(subject)), []
     for slow in "p01", "p01", "p02":
-        go_silent(subject, slow)
-        subject.receive(PEERS[slow], exchange(slow, "ack"))
+        ack_after(subject, 0, slow)
+        ack_after(subject, 0.6, slow)
         spoken(subject, 1.1, **PEERS)
         more.append(len(forwarded_on(subject)) - calm)
     assert more == [0, 0, 1]
@@ -118,8 +126,8 @@ def test_a_node_that_waits_for_a_core_does_not_take_late_acks_for_loss():
     timer = subject.timers[PERIOD_TIMER]
     subject.timers[PERIOD_TIMER] = replace(timer, at=timer.at + 0.1)
     for slow in "p01", "p02":
-        go_silent(subject, slow)
-        subject.receive(PEERS[slow], exchange(slow, "ack"))
+        ack_after(subject, 0, slow)
+        ack_after(subject, 0.6, slow)
     spoken(subject, 1.1, **PEERS)
     assert len(forwarded_on(subject)) == 4
 
@@ -140,3 +148,30 @@ def test_a_hub_chooses_another_hub_before_the_nodes_behind_nat(hub):
     deliver_rows(subject, row("far"))
     spoken(subject, 1.1, **PEERS)
     assert hub in forwarded_on(subject)
+
+
+def test_distant_peers_are_no_packet_loss():
+    subject = linked(meshed=False)
+    for distant in "p01", "p02":
+        ack_after(subject, 0.3, distant)
+    spoken(subject, 1.1, **PEERS)
+    assert len(forwarded_on(subject)) == 4
+
+
+def test_a_peer_of_an_earlier_release_behind_nat_is_served_among_many_upgraded_ones():
+    subject = linked(meshed=False)
+    subject.joined(40, "old", capabilities=(NATIVE, MESH), gossip_endpoint=None)
+    assert 40 in forwarded_on(subject)
+
+
+def test_one_silent_peer_that_refutes_through_others_is_no_split():
+    subject = linked(meshed=False)
+    others = go_silent(subject, "p01")
+    for name, link in others.items():
+        subject.receive(link, exchange(name, "ack"))
+    spoken(subject, 1.1, **others)
+    assert subject.statuses()["p01"] == "suspected"
+    renewed = record("p01", incarnation=subject.wall, capabilities=(NATIVE, MESH, EAGER))
+    deliver_rows(subject, row(renewed), link=17)
+    spoken(subject, 1.1, **others)
+    assert len(forwarded_on(subject)) == 4

@@ -18,7 +18,8 @@ from gossip.core.replica.state import StateMap
 from gossip.core.wire.fields import RANGE, to_json, unpack
 from gossip.core.wire.messages import MOST_NAMED
 from tests.support.core import Subject, kinds, pushed, sent, stored
-from tests.support.frames import WALL, Frame, exchange, join, packed, page, parts, root, sync
+from tests.support.frames import WALL, Frame, exchange, join, packed, page, parts, root, row, sync
+from tests.support.members import deliver_rows
 from tests.support.pair import LINK, Pair
 
 COMMON = [Entry(f"key {number:05}", 1, b"1") for number in range(3_000)]
@@ -327,12 +328,15 @@ def test_one_short_page_is_passed_on_and_more_is_only_announced(
     assert passed_on or "root" in kinds(effects, 2)
 
 
-def test_a_long_page_that_overtakes_pushes_is_passed_on_in_their_place() -> None:
+@pytest.mark.parametrize(("meshed", "expected"), [(False, (200, False)), (True, (0, True))])
+def test_a_long_page_that_overtakes_pushes_is_passed_on_in_their_place(meshed, expected) -> None:
     subject = paging()
     subject.joined(2, "b")
+    if not meshed:
+        deliver_rows(subject, row("far"))
     subject.receive(2, sync("b", COMMON[200], hops=0))
     effects = subject.receive(1, page("a", *COMMON[:200])) + subject.wait(1.0)
-    assert (len(pushed(effects, 2)), "root" in kinds(effects, 2)) == (200, False)
+    assert (len(pushed(effects, 2)), "root" in kinds(effects, 2)) == expected
 
 
 def test_a_page_that_comes_after_its_time_out_is_taken_and_the_next_gets_longer() -> None:

@@ -183,7 +183,7 @@ CASE = Case(
             f"all timers of one second; median of {TICKS}",
         ),
         "seed": Figure(
-            f"what a seed sends for {JOINS:,} joins",
+            f"what a bootstrap peer sends for {JOINS:,} joins",
             Unit.MEGABYTES,
             f"{JOINS_A_SECOND} join in a second; without the pages that they then request",
         ),

@@ -27,7 +27,7 @@ def test_a_row_of_a_peer_has_made_one_hop(most: int, left: list[int]) -> None:
 
 def test_our_entries_rows_and_leave_start_with_one_hop_less() -> None:
     subject = mesh(max_ttl=2, max_ttl_is_set=True)
-    subject.plain(3, "legacy")
+    subject.legacy(3, "legacy")
     subject.receive(1, rows(row("far")))
     subject.wait(0.2)
     assert hops(subject.write("k", b"1"), 2) == [1]

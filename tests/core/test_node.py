@@ -64,7 +64,7 @@ def test_a_stopping_node_sends_its_last_writes_before_it_leaves() -> None:
 
 def test_a_stopping_node_sends_a_leave_to_legacy_nodes() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     leave = sent(subject.handle(StopRequested()), 1)[-1]
     assert (leave["type"], leave["ttl"], leave["data"]) == ("leave", 5, {"reason": "shutdown"})
 

@@ -16,9 +16,9 @@ from tests.support.frames import (
     exchange,
     heartbeat,
     join,
+    legacy_join,
     message,
     names,
-    plain_join,
     root,
     sync,
 )
@@ -48,7 +48,7 @@ def test_frame_size_is_counted_in_bytes(characters: int, refused: int, ascii_onl
 
 def test_a_legacy_node_may_send_its_whole_state_in_one_frame() -> None:
     subject = Subject(limits=Limits(frame_accepted=2_000, frame_accepted_plain=4_000))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.reach(2, "ws://q.example/ws")
     for link in (1, 2):
         subject.receive(link, heartbeat("p", ttl=1) | {"filler": "x" * 3_000})
@@ -77,8 +77,8 @@ def test_our_own_frame_counts_as_a_duplicate_when_it_returns() -> None:
     "frame",
     [
         join("b", incarnation=WALL + 1, gossip_endpoint=MOVED),
-        plain_join("b", gossipEndpoint=MOVED),
-        plain_join("x", ttl=0),
+        legacy_join("b", gossipEndpoint=MOVED),
+        legacy_join("x", ttl=0),
         heartbeat("x"),
         message("leave", "b", {"reason": "x"}, 0),
         message("leave", "x", {"reason": "x"}, 3),
@@ -123,13 +123,13 @@ def test_too_many_invalid_frames_close_a_link() -> None:
 
 def test_a_bad_envelope_is_a_fault_only_from_a_native_peer() -> None:
     subject = mesh(limits=Limits(faults=3))
-    subject.plain(3, "p")
+    subject.legacy(3, "p")
     subject.accept(4)
     bad: tuple[object, ...] = (
         message("no such type", "a", {}),
         {"type": "join"},
         [],
-        plain_join("x", gossipEndpoint=5),
+        legacy_join("x", gossipEndpoint=5),
     )
     for _ in range(5):
         for frame in bad:
@@ -141,11 +141,11 @@ def test_a_bad_envelope_is_a_fault_only_from_a_native_peer() -> None:
 
 
 @pytest.mark.parametrize(
-    "relayed", [join("x"), join("0xme"), plain_join("0xme"), heartbeat("x"), names("x", ["y"])]
+    "relayed", [join("x"), join("0xme"), legacy_join("0xme"), heartbeat("x"), names("x", ["y"])]
 )
 def test_a_legacy_peer_that_relays_messages_is_not_disconnected(relayed: Frame) -> None:
     subject = Subject(limits=Limits(faults=3))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     for number in range(10):
         assert closed(subject.receive(1, relayed | {"messageId": str(number)})) == {}
     assert subject.statuses() == {"p": "active"}
@@ -193,7 +193,7 @@ def test_only_native_members_get_answers_to_exchanges(x: str) -> None:
     subject = Subject()
     subject.hold(Entry("k", 1, b"1"))
     subject.accept(1)
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     for link, sender in ((1, "x"), (2, "p")):
         assert sent(subject.receive(link, exchange(sender, x, root=root(5)))) == []
     assert subject.refused["not-joined"] == 2

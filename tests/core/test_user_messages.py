@@ -69,7 +69,7 @@ def send(subject: Subject, value: bytes = b"1", to: str = "", times: int = 1) ->
 
 def test_messages_share_frames_and_go_only_to_peers_that_take_them() -> None:
     subject = linked()
-    subject.plain(4, "legacy")
+    subject.legacy(4, "legacy")
     effects = send(subject, times=MOST_POSTED + 1)
     assert [len(each["items"]) for each in posts(effects, 1)] == [MOST_POSTED, 1]
     assert len(heard(effects)) == MOST_POSTED + 1

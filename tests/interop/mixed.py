@@ -33,7 +33,7 @@ SETTINGS = {
 }
 
 
-def plain(node_id: str, *, port: int = 0, bootstrap: Iterable[str] = ()) -> Double:
+def legacy(node_id: str, *, port: int = 0, bootstrap: Iterable[str] = ()) -> Double:
     """A legacy node with these timers; `async with` starts it."""
     return Double(Settings(node_id, port=port, bootstrap=tuple(bootstrap), timers=TIMERS))
 

@@ -152,7 +152,7 @@ async def mesh(count: int, timers: Timers) -> AsyncIterator[list[Double]]:
         peers: list[Double] = []
         for index in range(count):
             bootstrap = tuple(peer.url for peer in peers[:1])
-            plain = Settings(f"0x{index}", bootstrap=bootstrap, timers=timers, seed=index)
-            peers.append(await stack.enter_async_context(Double(plain)))
+            legacy = Settings(f"0x{index}", bootstrap=bootstrap, timers=timers, seed=index)
+            peers.append(await stack.enter_async_context(Double(legacy)))
         await until(lambda: all(len(peer.node.connections) == count - 1 for peer in peers))
         yield peers

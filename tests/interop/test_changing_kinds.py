@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.interop.mixed import SETTINGS, active, agree, plain, running, soon
+from tests.interop.mixed import SETTINGS, active, agree, legacy, running, soon
 from tests.support.cluster import Cluster
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
@@ -46,9 +46,9 @@ async def test_the_others_list_a_replaced_node_with_its_present_capabilities(
                 await soon(lambda: len(agree([*clients, changing.client])) == 1 + 2 * turn)  # noqa: B023
                 if not crashes:
                     assert await asyncio.to_thread(changing.stop) == 0
-            async with plain(ID, port=port, bootstrap=bootstrap) as peer:
+            async with legacy(ID, port=port, bootstrap=bootstrap) as peer:
                 await soon(lambda: is_listed("bls-signing"))
-                peer.set(f"plain/{turn}", turn)
+                peer.set(f"legacy/{turn}", turn)
                 await soon(lambda: len(agree([*clients, peer])) == 2 + 2 * turn, within=40)  # noqa: B023
                 # One node may have brought the data before the other has greeted.
                 await soon(lambda: len(active(peer)) == 2, within=40)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.interop.double.double import Double
-from tests.interop.mixed import SETTINGS, data, plain, running, soon
+from tests.interop.mixed import SETTINGS, data, legacy, running, soon
 from tests.support.manual import ROOT, Command, commands
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
@@ -18,8 +18,8 @@ pytestmark = pytest.mark.full
 
 MANUAL = "docs/operating/migration.md"
 TEXT = (ROOT / MANUAL).read_text()
-PLAIN = ("node1", "node2", "node3")
-NODES = (*PLAIN, "node4")
+LEGACY = ("node1", "node2", "node3")
+NODES = (*LEGACY, "node4")
 
 
 class Stage:
@@ -29,14 +29,16 @@ class Stage:
         self._directory = directory
         self._stack = stack
         self._ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
-        self.plain: dict[str, Double] = {}
+        self.legacy: dict[str, Double] = {}
 
     async def open(self) -> None:
         """Start the legacy nodes, each with a key that only it has."""
-        for number, name in enumerate(PLAIN, 1):
-            others = [f"ws://localhost:{self._ports[other]}/ws" for other in PLAIN if other != name]
-            double = plain(f"node-{number}", port=self._ports[name], bootstrap=others)
-            self.plain[name] = await self._stack.enter_async_context(double)
+        for number, name in enumerate(LEGACY, 1):
+            others = [
+                f"ws://localhost:{self._ports[other]}/ws" for other in LEGACY if other != name
+            ]
+            double = legacy(f"node-{number}", port=self._ports[name], bootstrap=others)
+            self.legacy[name] = await self._stack.enter_async_context(double)
             double.set(f"written/{name}", number)
 
     def _local(self, text: str) -> str:
@@ -63,8 +65,8 @@ class Stage:
         match = re.search(r"//(node\d)\.", given["PUBLIC_URL"])
         assert match is not None
         name = match[1]
-        if name in self.plain:
-            await self.plain.pop(name).end()
+        if name in self.legacy:
+            await self.legacy.pop(name).end()
         # The manual opens its nodes to other machines; this one must stay on loopback.
         assert given.pop("HOST") == "0.0.0.0"
         assert given["PUBLIC_URL"].endswith(":" + given.pop("PORT", "3001"))
@@ -93,6 +95,6 @@ async def test_every_command_of_the_migration_prints_what_the_manual_shows(stage
     assert sum(command.starts_a_node for command in performed) == 2
     for command in performed:
         await stage.perform(command)
-    survivor = stage.plain["node3"]
-    everything = {f"written/{name}": number for number, name in enumerate(PLAIN, 1)}
+    survivor = stage.legacy["node3"]
+    everything = {f"written/{name}": number for number, name in enumerate(LEGACY, 1)}
     await soon(lambda: data(survivor) == everything | {"moved": 1})

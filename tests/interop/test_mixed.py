@@ -21,8 +21,8 @@ from tests.interop.mixed import (
     active,
     agree,
     data,
+    legacy,
     listed,
-    plain,
     running,
     soon,
     versions,
@@ -40,13 +40,13 @@ pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]
 class Mixed(NamedTuple):
     """The cluster; `ours` are the HTTP clients of the native nodes."""
 
-    plain: list[Double]
+    legacy: list[Double]
     ours: list[Client]
     ids: set[str]
 
     @property
     def everybody(self) -> list[Double | Client]:
-        return [*self.plain, *self.ours]
+        return [*self.legacy, *self.ours]
 
     @property
     def bootstrap(self) -> str:
@@ -55,7 +55,7 @@ class Mixed(NamedTuple):
 
     def is_whole(self) -> bool:
         """Whether each node lists all other nodes, and nobody else, as active."""
-        for peer in self.plain:
+        for peer in self.legacy:
             assert active(peer) == listed(peer) == self.ids - {peer.settings.node_id}
         for client in self.ours:
             assert active(client) == listed(client) == self.ids - {client.node_id()}
@@ -75,7 +75,7 @@ async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed
         peers: list[Double] = []
         for number in range(3):
             urls = bootstraps[number] if number < 2 else [peers[0].url]
-            double = plain(f"plain-{number}", bootstrap=urls)
+            double = legacy(f"legacy-{number}", bootstrap=urls)
             peers.append(await stack.enter_async_context(double))
         ids = {peer.settings.node_id for peer in peers}
         ids |= {await asyncio.to_thread(client.node_id) for client in ours.clients}
@@ -88,7 +88,7 @@ async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed
 async def test_native_nodes_settle_equal_versions_with_different_values_for_all(
     mixed: Mixed,
 ) -> None:
-    peer, client = mixed.plain[0], mixed.ours[1]
+    peer, client = mixed.legacy[0], mixed.ours[1]
     keys = [f"tie/{number:02}" for number in range(20)]
     for key in keys:
         assert peer.node.state.merge({"key": key, "value": "plain", "version": 7}, 0, 0)
@@ -111,9 +111,9 @@ async def test_a_write_at_any_node_reaches_both_kinds_of_nodes(mixed: Mixed) -> 
     for number, client in enumerate(mixed.ours):
         written[f"ours/{number}"] = number
         await asyncio.to_thread(client.set, f"ours/{number}", number)
-    for number, peer in enumerate(mixed.plain):
-        written[f"plain/{number}"] = number
-        peer.set(f"plain/{number}", number)
+    for number, peer in enumerate(mixed.legacy):
+        written[f"legacy/{number}"] = number
+        peer.set(f"legacy/{number}", number)
     await soon(lambda: written.items() <= agree(mixed.everybody).items(), within=40)
 
 
@@ -123,7 +123,7 @@ async def test_a_key_deleted_at_a_native_node_disappears_from_legacy_nodes(mixed
     deleted = await asyncio.to_thread(mixed.ours[0].delete, "gone")
     assert deleted.status == 200
     await soon(lambda: "gone" not in agree(mixed.everybody))
-    for peer in mixed.plain:
+    for peer in mixed.legacy:
         answer = await asyncio.to_thread(Client(peer.port).read, "gone")
         assert answer.json == {"success": False, "message": "Key 'gone' not found"}
 
@@ -142,7 +142,7 @@ async def test_1_000_keys_written_at_a_native_node_reach_legacy_nodes(mixed: Mix
 async def test_1_000_keys_written_at_a_legacy_node_reach_all_nodes(mixed: Mixed) -> None:
     learned = {f"alone/{number:03}": number for number in range(1_000)}
     for key, value in learned.items():
-        mixed.plain[1].set(key, value)
+        mixed.legacy[1].set(key, value)
     ours = mixed.ours
     await soon(lambda: all(learned.items() <= data(node).items() for node in ours), within=60)
     await soon(lambda: learned.items() <= agree(mixed.everybody).items(), within=60)
@@ -156,8 +156,8 @@ async def test_an_idle_mixed_cluster_opens_no_connection_and_repeats_no_repair(
     await asyncio.to_thread(mixed.ours[0].set, "idle", 1)
     await soon(lambda: "idle" in agree(mixed.everybody))
     before = [await asyncio.to_thread(client.stats) for client in mixed.ours]
-    sockets = [peer.open_sockets for peer in mixed.plain]
-    held = versions(mixed.plain[0])
+    sockets = [peer.open_sockets for peer in mixed.legacy]
+    held = versions(mixed.legacy[0])
 
     def over() -> bool:
         stats = mixed.ours[0].stats()
@@ -168,7 +168,7 @@ async def test_an_idle_mixed_cluster_opens_no_connection_and_repeats_no_repair(
         stats = await asyncio.to_thread(client.stats)
         for name in ("dials", "linksOpened", "linksClosed", "links"):
             assert stats[name] == earlier[name], name
-    assert [peer.open_sockets for peer in mixed.plain] == sockets
+    assert [peer.open_sockets for peer in mixed.legacy] == sockets
     # A repeated repair would change versions.
     for node in mixed.everybody:
         assert await asyncio.to_thread(versions, node) == held
@@ -176,7 +176,7 @@ async def test_an_idle_mixed_cluster_opens_no_connection_and_repeats_no_repair(
 
 async def test_a_joining_legacy_node_brings_the_keys_that_it_has(mixed: Mixed) -> None:
     known = {f"before/{number:03}": number for number in range(1_000)}
-    async with plain("plain-late", bootstrap=[mixed.bootstrap]) as late:
+    async with legacy("legacy-late", bootstrap=[mixed.bootstrap]) as late:
         # The double dials at the first `await`, so it has the keys before it joins.
         for key, value in known.items():
             late.set(key, value)
@@ -186,12 +186,12 @@ async def test_a_joining_legacy_node_brings_the_keys_that_it_has(mixed: Mixed) -
 
 
 async def test_a_legacy_node_that_restarts_empty_gets_the_whole_state(mixed: Mixed) -> None:
-    lost = mixed.plain[2]
+    lost = mixed.legacy[2]
     everything = data(lost)
     await lost.end()
-    again = plain("plain-2", port=lost.port, bootstrap=[mixed.plain[0].url])
+    again = legacy("legacy-2", port=lost.port, bootstrap=[mixed.legacy[0].url])
     async with again:
-        now = mixed._replace(plain=[*mixed.plain[:2], again])
+        now = mixed._replace(legacy=[*mixed.legacy[:2], again])
         await soon(lambda: data(again) == everything)
         await soon(now.is_whole)
 
@@ -200,34 +200,34 @@ async def test_native_nodes_suspect_a_killed_legacy_node_and_then_call_it_lost(
     mixed: Mixed,
 ) -> None:
     first = mixed.ours[0]
-    async with plain("plain-doomed", bootstrap=[mixed.bootstrap]) as doomed:
-        await soon(lambda: all("plain-doomed" in active(client) for client in mixed.ours))
+    async with legacy("legacy-doomed", bootstrap=[mixed.bootstrap]) as doomed:
+        await soon(lambda: all("legacy-doomed" in active(client) for client in mixed.ours))
         await doomed.end()
-        await soon(lambda: first.statuses()["plain-doomed"] == "suspected")
+        await soon(lambda: first.statuses()["legacy-doomed"] == "suspected")
         await soon(
-            lambda: all(client.statuses()["plain-doomed"] == "lost" for client in mixed.ours)
+            lambda: all(client.statuses()["legacy-doomed"] == "lost" for client in mixed.ours)
         )
 
 
 async def test_false_peer_lists_harm_neither_native_nor_legacy_nodes(mixed: Mixed) -> None:
-    names = ["plain-doomed", *(f"name-{number}" for number in range(10_000))]
+    names = ["legacy-doomed", *(f"name-{number}" for number in range(10_000))]
     bad = [f"http://127.0.0.1:{CLOSED}/ws", "nonsense", 7]
     lists: list[list[dict[str, object]]] = [
         [{"id": name, "gossipEndpoint": NOWHERE} for name in names],
         [{"id": "bad", "gossipEndpoint": endpoint} for endpoint in bad],
     ]
-    rest = mixed._replace(plain=mixed.plain[:2], ids=mixed.ids - {"plain-2"})
+    rest = mixed._replace(legacy=mixed.legacy[:2], ids=mixed.ids - {"legacy-2"})
 
     def lie(client: Client) -> None:
         refused = client.stats()["refused"].get("peer-record", 0)
-        with dialed(client.port, "plain-liar") as liar:
-            liar.send("join", about("plain-liar", None))
+        with dialed(client.port, "legacy-liar") as liar:
+            liar.send("join", about("legacy-liar", None))
             for names in lists:
                 liar.send("join", {"type": "peer_discovery", "peers": names})
             for name in lists[1]:
                 announcement = {"type": "peer_announcement", "peer": name}
                 liar.send("join", announcement, ttl=5)
-            liar.send("join", about("plain-liar", f"http://127.0.0.1:{CLOSED}/ws"), ttl=5)
+            liar.send("join", about("legacy-liar", f"http://127.0.0.1:{CLOSED}/ws"), ttl=5)
             # Of the 10,001 names a node takes a thousand and counts the rest as one refusal. It
             # counts each invalid endpoint of the list and of the announcements.
             expected = refused + 1 + 2 * len(bad)
@@ -236,7 +236,7 @@ async def test_false_peer_lists_harm_neither_native_nor_legacy_nodes(mixed: Mixe
 
     for client in mixed.ours:
         await asyncio.to_thread(lie, client)
-        assert await asyncio.to_thread(listed, client) <= mixed.ids | {"plain-liar"}
+        assert await asyncio.to_thread(listed, client) <= mixed.ids | {"legacy-liar"}
     # A forwarded invalid endpoint would kill a legacy node two seconds later.
     await soon(rest.is_whole)
-    assert [peer.died for peer in rest.plain] == [None, None]
+    assert [peer.died for peer in rest.legacy] == [None, None]

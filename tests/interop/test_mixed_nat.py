@@ -14,8 +14,8 @@ from tests.interop.mixed import (
     TWO_MINUTES,
     active,
     agree,
+    legacy,
     listed,
-    plain,
     running,
     soon,
 )
@@ -27,11 +27,11 @@ from tests.support.process import NodeProcess
 pytestmark = pytest.mark.full
 
 LISTS = {
-    "public": {"nated-0", "nated-1", "plain"},
-    "plain": {"nated-0", "nated-1", "public"},
+    "public": {"nated-0", "nated-1", "legacy"},
+    "legacy": {"nated-0", "nated-1", "public"},
     # Two nodes that nobody can dial never connect, but the public node vouches for each.
-    "nated-0": {"public", "plain", "nated-1"},
-    "nated-1": {"public", "plain", "nated-0"},
+    "nated-0": {"public", "legacy", "nated-1"},
+    "nated-1": {"public", "legacy", "nated-0"},
 }
 
 
@@ -42,10 +42,10 @@ async def test_native_nodes_that_nobody_can_dial_are_stable_members(tmp_path: Pa
         _node(tmp_path, port, f"nated-{number}", GOSSIP_PUBLIC_URL="none", bootstrap=public.url)
         for number, port in enumerate(others)
     ]
-    async with running(public), plain("plain", bootstrap=[public.url]) as peer, running(*nated):
+    async with running(public), legacy("legacy", bootstrap=[public.url]) as peer, running(*nated):
         clients = [node.client for node in (public, *nated)]
         await soon(lambda: _all_list(peer, clients))
-        peer.set("plain", 1)
+        peer.set("legacy", 1)
         for client in clients:
             await asyncio.to_thread(client.set, f"ours/{client.port}", 1)
         await soon(lambda: len(agree([peer, *clients])) == 4, within=40)
@@ -66,7 +66,7 @@ def _node(directory: Path, port: int, node_id: str, **settings: str) -> NodeProc
 
 def _all_list(peer: Double, clients: list[Client]) -> bool:
     lists: dict[str, Any] = {client.node_id(): listed(client) for client in clients}
-    assert lists | {"plain": active(peer)} == LISTS
+    assert lists | {"legacy": active(peer)} == LISTS
     for client in clients:
         assert active(client) == listed(client)
     return True

@@ -11,7 +11,7 @@ from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings
 from tests.interop.mixed import SETTINGS, TIMERS, active, data, running, soon
 from tests.interop.raw import NOWHERE, until
-from tests.support.frames import plain_join
+from tests.support.frames import legacy_join
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
 
@@ -34,9 +34,11 @@ async def test_a_signer_hears_of_no_address_that_kills_it(tmp_path: Path) -> Non
     async with running(node), Double(signer_for(node)) as signer:
         await soon(lambda: "signer" in active(node.client))
         async with connect(node.url, proxy=None) as odd, connect(node.url, proxy=None) as usual:
-            await odd.send(json.dumps(plain_join("odd", gossipEndpoint="ws://127.0.0.1.1:3001/ws")))
+            await odd.send(
+                json.dumps(legacy_join("odd", gossipEndpoint="ws://127.0.0.1.1:3001/ws"))
+            )
             await soon(lambda: "odd" in node.client.statuses())
-            await usual.send(json.dumps(plain_join("usual", gossipEndpoint=NOWHERE)))
+            await usual.send(json.dumps(legacy_join("usual", gossipEndpoint=NOWHERE)))
             await until(lambda: signer.died or signer.node.peers.get("usual"))
         assert (signer.died, signer.node.peers.get("odd")) == (None, None)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.interop.double.double import Double
-from tests.interop.mixed import SETTINGS, active, agree, data, listed, plain, running, soon
+from tests.interop.mixed import SETTINGS, active, agree, data, legacy, listed, running, soon
 from tests.support.client import Client
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
@@ -50,7 +50,7 @@ class Rolling:
         others = [
             f"ws://127.0.0.1:{port}/ws" for id_, port in self._ports.items() if id_ != node_id
         ]
-        return plain(node_id, port=self._ports[node_id], bootstrap=others)
+        return legacy(node_id, port=self._ports[node_id], bootstrap=others)
 
     def replacement(self, node_id: str) -> NodeProcess:
         """A native node with the id and the port of a legacy one."""

@@ -29,7 +29,7 @@ from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
 from tests.property.mutating import KEYS, PEERS, Mutator
 from tests.support.core import BOOTSTRAP, Subject
-from tests.support.frames import join, plain_join
+from tests.support.frames import join, legacy_join
 
 BOUND = 128
 """Items in any table of the node but its two sets: above each limit below and the hundred URLs
@@ -119,7 +119,7 @@ class Attack:
                 # A peer that never joins.
                 return
             case 1 | 2:
-                introduction = plain_join(peer)
+                introduction = legacy_join(peer)
             case 3:
                 introduction = join(peer, capabilities=(NATIVE, CONFIRMS))
             case _:

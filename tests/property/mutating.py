@@ -19,12 +19,12 @@ from tests.support.frames import (
     exchange,
     heartbeat,
     join,
+    legacy_join,
     message,
     names,
     packed,
     page,
     parts,
-    plain_join,
     record,
     root,
     row,
@@ -116,7 +116,7 @@ class Mutator:
                 frame = join(sender, ttl=rng.choice([0, 0, ttl]), anew=rng.random() < 0.2)
                 return frame | {"data": frame["data"] | self._roots()}
             case 1:
-                return plain_join(sender, ttl=ttl)
+                return legacy_join(sender, ttl=ttl)
             case 2:
                 return names(sender, [f"m{rng.randrange(1_000)}" for _ in range(rng.randrange(6))])
             case 3:

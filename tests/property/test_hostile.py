@@ -34,7 +34,7 @@ def subject() -> Subject:
         limits=Limits(faults=8, members=4, links=8, slice_entries=2),
     )
     joined(subject, 1, "a")
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     subject.reach(3, "ws://boot.example/ws")
     subject.accept(4)
     joined(subject, 5, "b")

@@ -23,10 +23,10 @@ from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import MAX_VERSION, MOST_AHEAD, Entry
 from tests.property.strategies import received, small_values
 from tests.support.core import Subject, closed, commits, replies, stored
-from tests.support.frames import WALL, Frame, heartbeat, join, message, plain_join, sync
+from tests.support.frames import WALL, Frame, heartbeat, join, legacy_join, message, sync
 
 SKEW = 300.0
-PEERS = {"a": join, "b": join, "p": plain_join}
+PEERS = {"a": join, "b": join, "p": legacy_join}
 
 KEYS = ("k", "l", "m")
 keys = st.sampled_from(KEYS)
@@ -109,7 +109,7 @@ class NodeMachine(RuleBasedStateMachine):
 
     @property
     def has_legacy_peer(self) -> bool:
-        return any(PEERS[peer] is plain_join for peer in self.links.values() if peer is not None)
+        return any(PEERS[peer] is legacy_join for peer in self.links.values() if peer is not None)
 
     # Peers
 

@@ -48,7 +48,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from tests.support.frames import WALL, Frame, heartbeat, join, plain_join
+from tests.support.frames import WALL, Frame, heartbeat, join, legacy_join
 
 ME = "0xme"
 BOOTSTRAP = "ws://boot.example:3001/ws"
@@ -177,9 +177,9 @@ class Subject:
         frame = join(node_id, **changes) | {"timestamp": self.wall}
         return [*self.accept(link), *self.receive(link, frame)]
 
-    def plain(self, link: int, node_id: str, **changes: Any) -> list[Effect]:
+    def legacy(self, link: int, node_id: str, **changes: Any) -> list[Effect]:
         """Accept a legacy node that introduces itself."""
-        return [*self.accept(link), *self.receive(link, plain_join(node_id, **changes))]
+        return [*self.accept(link), *self.receive(link, legacy_join(node_id, **changes))]
 
     # Writes
 

@@ -96,7 +96,7 @@ def join(node_id: str, *, ttl: object = 0, anew: bool = False, **changes: Any) -
     return message("join", node_id, data | ({"anew": True} if anew else {}), ttl)
 
 
-def plain_join(node_id: str, *, ttl: object = 0, **changes: Any) -> Frame:
+def legacy_join(node_id: str, *, ttl: object = 0, **changes: Any) -> Frame:
     """The `join` of a legacy node."""
     data = {
         "nodeId": node_id,

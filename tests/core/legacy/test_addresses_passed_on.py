@@ -18,10 +18,10 @@ def text(effects: list[Effect], link: int) -> str:
 
 def test_a_member_with_such_an_endpoint_stays_one_but_is_not_named() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     effects = subject.joined(2, "native", gossip_endpoint=URL)
-    effects += subject.plain(3, "legacy", gossipEndpoint=URL)
-    effects += subject.plain(4, "q")
+    effects += subject.legacy(3, "legacy", gossipEndpoint=URL)
+    effects += subject.legacy(4, "q")
     assert set(subject.statuses().values()) == {"active"}
     assert len(subject.statuses()) == 4
     assert "p.example" in text(effects, 4)
@@ -31,7 +31,7 @@ def test_a_member_with_such_an_endpoint_stays_one_but_is_not_named() -> None:
 
 def test_a_member_is_named_without_such_an_api_endpoint() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     forwarded = text(subject.joined(2, "a", api_endpoint=f"http://{FATAL}"), 1)
     assert "ws://a.example" in forwarded
     assert FATAL not in forwarded
@@ -40,15 +40,15 @@ def test_a_member_is_named_without_such_an_api_endpoint() -> None:
 @pytest.mark.parametrize(("url", "forwarded"), [(URL, False), ("ws://q.example/ws", True)])
 def test_a_heartbeat_with_such_an_endpoint_is_not_forwarded(url: str, forwarded: bool) -> None:
     subject = Subject()
-    subject.plain(1, "p")
-    subject.plain(2, "q")
+    subject.legacy(1, "p")
+    subject.legacy(2, "q")
     effects = subject.receive(2, heartbeat("q", ttl=1, gossipEndpoint=url))
     assert (url in text(effects, 1)) == forwarded
 
 
 def test_the_sender_of_a_forwarded_heartbeat_is_not_named_with_such_an_endpoint() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.joined(2, "a")
     subject.receive(2, names("a", ["far"], gossipEndpoint=URL))
     forwarded = text(subject.receive(2, heartbeat("far", ttl=1)), 1)

@@ -11,8 +11,8 @@ from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core import ME, Subject, bootstrapped, notices, pushed
-from tests.support.frames import WALL, plain_join
-from tests.support.plain import STATE, alive, answer, counting, fetches, keys, known, state
+from tests.support.frames import WALL, legacy_join
+from tests.support.legacy import STATE, alive, answer, counting, fetches, keys, known, state
 
 NEIGHBOUR = "0xother"
 """The id of a native peer, which follows ours."""
@@ -25,7 +25,7 @@ def with_native_peer(*, turn: str) -> Subject:
     number += number % 2 != [ME, NEIGHBOUR].index(turn)
     subject.wait(number * TURN - WALL / 1000)
     subject.joined(2, NEIGHBOUR)
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     return subject
 
 
@@ -34,7 +34,7 @@ def with_native_peer(*, turn: str) -> Subject:
 
 def test_the_state_of_a_legacy_node_is_read_when_it_joins() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert fetches(subject.wait(1.0)) == [STATE]
 
 
@@ -59,7 +59,7 @@ def test_nothing_is_read_from_a_dialing_peer_without_a_usable_endpoint(
 ) -> None:
     subject = Subject()
     subject.accept(1)
-    subject.receive(1, plain_join("p", gossipEndpoint=endpoint))
+    subject.receive(1, legacy_join("p", gossipEndpoint=endpoint))
     assert subject.statuses() == {"p": "active"}
     assert fetches(alive(subject, 60, 1)) == []
 
@@ -72,9 +72,9 @@ def test_nothing_is_read_from_native_peers() -> None:
 
 def test_only_one_request_runs_at_a_time_for_each_peer() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert fetches(subject.wait(2.0)) == [STATE]
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     assert fetches(alive(subject, 300, 9, link=2)) == []
     subject.handle(Fetched(STATE, state(count=9)))
     assert fetches(alive(subject, 60, 10, link=2)) == [STATE]
@@ -82,21 +82,21 @@ def test_only_one_request_runs_at_a_time_for_each_peer() -> None:
 
 def test_an_answer_is_ignored_if_the_link_closed_meanwhile() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(2.0)
     subject.lose(1)
     assert answer(subject, state(*keys(1))) == []
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     assert fetches(subject.wait(3.0)) == [STATE]
 
 
 def test_a_failed_request_is_reported_once_although_the_peer_opens_another_link() -> None:
     subject, failure = Subject(), Fetched(STATE, None, "connection refused")
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(1.0)
     assert notices(subject.handle(failure)) == [(NoticeKind.FETCH_FAILED, "p")]
     subject.accept(2)
-    subject.receive(2, plain_join("p") | {"version": 0})
+    subject.receive(2, legacy_join("p") | {"version": 0})
     assert fetches(alive(subject, 2 * TURN, 9, link=2)) == [STATE]
     assert notices(subject.handle(failure)) == []
 
@@ -174,7 +174,7 @@ def _both(subject: Subject, seconds: int, count: int = 1) -> list[Effect]:
 
 def test_a_node_that_nobody_can_dial_reads_without_being_told_of_updates() -> None:
     subject = bootstrapped(gossip_endpoint=None)
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     for number in range(1, 11):
         [url] = fetches(subject.wait(TURN))
         answer(subject, state(*keys(number), count=number), url=url)

@@ -26,8 +26,8 @@ def listing(*node_ids: str) -> str:
 def bridge(natives: dict[str, str] | None = None, **changes: Any) -> Subject:
     """A node with the legacy peers "p" and "q", and native peers with theirs, a letter for each."""
     subject = quiet(interval=1e6, heartbeat_interval=1e6)
-    subject.plain(P, "p")
-    subject.plain(Q, "q")
+    subject.legacy(P, "p")
+    subject.legacy(Q, "q")
     for link, (node_id, peers) in enumerate((natives or {}).items(), FIRST_NATIVE):
         subject.joined(link, node_id, **({"legacy": listing(*peers)} if peers else {}), **changes)
     subject.wait(1.0)
@@ -52,7 +52,7 @@ def test_the_record_lists_the_present_legacy_peers() -> None:
 def test_the_record_lists_64_legacy_peers_at_most() -> None:
     subject = quiet()
     for link in range(65):
-        subject.plain(link, f"p{link}")
+        subject.legacy(link, f"p{link}")
     subject.wait(1.0)
     assert len(subject.own().legacy) == 64 * 8
 
@@ -97,7 +97,7 @@ def test_the_next_bridge_sends_what_the_first_may_have_missed(failure: str) -> N
 
 def test_a_slow_legacy_node_keeps_its_link_and_gets_all_of_a_flood_later() -> None:
     subject = quiet(interval=1e6, heartbeat_interval=1e6, limits=Limits(outbox_entries=10))
-    subject.plain(P, "p")
+    subject.legacy(P, "p")
     subject.joined(FIRST_NATIVE, "w")
     subject.wait(1.0)
     subject.handle(LinkBlocked(LinkId(P)))

@@ -9,8 +9,8 @@ from gossip.core.events import Fetched, FrameReceived, LinkClosed, LinkId, Resum
 from gossip.core.limits import Limits
 from gossip.core.wire.fields import to_json
 from tests.support.core import Subject, dials, notices, pushed
-from tests.support.frames import endpoint, heartbeat, plain_join
-from tests.support.plain import STATE, counting, fetches, keys, known, state
+from tests.support.frames import endpoint, heartbeat, legacy_join
+from tests.support.legacy import STATE, counting, fetches, keys, known, state
 
 BOOT_STATE = "http://boot.example:3001/gossip/state"
 NOT_FOUND = Fetched(STATE, None, "status 404")
@@ -24,7 +24,7 @@ def test_a_legacy_node_gets_the_whole_state_after_every_restart() -> None:
     subject.hold(*keys(3))
     for link in (1, 2, 3):
         subject.accept(link)
-        effects = subject.receive(link, plain_join("p") | {"version": 0})
+        effects = subject.receive(link, legacy_join("p") | {"version": 0})
         assert pushed(effects, link) == ["k0", "k1", "k2"]
         subject.wait(5.0)
         subject.lose(link)
@@ -35,7 +35,7 @@ def half_sent() -> Subject:
     subject = Subject(limits=Limits(slice_entries=5))
     subject.hold(*keys(10))
     subject.accept(1)
-    effects = subject.step(FrameReceived(LinkId(1), to_json(plain_join("p"))))
+    effects = subject.step(FrameReceived(LinkId(1), to_json(legacy_join("p"))))
     assert len(pushed(effects, 1)) == 5
     return subject
 
@@ -43,7 +43,7 @@ def half_sent() -> Subject:
 def test_a_legacy_node_that_connects_anew_gets_the_state_once() -> None:
     subject = half_sent()
     subject.step(LinkClosed(LinkId(1), None))
-    effects = subject.plain(2, "p")
+    effects = subject.legacy(2, "p")
     assert pushed(effects, 2) == [entry.key for entry in keys(10)]
 
 
@@ -58,10 +58,10 @@ def test_a_round_after_the_last_page_does_not_begin_the_state_again() -> None:
 def test_a_legacy_node_does_not_get_the_state_again_on_a_second_link() -> None:
     subject = Subject()
     subject.hold(*keys(3))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.receive(1, counting(3))
     subject.accept(2)
-    assert pushed(subject.receive(2, plain_join("p") | {"version": 3}), 2) == []
+    assert pushed(subject.receive(2, legacy_join("p") | {"version": 3}), 2) == []
 
 
 # Fetches that fail
@@ -79,7 +79,7 @@ def _reasons(subject: Subject) -> list[str]:
 
 def test_a_failed_fetch_is_logged_once_per_cause_and_named_in_health() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(2.0)
     assert _notice_count(subject.handle(NOT_FOUND)) == 1
     [reason] = _reasons(subject)
@@ -101,7 +101,7 @@ def test_a_failed_fetch_is_logged_once_per_cause_and_named_in_health() -> None:
 def test_health_drops_a_failed_fetch_when_the_peer_is_gone() -> None:
     subject = known()
     subject.lose(1)
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     while STATE not in fetches(subject.wait(5.0)):
         subject.receive(2, counting(9))
     subject.handle(NOT_FOUND)
@@ -118,7 +118,7 @@ def test_legacy_nodes_with_the_default_id_are_told_apart_by_their_address() -> N
     for link, host in (1, "a"), (2, "b"):
         subject.accept(link)
         endpoint = f"ws://{host}.example:3000/ws"
-        subject.receive(link, plain_join("unknown-node", gossipEndpoint=endpoint))
+        subject.receive(link, legacy_join("unknown-node", gossipEndpoint=endpoint))
         subject.receive(link, heartbeat("unknown-node", ttl=1))
     names = {"unknown-node a.example:3000": "active", "unknown-node b.example:3000": "active"}
     assert subject.statuses() == names
@@ -129,7 +129,7 @@ def test_legacy_nodes_with_the_default_id_are_told_apart_by_their_address() -> N
 def nameless() -> Subject:
     """A node whose legacy peer on link 1, at the address of "p", has no identity yet."""
     subject = Subject()
-    subject.plain(1, "unknown-node", gossipEndpoint=endpoint("p"))
+    subject.legacy(1, "unknown-node", gossipEndpoint=endpoint("p"))
     return subject
 
 
@@ -138,14 +138,14 @@ def test_a_legacy_node_that_gets_an_id_is_listed_and_read_only_under_that() -> N
     subject.receive(1, heartbeat("p", ttl=1))
     assert subject.statuses() == {}
     assert dials(subject.lose(1) + subject.wait(1.0)) == [endpoint("p")]
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     assert fetches(subject.wait(1.0)) == [STATE]
     subject.handle(Fetched(STATE, state(*keys(1), node_id="unknown-node")))
     assert subject.value("k0") == b"1"
     assert (subject.statuses(), subject.refused) == ({"p": "active"}, {})
 
 
-@pytest.mark.parametrize("join", [Subject.plain, Subject.joined])
+@pytest.mark.parametrize("join", [Subject.legacy, Subject.joined])
 def test_a_node_with_an_id_replaces_the_nameless_one_at_its_address(
     join: Callable[[Subject, int, str], object],
 ) -> None:
@@ -163,12 +163,12 @@ LOCALHOST = "ws://localhost:3000/ws"
 def test_health_and_log_name_a_legacy_node_that_announces_localhost() -> None:
     subject = Subject()
     assert (NoticeKind.FETCH_FAILED, "p") in notices(
-        subject.plain(1, "p", gossipEndpoint=LOCALHOST)
+        subject.legacy(1, "p", gossipEndpoint=LOCALHOST)
     )
     assert _reasons(subject) == [
         f"fetch: p: it announces {LOCALHOST} from another machine; set its GOSSIP_PUBLIC_URL"
     ]
-    assert notices(subject.plain(2, "p", gossipEndpoint=LOCALHOST)) == []
+    assert notices(subject.legacy(2, "p", gossipEndpoint=LOCALHOST)) == []
 
 
 def test_such_a_node_is_read_at_the_address_that_we_dialed() -> None:
@@ -178,14 +178,14 @@ def test_such_a_node_is_read_at_the_address_that_we_dialed() -> None:
     listed = {"peers": [{"nodeId": "p", "gossipEndpoint": LOCALHOST}]}
     subject.handle(Fetched(url, to_json(listed)))
     # It dials back, and announces its default again.
-    subject.plain(2, "p", gossipEndpoint=LOCALHOST)
+    subject.legacy(2, "p", gossipEndpoint=LOCALHOST)
     assert fetches(subject.wait(1.0)) == [STATE]
     assert _reasons(subject) == []
 
 
 def test_an_empty_state_is_no_fault() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert fetches(subject.wait(1.0)) == [STATE]
     subject.handle(Fetched(STATE, state()))
     assert (subject.refused, _reasons(subject)) == ({}, [])

@@ -4,8 +4,8 @@ from gossip.core.events import Started
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
 from tests.support.core import BOOTSTRAP, Subject, pushed
-from tests.support.frames import WALL, join, plain_join, root, sync
-from tests.support.plain import alive, answer, keys, state
+from tests.support.frames import WALL, join, legacy_join, root, sync
+from tests.support.legacy import alive, answer, keys, state
 
 BOUND = 10_000
 LARGE = Entry("large", 1, b'"%b"' % (b"x" * BOUND))
@@ -17,7 +17,7 @@ def outgrown() -> Subject:
     """A node that sent k0 and k1 to "p" on link 1, and whose state then passed the bound."""
     subject = Subject(legacy_state_bytes=BOUND)
     subject.hold(*keys(2))
-    assert pushed(subject.plain(1, "p"), 1) == ["k0", "k1"]
+    assert pushed(subject.legacy(1, "p"), 1) == ["k0", "k1"]
     subject.joined(NATIVE, "a")
     assert passed_on(subject, LARGE) == []
     return subject
@@ -36,7 +36,7 @@ def test_the_bound_itself_is_allowed() -> None:
     for room, expected in (0, ["k0"]), (-1, []):
         subject = Subject(legacy_state_bytes=503 + room)
         subject.hold(*keys(1))
-        assert pushed(subject.plain(1, "p"), 1) == expected
+        assert pushed(subject.legacy(1, "p"), 1) == expected
 
 
 def test_updates_and_deletes_go_on_but_no_new_keys() -> None:
@@ -53,7 +53,7 @@ def test_so_it_is_with_local_writes() -> None:
 
 def test_a_key_that_was_written_here_below_the_bound_counts_as_held() -> None:
     subject = Subject(legacy_state_bytes=BOUND)
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     effects = subject.write("k", b"1") + subject.write("large", LARGE.value) + subject.wait(0.1)
     assert pushed(effects, 1) == ["k"]
     assert pushed(subject.write("k", None) + subject.wait(0.1), 1) == ["k"]
@@ -72,10 +72,10 @@ def test_health_names_the_legacy_nodes_while_there_are_any() -> None:
 
 def test_a_newcomer_gets_nothing_that_another_holds_or_held() -> None:
     subject = outgrown()
-    subject.plain(2, "q")
+    subject.legacy(2, "q")
     subject.receive(2, sync("q", Entry("of q", 1, b"1")))
     subject.lose(1)
-    assert pushed(subject.plain(3, "r"), 3) == []
+    assert pushed(subject.legacy(3, "r"), 3) == []
     subject.receive(3, sync("r", Entry("of r", 1, b"1")))
     changes = (Entry(key, 2, b"2") for key in ("k0", "of q", "of r"))
     assert passed_on(subject, *changes, link=3) == ["of r"]
@@ -84,14 +84,14 @@ def test_a_newcomer_gets_nothing_that_another_holds_or_held() -> None:
 def test_a_node_that_restarted_holds_nothing() -> None:
     subject = outgrown()
     subject.accept(2)
-    assert pushed(subject.receive(2, plain_join("p") | {"version": 0}), 2) == []
+    assert pushed(subject.receive(2, legacy_join("p") | {"version": 0}), 2) == []
     assert passed_on(subject, Entry("k0", 2, b"2"), link=2) == []
 
 
 def test_a_node_gets_what_it_missed_of_the_keys_in_its_state() -> None:
     subject = Subject(legacy_state_bytes=BOUND)
     subject.hold(LARGE, Entry("k0", 1, b"1"), Entry("k1", 2, b"2"), Entry("k2", 2, None))
-    assert pushed(subject.plain(1, "p") + subject.wait(2.0), 1) == []
+    assert pushed(subject.legacy(1, "p") + subject.wait(2.0), 1) == []
     assert pushed(answer(subject, state(*keys(3))) + subject.wait(0.1), 1) == ["k1", "k2"]
 
 
@@ -111,7 +111,7 @@ def test_a_node_that_catches_up_sends_no_part_of_a_state_of_unknown_size() -> No
     frame = join("a")
     frame["data"]["root"] = root(1_000_000)
     subject.receive(NATIVE, frame)
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert passed_on(subject, *keys(2)) == []
     assert (subject.node.catching_up, subject.value("k1")) == (True, b"1")
 
@@ -120,6 +120,6 @@ def test_a_node_that_cannot_be_read_keeps_its_updates_over_a_new_link() -> None:
     subject = outgrown()
     subject.lose(1)
     subject.accept(2)
-    subject.receive(2, plain_join("p") | {"version": 2})
+    subject.receive(2, legacy_join("p") | {"version": 2})
     changes = Entry("k0", 2, b"2"), Entry("k1", 2, None), Entry("new", 1, b"1")
     assert passed_on(subject, *changes, link=2) == ["k0", "k1"]

@@ -25,7 +25,7 @@ from tests.support.members import (
 def with_legacy_peer() -> Subject:
     """A node with a native peer, and the legacy node `p` on link 2."""
     subject = listening()
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     return subject
 
 
@@ -52,7 +52,7 @@ def test_a_node_lists_the_legacy_nodes_that_it_is_linked_to() -> None:
 
 def test_native_nodes_announce_legacy_nodes_to_each_other() -> None:
     subject = listening()
-    effects = subject.plain(2, "p")
+    effects = subject.legacy(2, "p")
     assert named(effects, SENDER_LINK) == ["p"]
     assert named(subject.joined(3, "newcomer"), 3) == ["p"]
 
@@ -61,7 +61,7 @@ def test_a_legacy_node_gets_our_join_before_the_state() -> None:
     subject = Subject()
     subject.hold(*(Entry(f"key-{number}", 1, b"1") for number in range(1_000)))
     subject.joined(1, "n")
-    assert kinds(subject.plain(2, "p"), 2)[:2] == ["join", "peer_discovery"]
+    assert kinds(subject.legacy(2, "p"), 2)[:2] == ["join", "peer_discovery"]
 
 
 def test_a_native_node_dials_an_announced_legacy_node() -> None:
@@ -75,12 +75,12 @@ def test_a_native_node_dials_an_announced_legacy_node() -> None:
 def test_native_nodes_are_announced_to_a_legacy_node() -> None:
     subject = with_legacy_peer()
     assert named(subject.joined(3, "newcomer"), 2) == ["newcomer"]
-    assert sorted(named(subject.plain(4, "q"), 4)) == ["newcomer", "p", "teller"]
+    assert sorted(named(subject.legacy(4, "q"), 4)) == ["newcomer", "p", "teller"]
 
 
 def test_a_node_that_claims_to_be_native_without_a_row_is_refused() -> None:
     subject = listening()
-    subject.plain(2, "p", capabilities=["gx2"])
+    subject.legacy(2, "p", capabilities=["gx2"])
     assert subject.statuses() == {"teller": "active"}
     assert subject.refused["record"] == 1
 
@@ -90,7 +90,7 @@ def test_a_node_that_claims_to_be_native_without_a_row_is_refused() -> None:
 
 def test_a_silent_legacy_node_is_suspected_then_lost_and_may_return() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.hear(25, p=1)
     subject.wait(24.0)
     assert subject.statuses() == {"p": "active"}
@@ -101,7 +101,7 @@ def test_a_silent_legacy_node_is_suspected_then_lost_and_may_return() -> None:
     assert notices(effects) == [(NoticeKind.PEER_SUSPECTED, "p")]
     subject.wait(65.0)
     assert subject.statuses() == {"p": "lost"}
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     assert subject.statuses() == {"p": "active"}
 
 
@@ -116,7 +116,7 @@ def test_a_suspicion_of_a_legacy_node_is_not_published() -> None:
 
 def test_a_legacy_node_that_sends_a_leave_is_inactive_for_a_minute() -> None:
     subject = Subject()
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     subject.receive(2, message("leave", "p", {"reason": "shutdown"}, 5))
     subject.lose(2, 1000)
     assert subject.statuses() == {"p": "inactive"}
@@ -126,16 +126,16 @@ def test_a_legacy_node_that_sends_a_leave_is_inactive_for_a_minute() -> None:
 
 def test_a_legacy_node_cannot_send_a_leave_for_another() -> None:
     subject = Subject()
-    subject.plain(2, "p")
-    subject.plain(3, "q")
+    subject.legacy(2, "p")
+    subject.legacy(3, "q")
     subject.receive(3, message("leave", "p", {"reason": "shutdown"}, 5))
     assert subject.statuses()["p"] == "active"
 
 
 def test_a_legacy_node_cannot_send_a_heartbeat_for_another() -> None:
     subject = Subject()
-    subject.plain(2, "p")
-    subject.plain(3, "q")
+    subject.legacy(2, "p")
+    subject.legacy(3, "q")
     silent = {}
     for _ in range(35):
         subject.receive(3, heartbeat("q"))
@@ -165,7 +165,7 @@ def test_the_list_of_a_legacy_node_gives_addresses_to_dial_but_changes_no_member
 
 def test_the_addresses_in_a_long_list_are_dialed_two_a_second() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     listed = names("p", (f"n{number}" for number in range(60)))
     assert len(dials(subject.receive(1, listed))) == 20
     effects = subject.wait(10.0)
@@ -199,7 +199,7 @@ def test_a_native_node_that_returns_as_a_legacy_node_is_listed_as_one() -> None:
     subject = listening()
     subject.joined(2, "x")
     fail(subject, 2)
-    effects = subject.plain(3, "x") + subject.wait(0.1)
+    effects = subject.legacy(3, "x") + subject.wait(0.1)
     assert subject.statuses()["x"] == "active"
     assert not subject.record("x").native
     # Others learn that the native node with this id is gone, and where the legacy one is.
@@ -208,7 +208,7 @@ def test_a_native_node_that_returns_as_a_legacy_node_is_listed_as_one() -> None:
 
 def test_old_rows_do_not_make_a_legacy_node_native_again() -> None:
     subject = listening()
-    subject.plain(2, "x")
+    subject.legacy(2, "x")
     for old in (row("x"), suspicion("x"), death("x")):
         deliver_rows(subject, old)
         assert subject.statuses()["x"] == "active"
@@ -230,7 +230,7 @@ def test_an_id_may_alternate_between_legacy_and_native(linked: bool) -> None:
     subject = quiet()
     incarnation = WALL
     for link in range(1, 9, 2):
-        subject.plain(link, "x")
+        subject.legacy(link, "x")
         assert not subject.record("x").native
         if not linked:
             subject.lose(link)
@@ -246,7 +246,7 @@ def test_the_old_row_of_a_node_that_became_a_legacy_one_is_forgotten() -> None:
     subject = listening()
     subject.joined(2, "x")
     fail(subject, 2)
-    subject.plain(3, "x")
+    subject.legacy(3, "x")
     subject.hear(65, x=3)
     assert verdict(table(subject)["x"]) == (WALL, FORGOTTEN)
     assert subject.statuses()["x"] == "active"
@@ -255,7 +255,7 @@ def test_the_old_row_of_a_node_that_became_a_legacy_one_is_forgotten() -> None:
 def test_only_legacy_nodes_get_heartbeats() -> None:
     subject = Subject()
     subject.joined(1, "a")
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     effects = subject.wait(11.0)
     assert "heartbeat" in kinds(effects, 2)
     assert "heartbeat" not in kinds(effects, 1)
@@ -265,12 +265,12 @@ def test_only_legacy_nodes_get_heartbeats() -> None:
 
 def test_a_restarted_node_beside_signers_alone_ends_expired_keys() -> None:
     first = Subject()
-    stored = [it.peer for it in first.plain(1, "p") if isinstance(it, StorePeer)]
+    stored = [it.peer for it in first.legacy(1, "p") if isinstance(it, StorePeer)]
     subject = Subject(started=False)
     day_ago = WALL - 86_400_000
     subject.hold(Entry("k", day_ago, b"1", WALL - 5_000, day_ago))
     subject.handle(Started(WALL, peers=tuple(stored)))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     for _ in range(15):
         signed = heartbeat("p", timestamp=subject.wall)
         signed["data"]["auth"] = {"signature": "x"}

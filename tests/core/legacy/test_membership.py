@@ -32,7 +32,7 @@ def linked() -> Subject:
 @pytest.mark.parametrize("address", [endpoint("x"), MOVED])
 def test_the_id_of_a_member_that_answers_is_refused(address: str) -> None:
     subject = linked()
-    effects = subject.plain(CLAIMANT, "x", gossipEndpoint=address)
+    effects = subject.legacy(CLAIMANT, "x", gossipEndpoint=address)
     assert kinds(effects, MEMBER) == ["ping"]
     effects += subject.write("k", b"1") + subject.wait(0.01)
     effects += subject.receive(MEMBER, exchange("x", "ack")) + subject.wait(1.0)
@@ -46,7 +46,7 @@ def test_the_id_of_a_member_that_answers_is_refused(address: str) -> None:
 def test_a_member_without_a_link_is_dialed_and_keeps_its_id() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
-    assert dials(subject.plain(CLAIMANT, "x")) == [endpoint("x")]
+    assert dials(subject.legacy(CLAIMANT, "x")) == [endpoint("x")]
     subject.wait(0.01)
     subject.reach(MEMBER, endpoint("x"))
     subject.receive(MEMBER, join("x"))
@@ -55,14 +55,14 @@ def test_a_member_without_a_link_is_dialed_and_keeps_its_id() -> None:
 
 def test_a_claim_is_refused_if_nothing_shows_that_the_member_failed() -> None:
     subject = linked()
-    subject.plain(CLAIMANT, "x")
+    subject.legacy(CLAIMANT, "x")
     assert closed(subject.wait(14.0)) == {}
     assert closed(subject.wait(2.0)) == REFUSED
 
 
 def test_a_legacy_node_that_joins_before_the_failure_is_noticed_need_not_dial_again() -> None:
     subject = linked()
-    subject.plain(CLAIMANT, "x", gossipEndpoint=MOVED)
+    subject.legacy(CLAIMANT, "x", gossipEndpoint=MOVED)
     subject.lose(MEMBER)
     subject.wait(0.1)
     subject.handle(DialFailed(endpoint("x"), refused=True))
@@ -73,7 +73,7 @@ def test_a_legacy_node_that_joins_before_the_failure_is_noticed_need_not_dial_ag
 def test_the_id_of_a_member_that_left_is_free_at_once() -> None:
     subject = linked()
     deliver_rows(subject, row(later("x", left=WALL + GONE)))
-    assert "join" in kinds(subject.plain(CLAIMANT, "x"), CLAIMANT)
+    assert "join" in kinds(subject.legacy(CLAIMANT, "x"), CLAIMANT)
 
 
 def test_a_legacy_node_at_the_address_of_the_member_has_replaced_it() -> None:
@@ -90,6 +90,6 @@ def test_a_legacy_node_at_the_address_of_the_member_has_replaced_it() -> None:
 def test_a_member_that_was_only_suspected_takes_its_id_back() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"))
-    subject.plain(CLAIMANT, "x", gossipEndpoint=MOVED)
+    subject.legacy(CLAIMANT, "x", gossipEndpoint=MOVED)
     deliver_rows(subject, row(later("x")))
     assert closed(subject.wait(1.0)) == REFUSED

@@ -10,14 +10,14 @@ from tests.support.core import (
     Subject,
     sent,
 )
-from tests.support.frames import Frame, exchange, heartbeat, names, plain_join, sync
+from tests.support.frames import Frame, exchange, heartbeat, legacy_join, names, sync
 
 
 def mesh(**changes: Any) -> Subject:
     """A node with two legacy peers, a on link 1 and b on link 2."""
     subject = Subject(**changes)
-    subject.plain(1, "a")
-    subject.plain(2, "b")
+    subject.legacy(1, "a")
+    subject.legacy(2, "b")
     return subject
 
 
@@ -39,7 +39,7 @@ def test_only_the_id_of_a_valid_message_enters_the_history() -> None:
     frame = sync("a", Entry("k", 1, b"1"))
     subject.receive(1, frame | {"data": "no array"})
     subject.receive(1, frame | {"type": "unknown"})
-    subject.receive(1, plain_join("x", gossipEndpoint=5) | {"messageId": frame["messageId"]})
+    subject.receive(1, legacy_join("x", gossipEndpoint=5) | {"messageId": frame["messageId"]})
     subject.receive(1, frame)
     assert subject.value("k") == b"1"
 
@@ -63,8 +63,8 @@ def test_new_ids_replace_the_oldest_in_the_history() -> None:
 @pytest.mark.parametrize(
     "frame",
     [
-        plain_join("x", ttl=3),
-        plain_join(ME, ttl=3, gossipEndpoint="ws://evil.example/ws"),
+        legacy_join("x", ttl=3),
+        legacy_join(ME, ttl=3, gossipEndpoint="ws://evil.example/ws"),
         heartbeat("x", ttl=0),
         exchange("p", "root") | {"ttl": 5},
         names("p", []),

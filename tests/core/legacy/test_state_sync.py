@@ -9,8 +9,8 @@ from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.legacy.state_sync import TURN
 from gossip.core.limits import Limits
 from tests.support.core import BOOTSTRAP, ME, Subject, bootstrapped, pushed, sent
-from tests.support.frames import join, message, plain_join
-from tests.support.plain import STATE, alive, answer, fetches, keys, state
+from tests.support.frames import join, legacy_join, message
+from tests.support.legacy import STATE, alive, answer, fetches, keys, state
 
 NAMES = "http://boot.example:3001/gossip/peers?tag=legacy-node"
 
@@ -27,7 +27,7 @@ NAMES = "http://boot.example:3001/gossip/peers?tag=legacy-node"
 def test_a_state_is_read_beside_the_gossip_endpoint(endpoint: str, url: str) -> None:
     subject = Subject()
     subject.accept(1)
-    subject.receive(1, plain_join("p", gossipEndpoint=endpoint))
+    subject.receive(1, legacy_join("p", gossipEndpoint=endpoint))
     assert fetches(subject.wait(2.0)) == [url]
 
 
@@ -35,7 +35,7 @@ def test_a_state_is_read_beside_the_gossip_endpoint(endpoint: str, url: str) -> 
 def test_a_fetch_may_use_loopback_only_for_a_loopback_peer(loopback: bool) -> None:
     subject = Subject()
     subject.accept(1, loopback=loopback)
-    subject.receive(1, plain_join("p"))
+    subject.receive(1, legacy_join("p"))
     [fetch] = [effect for effect in subject.wait(2.0) if isinstance(effect, Fetch)]
     assert fetch.loopback_allowed == loopback
     assert fetch.most == subject.config.limits.body
@@ -63,7 +63,7 @@ def test_a_bad_answer_is_counted_and_the_state_is_read_again_a_turn_later(
     body: bytes | None, reason: str
 ) -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert fetches(subject.wait(2.0)) == [STATE]
     answer(subject, body)
     assert subject.refused[reason] == 1
@@ -74,7 +74,7 @@ def test_a_bad_answer_is_counted_and_the_state_is_read_again_a_turn_later(
 
 def test_an_answer_without_a_request_is_ignored() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert answer(subject, state(*keys(1))) == []
     assert list(subject.node.entries()) == []
 
@@ -87,7 +87,7 @@ def test_a_legacy_node_gets_the_state_as_fast_as_its_link_drains() -> None:
     subject.hold(*keys(25))
     subject.accept(1)
     subject.handle(LinkBlocked(LinkId(1)))
-    assert pushed(subject.receive(1, plain_join("p")), 1) == []
+    assert pushed(subject.receive(1, legacy_join("p")), 1) == []
     effects = subject.handle(LinkWritable(LinkId(1)))
     assert len(pushed(effects, 1)) == 25
     assert [len(frame["data"]) for frame in sent(effects, 1)] == [10, 10, 5]
@@ -98,19 +98,19 @@ def test_a_legacy_node_gets_the_rest_of_the_state_on_another_link() -> None:
     subject.hold(*keys(3))
     subject.accept(1)
     subject.handle(LinkBlocked(LinkId(1)))
-    assert pushed(subject.receive(1, plain_join("p")), 1) == []
-    assert pushed(subject.plain(2, "p"), 2) == ["k0", "k1", "k2"]
+    assert pushed(subject.receive(1, legacy_join("p")), 1) == []
+    assert pushed(subject.legacy(2, "p"), 2) == ["k0", "k1", "k2"]
 
 
 def test_a_restarted_legacy_node_gets_the_state_and_its_own_is_fetched() -> None:
     subject = Subject()
     subject.hold(*keys(3))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(2.0)
     answer(subject, state(*keys(4), count=4))
     alive(subject, 40, 4)
     subject.lose(1)
-    assert pushed(subject.plain(2, "p"), 2) == ["k0", "k1", "k2", "k3"]
+    assert pushed(subject.legacy(2, "p"), 2) == ["k0", "k1", "k2", "k3"]
     assert fetches(alive(subject, 5, 0, link=2)) == [STATE]
 
 

@@ -17,7 +17,7 @@ def linked(**changes: Any) -> Subject:
     """A node with a native peer on link 1 and a legacy one on link 2."""
     subject = Subject(**changes)
     subject.joined(1, "a")
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     return subject
 
 

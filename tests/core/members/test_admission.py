@@ -9,7 +9,7 @@ from gossip.core.members.admission_rules import Admission, Rules
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core import closed, dials, kinds, notices, sent, strict_json
-from tests.support.frames import endpoint, entry, exchange, join, plain_join, sync
+from tests.support.frames import endpoint, entry, exchange, join, legacy_join, sync
 from tests.support.meeting import (
     ACCEPTOR,
     DIALER,
@@ -85,11 +85,11 @@ def test_a_stranger_learns_nothing_and_changes_nothing() -> None:
 
 def test_a_legacy_node_is_not_admitted_where_a_proof_is_required() -> None:
     subject = node(ACCEPTOR, rules())
-    effects = subject.plain(LINK, "x")
+    effects = subject.legacy(LINK, "x")
     assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
     assert subject.statuses() == {}
     subject.reach(2, endpoint("x"))
-    assert closed(subject.receive(2, plain_join("x"))) == {2: CloseCode.NOT_ADMITTED}
+    assert closed(subject.receive(2, legacy_join("x"))) == {2: CloseCode.NOT_ADMITTED}
 
 
 def test_a_stranger_has_five_seconds_to_prove_itself() -> None:
@@ -220,7 +220,7 @@ def test_a_node_that_proved_one_id_cannot_join_as_a_legacy_node_with_another() -
     [challenge] = sent(subject.receive(LINK, hello))
     [proof] = sent(dialer.receive(LINK, challenge))
     subject.receive(LINK, proof)
-    assert closed(subject.receive(LINK, plain_join("x"))) == {LINK: CloseCode.NOT_ADMITTED}
+    assert closed(subject.receive(LINK, legacy_join("x"))) == {LINK: CloseCode.NOT_ADMITTED}
     assert subject.statuses() == {}
 
 
@@ -291,7 +291,7 @@ def test_a_row_of_a_node_missing_from_the_members_file_is_refused() -> None:
 
 def test_a_legacy_node_cannot_take_a_proven_id() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
-    assert closed(meeting.acceptor.plain(2, DIALER)) == {2: CloseCode.NOT_ADMITTED}
+    assert closed(meeting.acceptor.legacy(2, DIALER)) == {2: CloseCode.NOT_ADMITTED}
     meeting.acceptor.reach(3, endpoint("x"))
     meeting.acceptor.wait(2.0)
     said = to_json({"peers": [{"nodeId": DIALER}]})

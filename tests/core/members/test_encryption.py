@@ -18,7 +18,7 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Challenge, Greeting
 from tests.support import frames
 from tests.support.core import Subject, closed, sent, strict_json
-from tests.support.frames import exchange, join, plain_join
+from tests.support.frames import exchange, join, legacy_join
 from tests.support.meeting import (
     ACCEPTOR,
     DIALER,
@@ -149,7 +149,7 @@ def test_a_dialer_that_signs_an_invalid_share_gets_no_proof() -> None:
 
 @pytest.mark.parametrize("before", [DIALERS_PROOF, ACCEPTORS_PROOF])
 def test_a_join_that_was_slipped_in_before_a_proof_does_not_share_its_encryption(before) -> None:
-    forged = msgspec.json.encode(join("x") if before == ACCEPTORS_PROOF else plain_join("x"))
+    forged = msgspec.json.encode(join("x") if before == ACCEPTORS_PROOF else legacy_join("x"))
     meeting = Meeting(
         rules(ACCEPT),
         rules(ACCEPT),

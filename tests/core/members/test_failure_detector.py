@@ -8,7 +8,7 @@ from gossip.core.events import LinkBlocked, LinkId, LinksWanted
 from gossip.core.members.failure_detector import PERIOD_TIMER
 from gossip.core.members.record import MESH, NATIVE
 from tests.support.core import Subject, dials, kinds, notices, sent
-from tests.support.frames import endpoint, exchange, heartbeat, join, plain_join
+from tests.support.frames import endpoint, exchange, heartbeat, join, legacy_join
 from tests.support.members import deliver_rows, suspicion
 from tests.support.probing import (
     OTHERS,
@@ -71,9 +71,9 @@ def test_every_silent_member_is_probed_in_turn() -> None:
 def test_a_legacy_node_is_not_probed() -> None:
     subject = probing()
     subject.accept(1)
-    subject.receive(1, plain_join("plain"))
+    subject.receive(1, legacy_join("legacy"))
     assert "ping" not in kinds(subject.wait(5.0))
-    assert subject.statuses() == {"plain": "active"}
+    assert subject.statuses() == {"legacy": "active"}
 
 
 def test_a_member_is_pinged_a_period_after_its_last_frame() -> None:

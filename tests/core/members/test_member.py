@@ -304,7 +304,7 @@ def test_a_linked_member_is_not_removed_when_the_verdict_of_others_ends() -> Non
 def test_the_row_of_a_node_that_a_legacy_node_replaced_ends() -> None:
     subject = listening()
     deliver_rows(subject, death("x"))
-    subject.plain(2, "x")
+    subject.legacy(2, "x")
     assert "x" in table(subject)
     subject.skew += 4 * DAY
     subject.wait(2)

@@ -100,8 +100,8 @@ def test_a_renewed_record_is_stored_as_seen_now() -> None:
 
 def test_a_legacy_node_is_announced_and_stored_again_when_it_moves() -> None:
     subject = quiet()
-    assert (NoticeKind.PEER_JOINED, "p") in notices(subject.plain(1, "p"))
-    assert remembered(subject.plain(2, "p", gossipEndpoint=MOVED)) == ["p"]
+    assert (NoticeKind.PEER_JOINED, "p") in notices(subject.legacy(1, "p"))
+    assert remembered(subject.legacy(2, "p", gossipEndpoint=MOVED)) == ["p"]
 
 
 def test_a_loopback_address_is_dialed_once_its_member_has_joined_from_this_machine() -> None:
@@ -128,7 +128,7 @@ def test_a_suspicion_timeout_ends_although_another_node_has_given_its_verdict() 
 
 def test_the_row_of_a_replaced_node_is_not_ended_a_second_time() -> None:
     subject = listening()
-    subject.plain(2, "x")
+    subject.legacy(2, "x")
     subject.wait(5)
     subject.joined(3, "other")
     effects = deliver_rows(subject, row("x", FORGOTTEN, WALL + GONE)) + subject.wait(0.2)

@@ -52,7 +52,7 @@ def test_an_operator_may_forget_a_member_without_a_stored_row() -> None:
 
 def test_a_legacy_node_that_left_is_not_stored() -> None:
     subject = quiet()
-    effects = subject.plain(1, "p") + subject.receive(1, message("leave", "p", {}, 5))
+    effects = subject.legacy(1, "p") + subject.receive(1, message("leave", "p", {}, 5))
     stores = [type(effect) for effect in effects if isinstance(effect, StorePeer | ForgetPeer)]
     assert stores == [StorePeer, ForgetPeer]
 
@@ -93,7 +93,7 @@ def test_a_member_is_dropped_only_if_a_peer_of_the_last_run_no_longer_knows_it(
 
 def test_a_legacy_node_that_left_is_listed_for_a_minute() -> None:
     subject = quiet()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.receive(1, message("leave", "p", {}, 5))
     subject.lose(1)
     subject.wait(58.0)

@@ -130,7 +130,7 @@ def test_the_days_count_from_the_first_start_that_misses_a_member(
 
 def test_the_days_of_a_legacy_node_count_from_its_last_frames() -> None:
     subject = quiet()
-    effects = subject.plain(1, "p")
+    effects = subject.legacy(1, "p")
     subject.skew = 10 * DAY
     for _ in range(3):
         effects += subject.receive(1, heartbeat("p", timestamp=subject.wall))

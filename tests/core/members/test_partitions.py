@@ -344,7 +344,7 @@ def test_an_isolated_node_does_not_suspect_a_legacy_node_that_replaces_a_silent_
     subject = probing(*"abc")
     subject.wait(9)
     assert is_isolated(subject)
-    subject.plain(4, "a")
+    subject.legacy(4, "a")
     subject.wait(25)
     assert subject.statuses()["a"] == "active"
 

@@ -313,7 +313,7 @@ def test_a_restarted_node_dials_the_stored_addresses_of_members() -> None:
 def test_many_stored_addresses_do_not_delay_those_that_a_peer_names() -> None:
     subject = Subject(started=False)
     subject.handle(Started(**STARTED, peers=tuple(map(record, names(200)))))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert dials(subject.receive(1, frames.names("p", ["x"]))) == [endpoint("x")]
 
 
@@ -330,7 +330,7 @@ def test_a_set_timeout_does_not_wait_for_dials_to_a_silent_legacy_node(
     is_set: bool, status: str
 ) -> None:
     subject = Subject(suspicion_timeout_is_set=is_set)
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(29.9)
     assert subject.statuses() == {"p": "active"}
     subject.wait(2.1)

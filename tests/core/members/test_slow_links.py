@@ -113,7 +113,7 @@ def test_an_idle_link_carries_no_ack_that_nobody_asked_for() -> None:
 
 def test_only_a_long_frame_is_announced_and_only_to_native_peers() -> None:
     subject = linked("a")
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     assert "ack" not in kinds(subject.write("short", to_json("x" * 3_000)))
     subject.wait(0.01)
     effects = subject.write("long", to_json("x" * 5_000))

@@ -298,7 +298,7 @@ def test_a_member_that_left_is_not_absent_once_the_members_file_omits_it() -> No
 
 def test_under_require_the_id_of_a_legacy_signer_passes_to_its_replacements() -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
-    subject.plain(2, BOUND)
+    subject.legacy(2, BOUND)
     subject.lose(2)
     subject.handle(RulesChanged(meeting.rules()))
     for by, key in enumerate((OTHER_KEY, key_of("a new disk")), 1):
@@ -329,7 +329,7 @@ def test_a_node_cannot_join_with_a_row_that_it_did_not_sign() -> None:
 def test_rows_from_strangers_and_legacy_nodes_are_refused() -> None:
     subject = Subject()
     subject.accept(1)
-    subject.plain(2, "p")
+    subject.legacy(2, "p")
     for link in (1, 2):
         subject.receive(link, rows(row("x")))
     assert subject.statuses() == {"p": "active"}

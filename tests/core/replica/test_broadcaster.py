@@ -37,7 +37,7 @@ def test_an_entry_is_forwarded_to_the_peers_of_an_earlier_release_and_counted() 
 
 def test_the_hops_of_a_legacy_node_are_ignored() -> None:
     subject = mesh()
-    subject.plain(3, "p")
+    subject.legacy(3, "p")
     assert hops(subject.receive(3, sync("p", entry(), hops=0)) + subject.wait(0.1), 1)
 
 

@@ -8,7 +8,7 @@ from gossip.core.replica.conditions import Absent
 from gossip.core.replica.sync_status import NEW
 from tests.support.core import BOOTSTRAP, Subject, commits, dials, replies
 from tests.support.frames import WALL, exchange, join, root
-from tests.support.plain import STATE, alive, answer, counting, fetches, keys, state
+from tests.support.legacy import STATE, alive, answer, counting, fetches, keys, state
 
 
 def new() -> Subject:
@@ -42,7 +42,7 @@ def test_a_new_node_takes_plain_writes_and_judges_no_condition() -> None:
 def test_a_new_node_is_complete_once_it_has_stored_the_state_of_a_legacy_node() -> None:
     subject = new()
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert fetches(subject.wait(0.3)) == [STATE]
     effects = answer(subject, state(*keys(3), count=3))
     assert (subject.value("k2"), subject.node.catching_up) == (b"1", True)
@@ -52,11 +52,11 @@ def test_a_new_node_is_complete_once_it_has_stored_the_state_of_a_legacy_node() 
 
 def test_a_new_node_reads_every_legacy_node_that_it_knows_of() -> None:
     subject = new()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(0.3)
     store(subject, answer(subject, state(*keys(3), count=3)))
     assert not subject.node.ready
-    subject.plain(2, "q")
+    subject.legacy(2, "q")
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     url = STATE.replace("//p.", "//q.")
     assert url in fetches(subject.wait(1.0))
@@ -70,7 +70,7 @@ def test_a_new_node_reads_every_legacy_node_that_it_knows_of() -> None:
 def test_an_unreadable_legacy_node_holds_a_new_node_up_for_a_minute() -> None:
     subject = new()
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     for _ in range(0, int(CATCH_UP_TIMEOUT) + 5, 5):
         assert subject.node.catching_up
         if fetches(alive(subject, 5, 3)):
@@ -103,8 +103,8 @@ def test_a_peer_that_asks_for_hand_overs_again_and_again_gets_one_pull() -> None
 def test_a_legacy_node_that_stays_unreadable_does_not_keep_a_new_node_behind() -> None:
     subject = new()
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
-    subject.plain(1, "p")
-    subject.plain(2, "q")
+    subject.legacy(1, "p")
+    subject.legacy(2, "q")
     subject.wait(0.3)
     answer(subject, state(*keys(3), count=3))
     for _ in range(0, int(CATCH_UP_TIMEOUT) + 15, 5):

@@ -100,7 +100,7 @@ def test_a_write_is_answered_once_when_enough_peers_have_stored_it() -> None:
 def test_each_peer_gets_the_entry_once() -> None:
     subject = cluster(1)
     subject.joined(2, "older")
-    subject.plain(3, "legacy")
+    subject.legacy(3, "legacy")
     effects = write(subject, 2) + subject.wait(0.5)
     got = [(kept_keys(effects, link), pushed(effects, link)) for link in (1, 2, 3)]
     assert got == [(["k"], []), ([], ["k"]), ([], ["k"])]
@@ -115,7 +115,7 @@ def test_a_plain_write_asks_nobody() -> None:
 def test_older_and_legacy_peers_do_not_count() -> None:
     subject = cluster(1)
     subject.joined(3, "older")
-    subject.plain(4, "legacy")
+    subject.legacy(4, "legacy")
     reason, detail = refusal(subject, 3)
     assert reason == "copies"
     assert "3 copies were asked for, but only 2 can be confirmed" in detail
@@ -248,7 +248,7 @@ def test_a_delete_of_a_key_that_never_was_is_confirmed_like_any_write() -> None:
 
 def test_all_waits_for_every_native_member() -> None:
     subject = cluster(2)
-    subject.plain(3, "legacy")
+    subject.legacy(3, "legacy")
     asked = write(subject, "all")
     assert not answer(subject, 1, asked)
     assert outcome(answer(subject, 2, asked)) == (3, True)

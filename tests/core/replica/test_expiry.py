@@ -101,7 +101,7 @@ def test_a_legacy_node_gets_the_tombstone_a_minute_after_such_an_expiry() -> Non
     subject = Subject()
     subject.hold(expiring(after=30 * DAY))
     subject.skew = 31 * DAY
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     assert "k" in pushed(subject.hear(70, p=1), 1)
     assert held(subject).deleted
 

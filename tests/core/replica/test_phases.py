@@ -14,7 +14,7 @@ from gossip.core.replica.state import StateMap
 from gossip.core.replica.sync_status import NEW, SyncStatus
 from tests.support.core import BOOTSTRAP, Subject, dials, kinds, sent
 from tests.support.frames import WALL, endpoint, exchange, join, packed, page, record, root, sync
-from tests.support.plain import alive, answer, fetches, keys, state
+from tests.support.legacy import alive, answer, fetches, keys, state
 
 PARTIAL = SyncStatus(complete=False, together=0, contact=WALL)
 YOUNG = SyncStatus(together=0, contact=WALL)
@@ -258,7 +258,7 @@ def test_a_newcomer_logs_no_old_key_of_its_cluster_and_takes_the_floor_at_the_en
 
 def test_an_unreadable_legacy_node_is_not_asked_every_second() -> None:
     subject, count = started(), 0
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     for _ in range(9):
         if fetches(subject.wait(1.0)):
             answer(subject, None)
@@ -268,7 +268,7 @@ def test_an_unreadable_legacy_node_is_not_asked_every_second() -> None:
 
 def test_a_node_that_has_read_a_legacy_node_waits_for_its_first_dials() -> None:
     subject = started()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(0.3)
     effects = answer(subject, state(*keys(3), count=3)) + subject.wait(2.0)
     assert not any(it.sync_status.complete for it in effects if isinstance(it, StoreSyncStatus))
@@ -320,7 +320,7 @@ def test_a_newcomer_that_lacked_room_tries_again_at_its_next_start() -> None:
 def test_a_store_ages_only_among_peers_with_the_state(peer: str, ages: bool) -> None:
     subject = started(SyncStatus(together=590, contact=WALL, inherited=0), bootstrap=())
     if peer == "legacy":
-        subject.plain(1, "p")
+        subject.legacy(1, "p")
     else:
         meet(subject, 1, "a", SEARCHING if peer == "new" else root(0, 0))
     effects = alive(subject, 25, 0) if peer == "legacy" else stay(subject, 75, 1)
@@ -366,7 +366,7 @@ def test_a_stop_notes_the_time_only_in_a_store_that_has_met_a_cluster(status: Sy
 
 def test_a_legacy_node_that_was_never_read_completes_nobody() -> None:
     subject = started()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     alive(subject, 100, 0)
     assert subject.node.unready == "behind"

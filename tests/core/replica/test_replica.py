@@ -202,8 +202,8 @@ def test_only_new_entries_are_passed_on() -> None:
 
 def test_an_entry_of_a_legacy_node_goes_to_all_peers_but_that_node() -> None:
     subject = mesh(1)
-    subject.plain(2, "p")
-    subject.plain(3, "q")
+    subject.legacy(2, "p")
+    subject.legacy(3, "q")
     subject.wait(0.1)
     effects = subject.receive(2, message("gossip", "p", wire(entry("theirs")), 5))
     assert pushed(effects, 2) == []
@@ -250,7 +250,7 @@ def test_a_link_that_stays_blocked_is_closed() -> None:
 def test_a_legacy_node_that_joins_gets_the_whole_state_in_pages() -> None:
     subject = Subject(limits=Limits(slice_entries=4))
     subject.hold(*(entry(f"{number:02}") for number in range(10)), entry("gone", 1, None))
-    effects = subject.plain(1, "p")
+    effects = subject.legacy(1, "p")
     assert pushed(effects, 1) == [*(f"{number:02}" for number in range(10)), "gone"]
     assert len([frame for frame in sent(effects, 1) if frame["type"] == "sync"]) == 3
     assert hops(effects, 1) == ["fresh"] * 3
@@ -261,7 +261,7 @@ def test_rounds_send_every_entry_to_a_legacy_node_in_turn() -> None:
     keys = [f"{number:02}" for number in range(50)]
     subject.hold(*map(entry, keys))
     # The whole state, which it gets when it joins, comes first.
-    assert pushed(subject.plain(1, "p"), 1) == keys
+    assert pushed(subject.legacy(1, "p"), 1) == keys
     seen: list[str] = []
     for _ in range(8):
         subject.receive(1, heartbeat("p", ttl=1))
@@ -274,7 +274,7 @@ def test_a_round_sends_a_legacy_node_a_limited_number_of_bytes(size: int, sent_e
     subject = Subject()
     value = b'"' + b"x" * size + b'"'
     subject.hold(*(Entry(f"{number}", 1, value) for number in range(5)))
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.wait(5.0)
     assert len(pushed(subject.wait(5.0), 1)) == sent_each
 

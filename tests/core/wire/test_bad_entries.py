@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.support.core import Subject, closed
-from tests.support.plain import answer
+from tests.support.legacy import answer
 
 GOOD = (
     b'"before":{"value":"\xc3\xa9 \\ud83d\\ude00","version":5,"timestamp":5}',
@@ -72,7 +72,7 @@ def test_a_bad_entry_is_counted_and_the_others_are_applied(
     bad: bytes, send: Callable[..., None]
 ) -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     send(subject, GOOD[0], bad, GOOD[1])
     held = {entry.key: entry.value for entry in subject.node.entries()}
     held.pop("filler", None)
@@ -82,6 +82,6 @@ def test_a_bad_entry_is_counted_and_the_others_are_applied(
 
 def test_the_last_entry_of_a_duplicate_key_counts() -> None:
     subject = Subject()
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     by_fetch(subject, b'"k":{"value":1,"version":5}', b'"k":{"value":2,"version":6}')
     assert subject.value("k") == b"2"

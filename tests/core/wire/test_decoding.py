@@ -33,9 +33,9 @@ from tests.support.frames import (
     exchange,
     heartbeat,
     join,
+    legacy_join,
     message,
     names,
-    plain_join,
     root,
     row,
     sync,
@@ -157,7 +157,7 @@ def test_the_join_of_a_native_node_has_its_row_and_both_roots() -> None:
 
 
 def test_the_join_of_a_legacy_node_has_no_row() -> None:
-    assert body(plain_join("a")) == Join(RECORD, timestamp=WALL)
+    assert body(legacy_join("a")) == Join(RECORD, timestamp=WALL)
     assert not RECORD.native
 
 
@@ -171,11 +171,11 @@ def test_the_join_of_a_legacy_node_has_no_row() -> None:
     ids=str,
 )
 def test_a_malformed_record_is_refused(changes: dict[str, object]) -> None:
-    assert fault(msgspec.json.encode(plain_join("a", **changes))).reason == "record"
+    assert fault(msgspec.json.encode(legacy_join("a", **changes))).reason == "record"
 
 
 def test_a_join_may_come_without_a_gossip_endpoint() -> None:
-    read_body = body(plain_join("a", gossipEndpoint=None))
+    read_body = body(legacy_join("a", gossipEndpoint=None))
     assert isinstance(read_body, Join)
     assert read_body.record.gossip_endpoint is None
 
@@ -196,7 +196,7 @@ def test_a_join_may_come_without_a_gossip_endpoint() -> None:
 def test_malformed_optional_fields_of_a_record_are_left_out(
     field: str, value: object, attribute: str, read_as: object
 ) -> None:
-    read_body = body(plain_join("a", **{field: value}))
+    read_body = body(legacy_join("a", **{field: value}))
     assert isinstance(read_body, Join)
     assert getattr(read_body.record, attribute) == read_as
 

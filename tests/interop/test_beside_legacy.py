@@ -32,7 +32,7 @@ def make_ours(directory: Path, **settings: str) -> NodeProcess:
     )
 
 
-def make_plain(node_id: str, ours: NodeProcess | None = None, **settings: Any) -> Double:
+def make_legacy(node_id: str, ours: NodeProcess | None = None, **settings: Any) -> Double:
     given = {"bootstrap": () if ours is None else (ours.url,), "timers": TIMERS} | settings
     return Double(Settings(node_id, **given))
 
@@ -46,20 +46,20 @@ def listed(ours: NodeProcess, node_id: str) -> dict[str, Any]:
     return described
 
 
-def has(plain: Double, keys: dict[str, int]) -> bool:
-    return data(plain) == keys
+def has(legacy: Double, keys: dict[str, int]) -> bool:
+    return data(legacy) == keys
 
 
 async def test_a_restarted_native_node_lists_a_legacy_node_with_all_its_fields(
     tmp_path: Path,
 ) -> None:
     ours = make_ours(tmp_path, **BY_DEFAULT)
-    async with running(ours), make_plain("plain", ours, timers=Timers()) as plain:
+    async with running(ours), make_legacy("legacy", ours, timers=Timers()) as legacy:
 
         def is_described() -> bool:
-            said = listed(ours, "plain")
+            said = listed(ours, "legacy")
             assert said["publicKey"] == "0xpub"
-            assert (said["apiEndpoint"], said["gossipEndpoint"]) == (plain.api, plain.url)
+            assert (said["apiEndpoint"], said["gossipEndpoint"]) == (legacy.api, legacy.url)
             assert said["capabilities"] == CAPABILITIES
             return True
 
@@ -85,8 +85,8 @@ async def test_a_legacy_node_gets_the_state_after_each_of_several_quick_restarts
         for key, value in keys.items():
             await asyncio.to_thread(ours.client.set, key, value)
         for _ in range(3):
-            async with make_plain("plain", port=port, timers=Timers(), peers_file=file) as plain:
-                await soon(partial(has, plain, keys), within=8)
+            async with make_legacy("legacy", port=port, timers=Timers(), peers_file=file) as legacy:
+                await soon(partial(has, legacy, keys), within=8)
 
 
 async def test_a_native_node_distinguishes_legacy_nodes_without_an_identity(tmp_path: Path) -> None:
@@ -94,14 +94,14 @@ async def test_a_native_node_distinguishes_legacy_nodes_without_an_identity(tmp_
     async with running(ours), AsyncExitStack() as stack:
         nameless = []
         for number in range(2):
-            plain = await stack.enter_async_context(make_plain("unknown-node", ours))
-            plain.set(f"alone/{number}", number)
-            nameless.append(plain)
+            legacy = await stack.enter_async_context(make_legacy("unknown-node", ours))
+            legacy.set(f"alone/{number}", number)
+            nameless.append(legacy)
         await soon(lambda: data(ours.client) == {"alone/0": 0, "alone/1": 1})
         await asyncio.to_thread(ours.client.set, "ours", 1)
-        await soon(lambda: all(plain.get("ours") == 1 for plain in nameless))
-        for number, plain in enumerate(nameless):
-            plain.identify(f"0x{number}")
+        await soon(lambda: all(legacy.get("ours") == 1 for legacy in nameless))
+        for number, legacy in enumerate(nameless):
+            legacy.identify(f"0x{number}")
         await soon(lambda: active(ours.client) == {"0x0", "0x1"})
         # Far more than its rounds would bring.
         later = {f"later/{number}": number for number in range(1_000)}
@@ -115,13 +115,13 @@ async def test_a_native_node_distinguishes_legacy_nodes_without_an_identity(tmp_
 async def test_health_and_log_say_why_a_legacy_state_cannot_be_fetched(tmp_path: Path) -> None:
     ours = make_ours(tmp_path)
     api = NOWHERE.replace("ws://", "http://").removesuffix("/ws")
-    async with running(ours), make_plain("plain", ours, gossip_endpoint=NOWHERE):
+    async with running(ours), make_legacy("legacy", ours, gossip_endpoint=NOWHERE):
 
         def reasons() -> list[str]:
             found: list[str] = ours.client.health()["reasons"]
             return found
 
-        await soon(lambda: any(reason.startswith("fetch: plain: ") for reason in reasons()))
+        await soon(lambda: any(reason.startswith("fetch: legacy: ") for reason in reasons()))
         [reason] = await asyncio.to_thread(reasons)
         assert api in reason
         [line] = [line for line in ours.output.read_text().splitlines() if api in line]
@@ -136,10 +136,10 @@ async def test_a_native_node_fetches_a_large_legacy_state_except_invalid_text(
     [port] = free_ports(1)
     ours.settings["GOSSIP_BOOTSTRAP_PEERS"] = f"ws://127.0.0.1:{port}/ws"
     keys = {f"large/{number}" for number in range(170)}
-    async with make_plain("plain", port=port, timers=Timers()) as plain:
+    async with make_legacy("legacy", port=port, timers=Timers()) as legacy:
         for key in keys:
-            plain.set(key, "x" * 100_000)
-        plain.set("cut", "a text that was cut \ud83d")
+            legacy.set(key, "x" * 100_000)
+        legacy.set("cut", "a text that was cut \ud83d")
         async with running(ours):
             await soon(lambda: ours.client.stats()["entriesApplied"] == len(keys), within=60)
             assert await asyncio.to_thread(lambda: data(ours.client).keys()) == keys

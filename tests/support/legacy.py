@@ -55,7 +55,7 @@ def alive(subject: Subject, seconds: int, count: int, link: int = 1) -> list[Eff
 def known(count: int = 1, *entries: Entry, **changes: Any) -> Subject:
     """A node that has fetched the state of the legacy node "p" on link 1, with at least one key."""
     subject = Subject(**changes)
-    subject.plain(1, "p")
+    subject.legacy(1, "p")
     subject.receive(1, counting(count))
     subject.wait(2.0)
     answer(subject, state(*(entries or keys(1, "known")), count=count))

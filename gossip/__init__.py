@@ -1,4 +1,10 @@
-"""gossipnode: services that find each other, watch each other and share a replicated state."""
+"""gossipnode: services that find each other, watch each other and share a replicated state.
+
+In a Django site, add "gossip" to `INSTALLED_APPS`. Then `gossip.services` writes and reads keys, as
+in `services.set("sale", True)` and `services.get_value("sale")`. A template reads one with
+`{% load gossip %}{{ "sale"|gossip_value }}`. In production, run `manage.py rungossip --no-web`
+beside the site.
+"""
 
 from typing import TYPE_CHECKING
 

@@ -41,6 +41,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
 
     value = forms.CharField(
         label="Value, as JSON",
+        help_text='For example true, 42 or "a text".',
         strip=False,
         widget=forms.Textarea(attrs={"rows": 16, "cols": 90, "spellcheck": "false"}),
     )

@@ -105,8 +105,8 @@ def warn_of_surprises(node: NodeSettings) -> None:
     """Log, once in a process, if the directory may not have the values that its user expects."""
     if is_deployed_from_development(node):
         detail = (
-            "this store has values from development, and no node can join it: delete the directory,"
-            f" or only its file `{MARK}` to keep them"
+            "this store has values from development, so its node works only alone: delete its file"
+            f" `{MARK}` to keep the values and admit peers, or the directory to lose all values"
         )
         _warn_once("development_store", node.data_dir, detail)
     if _is_empty_default(node):

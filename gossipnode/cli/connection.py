@@ -1,6 +1,7 @@
 """The client that a command uses: its warnings are printed, and its errors become exit codes."""
 
 import logging
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -38,7 +39,7 @@ _EXIT_CODES: Final = {
 def node(url: str | None, token: str | None) -> Iterator["Client"]:
     """Yield the client of a node; its errors end the command."""
     _load_httpx()
-    from gossipnode.client import Client, ClientError
+    from gossipnode.client import Client, ClientError, Unreachable
 
     handler = _WarningPrinter()
     CLIENT_LOG.addHandler(handler)
@@ -46,7 +47,10 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
         with Client(url, token, startup_timeout=STARTUP_TIMEOUT) as client:
             yield client
     except ClientError as error:
-        raise Failure(str(error), _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)) from error
+        line = str(error)
+        if isinstance(error, Unreachable) and os.access("manage.py", os.F_OK):
+            line += ". If your site's node serves no HTTP, use gossip.services in `manage.py shell`"
+        raise Failure(line, _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)) from error
     finally:
         CLIENT_LOG.removeHandler(handler)
 

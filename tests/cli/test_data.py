@@ -93,6 +93,13 @@ def test_each_kind_of_error_has_its_exit_code_and_one_line(script: Script, tmp_p
     assert script("delete", "codes") == Ended(0, "")
 
 
+def test_in_a_django_project_an_unreachable_node_points_to_the_shell(tmp_path):
+    away = Script(f"http://127.0.0.1:{CLOSED}", tmp_path)
+    assert "manage.py shell" not in away("get", "key").errors
+    (tmp_path / "manage.py").touch()
+    assert "manage.py shell" in away("get", "key").errors
+
+
 def test_delete_with_a_prefix_has_a_dry_run_and_never_takes_every_key(script: Script) -> None:
     for key in ("tree", "tree/a", "tree/b"):
         script("set", key, "1")

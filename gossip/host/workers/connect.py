@@ -232,7 +232,10 @@ def warn_if_node_is_missing() -> None:
     settings = django_settings.GOSSIP
     # A process without threads reads the database beside a running node too.
     if can_have_threads() or not (_runs_elsewhere(settings) or _responds(settings)):
-        detail = "reads use its database, and miss changes of peers; check `manage.py rungossip`"
+        detail = (
+            "reads use its database, and miss changes of peers;"
+            " check `manage.py rungossip --no-web`"
+        )
         _log.warning("node_missing", data_dir=str(settings.data_dir), detail=detail)
 
 

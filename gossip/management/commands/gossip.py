@@ -47,7 +47,10 @@ KEYS = (
 class Command(BaseCommand):
     """Writes the state of a node to files and reads it, and prints keys and identities."""
 
-    help = "Back up, export or import the state of a node, and manage its keys and tokens."
+    help = (
+        "Back up, export or import the state of a node, and manage its cluster keys and tokens. To"
+        " read or write a value, use the admin, or gossip.services in `manage.py shell`."
+    )
     requires_system_checks = ()
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -119,7 +119,7 @@ class EntryAdmin(LargeTableAdmin):
     list_per_page = 100
     list_filter = (changelist.AfterKeyFilter, *_BY_COLUMNS)
     lookups = tuple(each.parameter_name for each in list_filter)
-    list_display = ("shown_key", "preview", "listed_version", "listed_time", "listed_end", "writer")
+    list_display = ("shown_key", "preview", "listed_time", "listed_end", "writer", "listed_version")
     list_display_links = ("shown_key",)
     # Only the column with an index: any other would sort the whole table.
     sortable_by = ("shown_key",)

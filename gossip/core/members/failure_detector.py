@@ -322,9 +322,11 @@ class FailureDetector:
         """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
         timing, now = link.timing, self._context.now.monotonic
         timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
-        timing.fastest = min(timing.fastest or took, took)
+        # The first ack of a distant peer counts as a loss too, which costs a copy for a minute. To
+        # wait for a second one would leave a new full mesh that long without its detours.
         if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
             timing.resent_at = now
+        timing.fastest = min(timing.fastest or took, took)
 
     # Results
 

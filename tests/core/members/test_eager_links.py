@@ -150,11 +150,12 @@ def test_a_hub_chooses_another_hub_before_the_nodes_behind_nat(hub):
     assert hub in forwarded_on(subject)
 
 
-def test_distant_peers_are_no_packet_loss():
+def test_distant_peers_are_no_packet_loss_once_their_round_trip_is_known():
     subject = linked(meshed=False)
-    for distant in "p01", "p02":
-        ack_after(subject, 0.3, distant)
-    spoken(subject, 1.1, **PEERS)
+    for pause in 61, 1.1:
+        for distant in "p01", "p02":
+            ack_after(subject, 0.3, distant)
+        spoken(subject, pause, **PEERS)
     assert len(forwarded_on(subject)) == 4
 
 

@@ -40,7 +40,7 @@ PYTEST = $(CLEAN) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loa
 
 # The path of a Unix socket has about 100 bytes at most. Through /proc, that of the temporary
 # directory is short however deep the checkout lies.
-test: venv-dev ## Run the tests that need Python alone, in a few minutes; ARGS are passed to pytest
+test: venv-dev ## Run the tests that need Python alone; ARGS are passed to pytest
 	@mkdir -p $(TEMPORARY)
 	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" $(ARGS)
 

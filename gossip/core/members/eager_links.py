@@ -23,7 +23,7 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
     """Bring our choice up to date."""
     meshed = table.linked_to_all()
     left = wanted = _wanted(context, table, meshed=meshed)
-    older = count()
+    rank_among_older = count()
     for rank, link in enumerate(_ranked(context, table, meshed=meshed)):
         member = table.get(link.peer or "")
         if member is None or EAGER not in member.record.capabilities:
@@ -32,7 +32,7 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
             if meshed and table.paced:
                 link.chosen = rank < 3 * wanted
             else:
-                link.chosen = next(older) < SPARSE_DEGREE
+                link.chosen = next(rank_among_older) < SPARSE_DEGREE
             continue
         # A link that does not drain must not collect our changes.
         if link.chosen != (left > 0) and link.blocked_since is None:
@@ -70,6 +70,7 @@ def _wanted(context: Context, table: MemberList, *, meshed: bool) -> int:
     # so it might exceed the operator's hop limit.
     missed = {link.peer for link in links if link.silent}
     missed.update(member.record.node_id for member in table.unreachable())
-    if (links and len(missed) > 1) or context.config.max_ttl_is_set:
+    maybe_split = bool(links) and len(missed) > 1
+    if maybe_split or context.config.max_ttl_is_set:
         return SPARSE_DEGREE
     return min(SPARSE_DEGREE, EAGER_DEGREE + against_loss)

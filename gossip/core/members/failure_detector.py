@@ -219,7 +219,7 @@ class FailureDetector:
             for node_id in self._probes:
                 self._begin(node_id)
         if self._schedule.advance():
-            candidates = chain(self._overdue(), self._schedule.silent())
+            candidates = chain(self._missed_keep_alive(), self._schedule.silent())
             silent = next((each for each in candidates if each not in self._probes), None)
             if silent is not None:
                 self._begin(silent)
@@ -232,7 +232,7 @@ class FailureDetector:
                 self._on_deadline(node_id, probe)
         self._set_timer()
 
-    def _overdue(self) -> Iterator[str]:
+    def _missed_keep_alive(self) -> Iterator[str]:
         """The responsive members that have left a keep-alive ping unanswered.
 
         They go first, because the schedule skips peers while links come and go. After a split, we
@@ -322,8 +322,8 @@ class FailureDetector:
         """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
         timing, now = link.timing, self._context.now.monotonic
         timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
-        # The first ack of a distant peer counts as a loss too, which costs a copy for a minute. To
-        # wait for a second one would leave a new full mesh that long without its detours.
+        # `fastest` starts at 0, so the first ack of a distant peer counts as a loss too. If we
+        # waited for a second ack, a new full mesh would need a minute to notice real loss.
         if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
             timing.resent_at = now
         timing.fastest = min(timing.fastest or took, took)

@@ -89,6 +89,16 @@ def test_a_link_that_closes_is_replaced_at_once():
     assert len(forwarded_on(subject)) == 4
 
 
+def test_the_close_of_a_link_that_we_did_not_choose_ranks_no_links(monkeypatch):
+    """Strangers can close links at any rate, and a bootstrap peer may have a thousand to sort."""
+    subject, rankings = linked(meshed=True), []
+    monkeypatch.setattr("gossip.core.node.choose_eager_links", lambda *args: rankings.append(args))
+    subject.lose(9)
+    assert rankings == []
+    subject.lose(1)
+    assert len(rankings) == 1
+
+
 def test_a_blocked_link_learns_of_our_choice_once_it_drains():
     subject = linked(meshed=True)
     subject.handle(LinkBlocked(LinkId(1)))

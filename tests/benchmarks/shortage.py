@@ -79,6 +79,7 @@ async def measure(nodes: Sequence[NodeProcess]) -> Values:
     return {
         "lists": max([ended, *changes]) - ended,
         "load": normal_from - ended,
+        "suspected": watchers.count("peer_suspected"),
         "lost": watchers.count("peer_removed"),
     }
 
@@ -114,6 +115,9 @@ CASE = Case(
             Unit.SECONDS,
             f"below {NORMAL:g} times the need, in steps of {WINDOW} s",
         ),
-        "lost": Figure("running members listed as lost", Unit.COUNT, "at all watchers"),
+        "suspected": Figure(
+            "running members suspected", Unit.COUNT, "at all watchers, in and after the shortage"
+        ),
+        "lost": Figure("running members listed as lost", Unit.COUNT, "likewise"),
     },
 )

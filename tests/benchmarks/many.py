@@ -17,6 +17,7 @@ from tests.benchmarks.http import Connection
 from tests.benchmarks.nodes import PATIENCE, REST, cpu
 from tests.benchmarks.spreading import write_once
 from tests.benchmarks.streams import following
+from tests.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster, with_key
 from tests.support.process import NodeProcess
 
@@ -106,10 +107,9 @@ async def _measure(cluster: Cluster) -> Values:
     watchers, nodes = Watchers(), cluster.nodes
     for node in nodes:
         await watchers.watch(node)
-    values = {"write": median([await _write(watchers, nodes, turn) for turn in range(WRITES)])}
-    before = sum(map(cpu, nodes))
-    values["row"] = await _write(watchers, nodes, WRITES, IN_A_ROW)
-    values["cpu"] = sum(map(cpu, nodes)) - before
+    singles = [await write(watchers, nodes, turn) for turn in range(WRITES)]
+    values = {"write": median(cost.elapsed for cost in singles)}
+    values["row"], values["cpu"] = await write(watchers, nodes, WRITES, IN_A_ROW)
     await asyncio.to_thread(cluster.wait_whole, PATIENCE)
     values["lost"] = watchers.count("peer_removed")
     values["false"] = await _restart(watchers, cluster)
@@ -118,16 +118,17 @@ async def _measure(cluster: Cluster) -> Values:
     return values
 
 
-async def _write(watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1) -> float:
-    """Seconds from the first of so many writes at one node until all watchers have them all."""
+async def write(watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1) -> Cost:
+    """Measure from the first of so many writes at one node until all watchers have them all."""
     await asyncio.sleep(PAUSE)
     keys = [f"{turn}/{number}" for number in range(count)]
-    writer = await Connection.open(nodes[turn].port)
-    began = time.perf_counter()
+    writer = await Connection.open(nodes[turn % len(nodes)].port)
+    before, began = sum(map(cpu, nodes)), time.perf_counter()
     for key in keys:
         await write_once(writer, key, 1)
     writer.close()
-    return max([await watchers.all_heard("data_set", key, nodes) for key in keys]) - began
+    ended = max([await watchers.all_heard("data_set", key, nodes) for key in keys])
+    return Cost(ended - began, sum(map(cpu, nodes)) - before)
 
 
 async def _restart(watchers: Watchers, nodes: Cluster) -> int:

@@ -14,7 +14,7 @@ from tests.benchmarks.many import Watchers, started
 from tests.benchmarks.nodes import PATIENCE, cpu
 from tests.support.process import NodeProcess
 
-SHORT, SPARE, NORMAL = 0.2, 2.0, 1.5
+SHORT, SPARE, NORMAL = 0.05, 2.0, 1.5
 """In units of what the idle nodes need: their limit, that afterwards, and a normal load."""
 SECONDS = 40
 WINDOW = 5
@@ -102,7 +102,7 @@ def _any_silent(watchers: Watchers) -> bool:
 CASE = Case(
     "Fifty nodes without processor time",
     "The nodes have a cluster key, and are idle."
-    f" For {SECONDS} s they get a fifth of the processor time that they need"
+    f" For {SECONDS} s they get a twentieth of the processor time that they need"
     " together, and then twice their need. They are paused whenever they have used up their share."
     " Times run from the end of the shortage; once.",
     shortage,

@@ -6,6 +6,7 @@ import sqlite3
 import sys
 import time
 from contextlib import closing
+from importlib.metadata import version
 
 import pytest
 
@@ -110,4 +111,7 @@ def test_a_command_of_a_site_loads_neither_servers_nor_a_library_for_logs(tmp_pa
     with Project(tmp_path).shell() as shell:
         shell("from django.core.checks import run_checks\nlen(run_checks())")
         loaded = set(shell("list(sys.modules)"))
-    assert loaded & {"structlog", "twisted", "rich", "websockets", "cryptography.x509"} == set()
+    assert loaded & {"structlog", "twisted", "rich", "websockets"} == set()
+    # Version 42 loads its certificates together with the ciphers, which we need.
+    if not version("cryptography").startswith("42."):
+        assert "cryptography.x509" not in loaded

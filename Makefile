@@ -166,9 +166,11 @@ $(FETCHED):
 	found > /dev/null || echo "NOT TESTED with $@, which is missing: put it or micromamba on PATH"
 
 # It has no wheels, so it is not in requirements-dev.txt: `make test` needs no compiler.
+# Its build changes the environment while its threads start compilers, and then fails at times.
+# CPUCOUNT=1 turns those threads off.
 .PHONY: uwsgi
 uwsgi: venv-dev cc
-	@test -x $(BIN)/uwsgi || { echo "compiling uWSGI into $(VENV)"; $(PIP) uwsgi==2.0.31; } || \
+	@test -x $(BIN)/uwsgi || { echo "compiling uWSGI into $(VENV)"; CPUCOUNT=1 $(PIP) uwsgi==2.0.31; } || \
 		echo "NOT TESTED with uWSGI, which needs a C compiler and the headers of Python"
 
 # A copy of what was installed last, kept in the environment, tells whether to install again. The

@@ -28,6 +28,11 @@ _SERVICE_LINK: Final = re.compile(
     r"(\w+?)_(SERVICE_(HOST|PORT\w*)=|PORT_\d+_(TCP|UDP|SCTP)\w*=|PORT=(tcp|udp|sctp)://)"
 )
 """Matches the variables that Kubernetes sets for each Service, such as one named `gossip`."""
+_ASSIGNMENT: Final = re.compile(
+    r"^[ \t]*(?:export[ \t]+)?(GOSSIP_\w{1,60})[ \t]*=[ \t]*[^\s#]", re.MULTILINE
+)
+"""Matches a line of `.env` that gives one of our variables a value."""
+_DOTENV_BYTES: Final = 1_048_576
 
 
 def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
@@ -182,6 +187,24 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     yield from _url_warnings(environ, node)
     yield from _exposure_warnings(node)
     yield from _token_warnings(node)
+
+
+def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
+    """Return a warning if a file `.env` sets variables of ours that `environ` lacks."""
+    text = ""
+    # Some people give this name to a virtual environment, or to a pipe that would block us.
+    with suppress(OSError):
+        if (file := cwd / ".env").is_file():
+            with file.open("rb") as opened:
+                # Without their zero bytes, ASCII names in UTF-16 read as in any other encoding.
+                text = opened.read(_DOTENV_BYTES).replace(b"\0", b"").decode("ascii", "ignore")
+    names = sorted(set(_ASSIGNMENT.findall(text)) - environ.keys() - _CLIENT_VARIABLES)
+    if not names:
+        return None
+    return (
+        f"a node does not read .env, so it lacks {', '.join(names[:20])}:"
+        " load the file first, with `set -a; . ./.env; set +a`"
+    )
 
 
 def _deprecated_names(environ: Mapping[str, str]) -> Iterator[str]:

@@ -5,7 +5,7 @@ The process that wins the election runs the engine; every other process is its c
     process                       role      starts by          stops by            see
     manage.py rungossip           SERVER    the command        a signal            `run_command`
     manage.py rungossip --no-web  WORKER    the command        a signal            `run_command`
-    manage.py runserver           WEB       the command        a signal            `run_command`
+    manage.py runserver           WEB       the command        a signal, an edit   `run_command`
     the node under daphne         WEB       Twisted's reactor  a signal            `application`
     the node under uvicorn,       SIBLING   ASGI lifespan      a signal; then the  `application`
       gunicorn and others                                        server gets it
@@ -45,12 +45,15 @@ reports why.
 """
 
 import asyncio
+import os
 from collections.abc import Awaitable, Coroutine
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from gossip import background
 from gossip.conf import NodeSettings, data_dir
+from gossip.conf.loading import unread_dotenv
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.core.stats import MemberView
@@ -121,13 +124,16 @@ class Runner:
         self._tags: TagFollower | SharedTags | None = None
         self._recycled = False
         self._server_stopping = False
+        self.signalled = False
+        """Whether a signal has asked this node to stop."""
         self.tagged = asyncio.Event()
         """Set once this process holds tags that were set at run time."""
         self.started = asyncio.Event()
         """Set once this process serves, or an embedded node has failed to start."""
 
     def stop(self, *, drain: bool = False) -> None:
-        """Make `run` end. `drain`: first serve for `GOSSIP_DRAIN_TIME`, but say "not ready"."""
+        """Make `run` end. `drain`: first serve for `GOSSIP_DRAIN_TIME`, as after a signal."""
+        self.signalled |= drain
         self.note_stop_signal()
         # No load balancer polls a worker.
         if drain and self.started.is_set() and self._role is not Role.WORKER:
@@ -152,6 +158,8 @@ class Runner:
         if not self._role.is_guest:
             # Also in a worker, which has a socket for each watcher of its web processes.
             process.raise_limit()
+        if not self._settings.embedded and (unread := unread_dotenv(os.environ, Path.cwd())):
+            _log.warning("dotenv_ignored", detail=unread)
         task = asyncio.create_task(self._main())
         try:
             await _first(task, self._stop_requested.wait())

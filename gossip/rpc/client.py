@@ -26,7 +26,10 @@ from gossip.runtime.timers import instant
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
 from gossip.utils.log import Outage, get_logger
 
-NO_WORKER: Final = "no worker of this node answers at present"
+NO_WORKER: Final = (
+    "no worker of this node answers at present"
+    " (with Redis, only `manage.py rungossip --no-web` is one)"
+)
 """The error message for users."""
 TAKEOVER_TIMEOUT: Final = 1.0
 """Seconds that calls wait for another process to take the node over: longer than an election on one

@@ -1,5 +1,6 @@
 """Files of settings mean the same to a shell that sources them and to systemd."""
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -8,6 +9,7 @@ import pytest
 
 from gossip.conf import load
 from gossip.conf.databases import Database
+from gossip.conf.loading import unread_dotenv
 
 ROOT = Path(__file__).parents[2]
 NODE = "docs/deployment/node.env"
@@ -47,3 +49,21 @@ def test_the_example_file_of_a_node_has_valid_settings() -> None:
         "sslmode": "verify-full",
         "sslrootcert": "/etc/ssl/db.pem",
     }
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "cp1252"])
+@pytest.mark.parametrize("end", ["\n", "\r\n"])
+def test_the_warning_of_dotenv_names_just_what_the_process_lacks(tmp_path, encoding, end):
+    lines = [
+        *("GOSSIP_REGION=Süd", "  export GOSSIP_TAGS = 'a=b'", "GOSSIP_FANOUT=4", "OTHER=1"),
+        *("#GOSSIP_MAX_TTL=5", "GOSSIP_CLUSTER=", "GOSSIP_COPIES= # none", "GOSSIP_TOKEN=secret"),
+    ]
+    (tmp_path / ".env").write_bytes(end.join(lines).encode(encoding))
+    warning = unread_dotenv({"GOSSIP_FANOUT": "3"}, tmp_path)
+    assert "lacks GOSSIP_REGION, GOSSIP_TAGS: " in warning
+
+
+@pytest.mark.parametrize("make", [os.mkdir, os.mkfifo, lambda _: None])
+def test_a_dotenv_that_is_no_file_gives_no_warning(tmp_path, make):
+    make(tmp_path / ".env")
+    assert unread_dotenv({}, tmp_path) is None

@@ -13,6 +13,8 @@ from typing import Final, Protocol
 
 from gossip.conf import NodeSettings, data_dir
 from gossip.conf.settings import DEFAULT_PORT
+from gossip.core.errors import ConfigurationError
+from gossip.core.wire.addresses import names_loopback, place
 from gossip.host.workers import snapshot_cache
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
@@ -105,7 +107,15 @@ class _LockElection:
         deadline = time.monotonic() + GIVE_WAY_WITHIN
         while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # as below
             await asyncio.sleep(POLL_INTERVAL)
+        advice = self._port_advice()
+        if taken is None and advice:
+            _log.warning("port_differs", detail=f"{advice}, unless a proxy forwards that port")
         if taken is not None and (holder := taken.holder) is not None:
+            if advice and holder.endpoint != self._settings.gossip_public_url:
+                directory = f"GOSSIP_DATA_DIR={self._settings.data_dir}"
+                raise ConfigurationError(
+                    f"{directory} is in use: process {holder.pid} runs another node there; {advice}"
+                )
             if self._role is Role.SERVER and holder.web and holder.port == self._settings.port:
                 raise PortServed(f"process {holder.pid} serves port {holder.port}")
             if not self._is_ours(holder):
@@ -138,6 +148,19 @@ class _LockElection:
                 self._lock.request()
             return taken
         return None
+
+    def _port_advice(self) -> str | None:
+        """Return what to set if this server announces another port of this machine than its own."""
+        node, url = self._settings, self._settings.gossip_public_url
+        if self._role not in {Role.SERVER, Role.WEB} or url is None:
+            return None
+        there = place(url)
+        if there.port == node.port or not (names_loopback(url) or there.host == node.host):
+            return None
+        return (
+            f"GOSSIP_PUBLIC_URL announces port {there.port}, but this process listens on"
+            f" {node.port}: set PORT={there.port}"
+        )
 
     @staticmethod
     def _gives_way(taken: DirectoryTaken | None) -> bool:

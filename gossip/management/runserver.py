@@ -1,31 +1,80 @@
 """`manage.py runserver` of a standalone node, which Django's own server cannot serve.
 
 It is not in `commands/`, where it would replace the command of a host project too.
+
+Django's reloader ends its server abruptly, and kills it at SIGTERM. So we use only the part that
+watches files. After an edit the node leaves, and the process replaces itself.
 """
 
-from typing import Any
+import os
+import sys
+import threading
+import traceback
+from contextlib import suppress
+from typing import Any, NoReturn
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import BaseCommand, CommandError, CommandParser, SystemCheckError
 from django.core.management.commands.runserver import naiveip_re
+from django.utils import autoreload
 
+from gossip.core.errors import GossipError
+from gossip.host.runner import Runner, run_command
 from gossip.host.workers.election import Role
 from gossip.management.commands.rungossip import run_node
+from gossip.runtime.tasks import in_thread
+from gossip.utils.stderr import STDERR
 
 
 class Command(BaseCommand):
     """Runs the node at the address that `gossip.management.running` has put into the settings."""
 
-    help = "Run the node as `rungossip` does, but on port 8000 by default. It has no reloader."
+    help = (
+        "Run the node as `rungossip` does, but on port 8000 by default, and reload after an edit."
+    )
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Add the arguments of Django's command that apply here."""
         parser.add_argument("addrport", nargs="?", help="A port, or address:port.")
-        parser.add_argument("--noreload", action="store_true", help="Omit the note on reloading.")
+        parser.add_argument("--noreload", action="store_true", help="Do not reload after an edit.")
+
+    def execute(self, *args: Any, **options: Any) -> None:
+        """Run the command. If the project has a mistake, show it and wait for an edit."""
+        try:
+            # Django holds back an error of its setup for this command.
+            autoreload.raise_last_exception()
+            autoreload.check_errors(super().execute)(*args, **options)
+        except Exception as error:
+            is_usage = isinstance(error, CommandError) and not isinstance(error, SystemCheckError)
+            if options["noreload"] or is_usage or isinstance(error, GossipError):
+                raise
+            traceback.print_exc()
+            _wait_for_edit()
+            _restart()
 
     def handle(self, *_args: Any, addrport: str | None, noreload: bool, **_options: Any) -> None:
         """Serve until a stop signal."""
         if addrport is not None and not naiveip_re.match(addrport):
             raise CommandError(f"{addrport!r} is neither a port nor address:port")
-        if not noreload:
-            self.stderr.write("gossipnode: this server has no reloader: restart it after an edit")
-        run_node(Role.WEB)
+        run_node(Role.WEB, run=run_command if noreload else _run_until_edit)
+
+
+async def _run_until_edit(runner: Runner) -> int:
+    edit = in_thread(_wait_for_edit)
+    edit.add_done_callback(lambda _: runner.stop())
+    code = await run_command(runner)
+    if edit.done() and not runner.signalled:
+        edit.result()
+        _restart()
+    return code
+
+
+def _wait_for_edit() -> None:
+    # The reloader would wait for a thread that sets Django up, and it reports an edit by an exit.
+    with suppress(SystemExit):
+        autoreload.get_reloader().run(threading.Thread())
+
+
+def _restart() -> NoReturn:
+    sys.stdout.flush()
+    STDERR.wait()
+    os.execv(sys.executable, autoreload.get_child_arguments())  # noqa: S606

@@ -32,7 +32,7 @@ class Stderr(TextIOBase):
 
     def __init__(self) -> None:
         self._reset()
-        atexit.register(self._wait, AT_EXIT)
+        atexit.register(self.wait)
         # A child has neither our thread nor a right to our lines.
         os.register_at_fork(after_in_child=self._reset)
 
@@ -69,10 +69,10 @@ class Stderr(TextIOBase):
                 self._thread.start()
             self._changed.notify_all()
         if flows:
-            self._wait(WRITE_TIMEOUT)
+            self.wait(WRITE_TIMEOUT)
         return len(text)
 
-    def _wait(self, within: float) -> None:
+    def wait(self, within: float = AT_EXIT) -> None:
         with self._changed:
             self._changed.wait_for(lambda: not self._unwritten, within)
 

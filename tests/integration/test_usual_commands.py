@@ -228,11 +228,47 @@ def test_a_second_server_on_the_port_of_rungossip_is_refused(clone):
     assert "is in use" in clone.run(f"PORT={port} {RUNGOSSIP}", status=1)
 
 
+@pytest.mark.parametrize("first", [DAPHNE + " -p {}", "PORT={} " + RUNGOSSIP, None])
+def test_a_node_that_announces_another_port_is_told_which_to_set(clone, first):
+    port, other = free_port(), free_port()
+    second = f"PORT={port} GOSSIP_PUBLIC_URL=ws://localhost:{other}/ws {RUNGOSSIP}"
+    if first:
+        assert not clone.start(first.format(port)).lines("port_differs")
+        said = clone.run(f"GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{port}/ws {second}", status=1)
+    else:
+        [said] = clone.start(second).lines("port_differs")
+    assert f"set PORT={other}" in said
+
+
+def test_rungossip_is_still_the_worker_of_a_daphne_behind_a_local_proxy(clone):
+    port, url = free_port(), f"GOSSIP_PUBLIC_URL=ws://localhost:{free_port()}/ws"
+    clone.start(f"{url} {DAPHNE} -p {port}")
+    assert clone.start(f"{url} PORT={port} {RUNGOSSIP}").lines("standing_by")
+
+
+@pytest.mark.parametrize("server", [DAPHNE + " -p {}", "PORT={} " + RUNGOSSIP])
+def test_a_node_names_the_variables_of_dotenv_that_it_lacks(clone, server):
+    (clone.directory / ".env").write_text("GOSSIP_API_TOKENS=a-secret\nGOSSIP_FANOUT=4\n")
+    [line] = clone.start(f"GOSSIP_FANOUT=4 {server.format(free_port())}").lines("dotenv_ignored")
+    assert "lacks GOSSIP_API_TOKENS: " in line
+    assert "set -a; . ./.env; set +a" in line
+    assert "a-secret" not in line
+
+
+def test_a_web_process_with_redis_names_the_worker_that_it_lacks(clone, server):
+    port = free_port()
+    web = clone.start(f"GOSSIP_REDIS_URL={server.url} {DAPHNE} -p {port}")
+    refused = Client(port).post("colour", "blue")
+    assert refused.status == 503
+    assert "`manage.py rungossip --no-web`" in refused.json["message"]
+    assert "`manage.py rungossip --no-web`" in web.lines("worker_missing")[0]
+
+
 def test_runserver_at_an_address_has_the_user_of_the_commands(clone):
     assert "`manage.py migrate`" in clone.run("python manage.py createsuperuser", status=1)
     clone.make_user()
     port = free_port()
-    assert "no reloader" in clone.start(f"{RUNSERVER} 127.0.0.1:{port}").output
+    clone.start(f"{RUNSERVER} 127.0.0.1:{port}")
     Client(port).set("colour", "blue")
     assert "colour" in clone.admin(port, "Entries")[0]
 

@@ -58,3 +58,8 @@ def start_signals(**_: object) -> None:
     from gossip.host import wsgi
 
     wsgi.start_signals()
+
+
+def load_tests(_loader: object, tests: object, _pattern: object) -> object:
+    """Keep `manage.py test` out of this package, where it would import our plugin for pytest."""
+    return tests

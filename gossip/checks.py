@@ -16,12 +16,13 @@
 | `gossip.W006` | the default cache is the replicated state |
 | `gossip.W007` | django-waffle or django-constance caches its objects in the replicated state |
 | `gossip.W008` | consumers on `RedisChannelLayer` fail after some quiet seconds |
+| `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
 """
 
 import re
 import sqlite3
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from importlib import metadata
 from typing import Any
 
@@ -33,8 +34,12 @@ from django.db import connections
 from django.utils.module_loading import import_string
 
 from gossip.cache import GossipCache
+from gossip.conf import NodeSettings
+from gossip.conf.backends import NODE_CACHE, node_cache_of
+from gossip.conf.databases import settings_of
 from gossip.host import runserver_command
 from gossip.stores.location import unsupported
+from gossip.utils.circumstances import is_tested
 
 HOST_CHECK = "gossip.api.middleware.HostCheck"
 
@@ -46,6 +51,9 @@ _CACHED_PAGES = (
     "django.middleware.cache.UpdateCacheMiddleware",
     "django.middleware.cache.FetchFromCacheMiddleware",
 )
+_LOCATION = {"ENGINE", "NAME", "HOST", "PORT"}
+_LOGIN_REQUIRED = "django.contrib.auth.middleware.LoginRequiredMiddleware"
+_SET_REDIS = "Set GOSSIP_REDIS_URL instead: it configures the layer and the node's cache."
 _CONSTANCE_DATABASE = "constance.backends.database.DatabaseBackend"
 _OUR_BACKEND = "gossip.constance.GossipBackend"
 _OLDEST_CONSTANCE = (4, 1, 3)
@@ -79,6 +87,39 @@ def host_header(**_: Any) -> list[CheckMessage]:
         return []
     hint = f'Add "{HOST_CHECK}" to MIDDLEWARE, before what answers requests.'
     return [Error("Requests are answered whatever their Host.", hint=hint, id="gossip.E002")]
+
+
+def project_settings(**_: Any) -> list[CheckMessage]:
+    """Return W010 for each edit of a standalone project's settings that the node cannot follow."""
+    # A test runner has replaced the database.
+    edits = () if settings.GOSSIP.embedded or is_tested() else _futile_edits(settings.GOSSIP)
+    return [CheckWarning(text, hint=hint, id="gossip.W010") for text, hint in edits]
+
+
+def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
+    database, ours = settings.DATABASES["default"], settings_of(node.database, node.data_dir)
+    if any(str(database.get(name)) != str(ours[name]) for name in ours.keys() & _LOCATION):
+        yield (
+            'Backups and later starts will not find the state of the node in DATABASES["default"].',
+            "Set DATABASE_URL or GOSSIP_DATA_DIR instead, or give your database another alias.",
+        )
+    if database.get("ATOMIC_REQUESTS") and database["ENGINE"].endswith("sqlite3"):
+        yield (
+            "With ATOMIC_REQUESTS, each of your views locks SQLite, so the node can store nothing.",
+            "Use `transaction.atomic` in the views that need it, or set DATABASE_URL.",
+        )
+    if settings.CACHES.get(NODE_CACHE, cache := node_cache_of(node)) != cache:
+        yield f'The node does not use CACHES["{NODE_CACHE}"] as you set it.', _SET_REDIS
+    layer = getattr(settings, "CHANNEL_LAYERS", {}).get("default", {})
+    if node.redis_url is None and "redis" in layer.get("BACKEND", "").lower():
+        text = "The processes of the node do not find each other by the Redis of CHANNEL_LAYERS."
+        yield text, _SET_REDIS
+    policies = getattr(settings, "REST_FRAMEWORK", {})
+    if _LOGIN_REQUIRED in settings.MIDDLEWARE and not policies.get("DEFAULT_PERMISSION_CLASSES"):
+        yield (
+            "LoginRequiredMiddleware leaves the node's API open, as every view of REST framework.",
+            'Set "DEFAULT_PERMISSION_CLASSES" in REST_FRAMEWORK.',
+        )
 
 
 def supported_database(**_: Any) -> list[CheckMessage]:
@@ -279,6 +320,7 @@ def register_all() -> None:
     register(node_settings, "gossip")
     register(ignored_variables, "gossip", deploy=True)
     register(host_header, "gossip", Tags.security)
+    register(project_settings, "gossip", "gossip_project")
     register(supported_database, "gossip")
     register(durable_sqlite, "gossip")
     register(sound_sqlite, "gossip")

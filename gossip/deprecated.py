@@ -18,7 +18,6 @@ MOVED: Final = {
     "gossip.runtime.server_flow": ("gossip.host.uvicorn_server", ["STALLED"]),
     "gossip.runtime.server_websocket": ("gossip.host.daphne_server", ["READ_SIZE"]),
     "gossipnode.static_files": ("gossip.host.static_files", ["AT_ONCE", "MAX_AGE", "StaticFiles"]),
-    "gossipnode.urls": ("gossip.urls", ["handler400", "handler404", "handler500", "urlpatterns"]),
 }
 """For each former module: the module that has its names now, and those names."""
 

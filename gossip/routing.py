@@ -17,15 +17,17 @@ websocket_urlpatterns = [path("ws", GossipConsumer.as_asgi())]
 _log = get_logger()
 
 
-def websocket_application(elsewhere: Application | None = None) -> Application:
+def websocket_application(
+    elsewhere: Application | None = None, *, standalone: bool = False
+) -> Application:
     """Return the ASGI application for WebSockets.
 
-    Peers connect at the path of `GOSSIP_PUBLIC_URL`. `elsewhere` is the application of a host site,
-    which gets all other connections. Without it, peers may also connect at `/ws`, because a proxy
-    may remove a prefix, and other handshakes are refused.
+    Peers connect at the path of `GOSSIP_PUBLIC_URL`. `elsewhere` gets all other connections;
+    without it they are refused. Unless it is the application of a host site, peers may also connect
+    at `/ws`, because a proxy may remove a prefix.
     """
     public = unquote(urlsplit(settings.GOSSIP.gossip_public_url or "").path) or PATH
-    paths = {public, PATH} if elsewhere is None else {public}
+    paths = {public, PATH} if elsewhere is None or standalone else {public}
     if _has_route(elsewhere, public):
         _log.warning(
             "websocket_path_taken",
@@ -35,7 +37,7 @@ def websocket_application(elsewhere: Application | None = None) -> Application:
         )
     prefixes = (re.escape(each.removesuffix("ws").lstrip("/")) for each in paths)
     peers = URLRouter([re_path(f"^{each}", URLRouter(websocket_urlpatterns)) for each in prefixes])
-    others = elsewhere or _refuse
+    others = elsewhere or refuse
 
     async def application(scope: Scope, receive: Receive, send: Send) -> None:
         # A catch-all route would not do: `URLRouter` changes the scope, and it raises an error for
@@ -48,7 +50,8 @@ def websocket_application(elsewhere: Application | None = None) -> Application:
     return application
 
 
-async def _refuse(_scope: Scope, receive: Receive, send: Send) -> None:
+async def refuse(_scope: Scope, receive: Receive, send: Send) -> None:
+    """Refuse the handshake of a WebSocket."""
     await receive()
     await send({"type": "websocket.close"})
 

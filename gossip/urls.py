@@ -6,7 +6,8 @@ A project may include them below a path of its own:
 """
 
 from django.conf import settings
-from django.urls import include, path
+from django.urls import URLPattern, URLResolver, include, path
+from django.views.generic import RedirectView
 
 from gossip.api.urls import unnamed_path
 from gossip.api.urls import urlpatterns as api_patterns
@@ -26,3 +27,14 @@ if not settings.GOSSIP.embedded:
 handler400 = "gossip.api.exceptions.bad_request"
 handler404 = "gossip.api.exceptions.not_found"
 handler500 = "gossip.api.exceptions.server_error"
+
+
+def admin_urls(route: str) -> list[URLPattern | URLResolver]:
+    """Return the URLs of a standalone node's admin. A site has an admin of its own."""
+    if settings.GOSSIP.embedded:
+        return []
+    return [
+        path(route, RedirectView.as_view(pattern_name="admin:index")),
+        # `include` returns such a tuple, but would import the module at once.
+        path(f"{route}/", ("gossip.admin.urls", "admin", "admin")),
+    ]

@@ -22,7 +22,7 @@ class Prefixed:
         self._prefix = prefix
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Handle one HTTP request."""
+        """Handle one request or WebSocket."""
         whole = {**scope, "root_path": self._prefix}
         if scope["path"] == self._prefix:
             whole["path"] += "/"
@@ -47,7 +47,8 @@ def _is_route(path: str) -> bool:
     if path.startswith("/v1/"):
         return False
     try:
-        resolve(path)
+        # The project's own URLs may have a pattern that takes every path.
+        resolve(path, "gossip.urls")
     except Resolver404:
         return False
     return True

@@ -1,4 +1,7 @@
-"""Django's settings for a node. Those of the operator are in `gossip.conf`, read here once."""
+"""Django's settings for this project. Edit them as in any other: see docs/django/extend.md.
+
+The node's own settings are environment variables, which `gossip.conf` reads here once.
+"""
 
 import os
 from pathlib import Path
@@ -14,15 +17,18 @@ from gossip.conf.databases import settings_of
 from gossip.conf.secret import secret_key
 from gossip.core.errors import ConfigurationError
 
+BASE_DIR = Path(__file__).resolve().parent.parent
+
 try:
     GOSSIP = load(os.environ, Path.cwd())
+    # SQLite in the data directory, or DATABASE_URL. It has the node's state beside your tables.
     DATABASES = {"default": settings_of(GOSSIP.database, GOSSIP.data_dir)}
 except ConfigurationError as error:
     # manage.py, daphne and uvicorn all end with this line and exit code 1, without a traceback.
     raise SystemExit(f"gossipnode: {error}") from None
 
-# In memory, or in the Redis of GOSSIP_REDIS_URL. Both may lose what they hold: the database has the
-# durable copy.
+# In memory, but for the cache "node" and the layer, which are in the Redis of GOSSIP_REDIS_URL if
+# that is set. The cache "gossip" is the replicated state.
 CACHES = caches_of(GOSSIP)
 CHANNEL_LAYERS = {"default": channel_layer_of(GOSSIP)}
 
@@ -30,8 +36,8 @@ DEBUG = False
 # Lazy: commands that sign nothing, such as `manage.py migrate`, neither create nor read a key, and
 # `rungossip --offline` has a directory of its own.
 SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
-# `gossip.api.middleware.HostCheck` decides, for the admin as well: Django's own check can neither
-# allow all IP addresses nor names with an underscore.
+# Here "*" stands only for the node's own hosts: IP addresses, the hosts of its public URLs, and
+# GOSSIP_ALLOWED_HOSTS. Add names, or replace it by them.
 ALLOWED_HOSTS = ["*"]
 
 INSTALLED_APPS = [
@@ -46,20 +52,26 @@ INSTALLED_APPS = [
     # Only for the files of the page at /api/docs.
     "drf_spectacular_sidecar",
 ]
-# Only for the admin: `gossip.api.handler` has its own.
+
+# A middleware that you add also guards the node's views. None sees static files or WebSockets, so
+# only a cluster key keeps strangers from joining at /ws, where they can read and write all keys.
 MIDDLEWARE = [
     "gossip.api.middleware.HostCheck",
     "django.middleware.security.SecurityMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
+    "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
-ROOT_URLCONF = "gossip.urls"
+
+# The classes for authentication, permissions and throttles that you name here also guard the node's
+# views, on top of its tokens. They do not guard /ws either.
+REST_FRAMEWORK: dict[str, Any] = {}
+
+ROOT_URLCONF = "gossipnode.urls"
 ASGI_APPLICATION = "gossipnode.asgi.application"
-# The API takes paths with and without a final slash, and never redirects.
-APPEND_SLASH = False
 
 TEMPLATES = [
     {
@@ -80,14 +92,14 @@ STATIC_URL = f"{GOSSIP.path_prefix}/static/"
 
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
-# Logins of the admin. Sessions are signed cookies: no table grows, and a restart ends no login.
+# Sessions are signed cookies: no table grows, and a restart ends no login.
 # Browsers share cookies between ports, so each node on a host needs its own cookie names, the same
 # in all of its processes. They contain the port by which people reach the node.
 _PUBLIC_PORT = urlsplit(GOSSIP.public_url).port or "public"
 SESSION_ENGINE = "django.contrib.sessions.backends.signed_cookies"
 SESSION_COOKIE_NAME = f"gossip_session_{_PUBLIC_PORT}"
 SESSION_COOKIE_AGE = 12 * 3600
-SESSION_COOKIE_PATH = f"{GOSSIP.path_prefix}/admin/"
+SESSION_COOKIE_PATH = f"{GOSSIP.path_prefix}/"
 CSRF_COOKIE_NAME = f"gossip_csrf_{_PUBLIC_PORT}"
 CSRF_COOKIE_PATH = SESSION_COOKIE_PATH
 CSRF_COOKIE_HTTPONLY = True
@@ -102,21 +114,10 @@ AUTH_PASSWORD_VALIDATORS = [
 ]
 LOGIN_URL = "admin:login"
 
-REST_FRAMEWORK: dict[str, Any] = {
-    # No sessions and no users: tokens or loopback addresses decide who may write.
-    "DEFAULT_AUTHENTICATION_CLASSES": [],
-    "DEFAULT_PERMISSION_CLASSES": [],
-    "UNAUTHENTICATED_USER": None,
-    "UNAUTHENTICATED_TOKEN": None,
-}
-
-# Django exports it to TZ: anything but UTC would change the times in the log.
+LANGUAGE_CODE = "en-us"
 TIME_ZONE = "UTC"
-USE_TZ = True
 USE_I18N = False
-
-# `gossip.runtime.logs` configures logging, for Django as well.
-LOGGING_CONFIG = None
+USE_TZ = True
 
 SILENCED_SYSTEM_CHECKS = [
     "security.W004",  # HSTS

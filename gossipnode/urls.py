@@ -1,5 +1,15 @@
-"""Deprecated: see `gossip.deprecated`."""
+"""The URLs of this project. Add your own views: the node's tokens do not guard them."""
 
-from gossip.deprecated import moved
+from django.urls import include, path
 
-__getattr__ = moved(__name__)
+from gossip.urls import admin_urls
+
+urlpatterns = [
+    path("", include("gossip.urls")),
+    # Like `path("admin/", admin.site.urls)`, but the admin is loaded only when it is needed.
+    *admin_urls("admin"),
+]
+
+handler400 = "gossip.api.exceptions.bad_request"
+handler404 = "gossip.api.exceptions.not_found"
+handler500 = "gossip.api.exceptions.server_error"

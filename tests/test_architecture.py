@@ -49,7 +49,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
         *("layer", "signals", "templatetags", "transport", "utils"),
     },
-    "checks": {"cache", "conf", "host", "stores"},
+    "checks": {"cache", "conf", "host", "stores", "utils"},
     "lookup": {"conf", "core", "host", "rpc", "runtime", "stores", "testing", "utils"},
     "apps": {"checks", "host", "lookup", "runtime", "utils"},
     "management": {

@@ -53,13 +53,11 @@ def test_another_address_in_the_same_life_is_another_node(
         assert RECORD.is_another(other) is another
 
 
-def test_the_former_urlconf_has_the_routes_and_the_handlers() -> None:
+def test_the_urlconf_of_the_project_keeps_the_routes_and_the_handlers() -> None:
     former, present = get_resolver("gossipnode.urls"), get_resolver("gossip.urls")
-    with pytest.deprecated_call(match="use gossip.urls.urlpatterns"):
-        assert former.resolve("/gossip/data").func is present.resolve("/gossip/data").func
-    with pytest.deprecated_call():
-        assert former.resolve_error_handler(404) is present.resolve_error_handler(404)
-    assert former.resolve_error_handler(403) is present.resolve_error_handler(403)
+    assert former.resolve("/gossip/data").func is present.resolve("/gossip/data").func
+    for status in (400, 403, 404, 500):
+        assert former.resolve_error_handler(status) is present.resolve_error_handler(status)
 
 
 def test_the_feed_still_has_the_limit_of_watchers() -> None:
@@ -67,8 +65,8 @@ def test_the_feed_still_has_the_limit_of_watchers() -> None:
 
 
 def test_a_former_module_refuses_other_names() -> None:
-    with pytest.raises(AttributeError, match=r"'gossipnode\.urls' has no attribute 'path'"):
-        _ = import_module("gossipnode.urls").path
+    with pytest.raises(AttributeError, match=r"'gossipnode\.static_files' has no attribute 'path'"):
+        _ = import_module("gossipnode.static_files").path
 
 
 def test_a_new_program_imports_all_names_of_the_former_modules() -> None:

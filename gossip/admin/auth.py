@@ -22,7 +22,7 @@ ADDRESSES: Final = 10_000
 """Addresses remembered; a new one replaces the one whose last failure is the oldest."""
 NO_COOKIE = (
     "The browser sent no cookie. Where PUBLIC_URL begins with https://, cookies travel over TLS"
-    " alone: open the admin below PUBLIC_URL."
+    " alone: open the page below PUBLIC_URL."
 )
 
 _log = get_logger()
@@ -96,4 +96,6 @@ def form_refused(request: HttpRequest, reason: str = "") -> HttpResponseForbidde
             f"The form came from {origin}, and reached this node as {request.get_host()}. A proxy"
             " has to pass `Host` on as it is, or PUBLIC_URL to name the origin of the form."
         )
-    return HttpResponseForbidden(f"Refused. {text}\n", content_type="text/plain; charset=utf-8")
+    return HttpResponseForbidden(
+        f"The CSRF check failed. {text}\n", content_type="text/plain; charset=utf-8"
+    )

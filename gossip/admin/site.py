@@ -4,11 +4,11 @@ from http import HTTPStatus
 from math import ceil
 from typing import Any
 
-from django.contrib.admin import AdminSite
+from django.contrib.admin import AdminSite, autodiscover
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, URLResolver
 
-from gossip.admin import pages
+from gossip.admin import pages, tables
 from gossip.admin.auth import PROXY_ATTEMPTS, FailedLogins
 from gossip.models import PeerRow
 from gossip.utils.log import get_logger
@@ -24,6 +24,7 @@ class NodeAdminSite(AdminSite):
     index_title = "This node"
     # Back to the status page.
     site_url = "/"
+    node_pages = pages.PAGES
 
     def __init__(self, name: str = "admin") -> None:
         super().__init__(name)
@@ -52,8 +53,11 @@ class NodeAdminSite(AdminSite):
         return response
 
     def get_urls(self) -> list[URLPattern | URLResolver]:
-        """Return the URLs of our pages, then Django's."""
-        return [*(page.pattern(self) for page in pages.PAGES), *super().get_urls()]
+        """Return the URLs of our pages, then those of all apps, which register only now."""
+        autodiscover()
+        if not self.is_registered(PeerRow):
+            tables.register(self)
+        return [*(page.pattern(self) for page in self.node_pages), *super().get_urls()]
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
         """Return Django's list with our pages in front, and with one entry for members."""
@@ -74,7 +78,7 @@ class NodeAdminSite(AdminSite):
                 "perms": {"view": True},
                 "view_only": True,
             }
-            for page in pages.PAGES
+            for page in self.node_pages
             if page.listed and page.allowed(request)
         ]
         if not live:

@@ -10,7 +10,6 @@ from django.urls import URLPattern
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS, LargeTableAdmin
 from gossip.admin.pages import FORGET, HISTORY, MEMBERS, REFUSED_INPUT, AdminPage, contains
-from gossip.admin.site import NodeAdminSite
 from gossip.dashboard.rows import moment
 from gossip.models import NodeRow, PeerRow
 
@@ -30,7 +29,7 @@ class _ReadOnly(LargeTableAdmin):
     def get_urls(self) -> list[URLPattern]:
         """Return the related pages' URLs first: Django's patterns treat any path as an id."""
         # The admin of a standalone node has URLs of its own for them.
-        pages = () if isinstance(self.admin_site, NodeAdminSite) else self.related_pages
+        pages = () if hasattr(self.admin_site, "node_pages") else self.related_pages
         return [*(page.pattern(self.admin_site) for page in pages), *super().get_urls()]
 
     def changelist_view(

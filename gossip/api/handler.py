@@ -5,16 +5,15 @@ The stock handler starts a thread for each request. There it sends the signals `
 database. The two signals would cost more than all the rest of a request, and 1,000
 waiting writes would hold 1,000 threads.
 
-This handler has its own middlewares, all coroutines. The setting `MIDDLEWARE` is for the stock
-handler, which serves the admin.
+This handler has its own middlewares, all coroutines, and skips the setting `MIDDLEWARE`. So a
+standalone node uses it only where that changes nothing: see `gossipnode.handler`.
 """
 
 import asyncio
 from collections.abc import Awaitable
 from contextlib import suppress
-from functools import lru_cache, partial
-from io import BytesIO
-from typing import Any, Final
+from functools import cached_property, lru_cache, partial
+from typing import Any, Final, cast
 
 from django.conf import settings
 from django.core.exceptions import MiddlewareNotUsed
@@ -22,14 +21,14 @@ from django.core.handlers.asgi import ASGIHandler, get_script_prefix
 from django.core.handlers.exception import convert_exception_to_response
 from django.http import HttpRequest
 from django.http.response import HttpResponseBase
-from django.urls import resolve, set_script_prefix, set_urlconf
+from django.urls import Resolver404, ResolverMatch, resolve, set_script_prefix, set_urlconf
 
 from gossip.api.batches import MAX_BATCH
 from gossip.api.exceptions import RETRY_AFTER
-from gossip.api.middleware import Cors, HostCheck, LocalCheck, add_cors_headers
+from gossip.api.middleware import Cors, GetResponse, HostCheck, LocalCheck, add_cors_headers
 from gossip.api.parsers import MAX_BODY
-from gossip.api.permissions import View, guard_of
-from gossip.api.requests import ApiRequest, parse_request
+from gossip.api.permissions import guard_of
+from gossip.api.requests import ApiRequest, bare_request, parse_request
 from gossip.api.responses import failure, retry_response
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.utils.asgi import Receive, Scope
@@ -56,28 +55,22 @@ class ApiHandler(ASGIHandler):
         """`urlconf` replaces `ROOT_URLCONF`."""
         super().__init__()
         self._urlconf = urlconf
-        self._budget = UploadBudget(BODIES)
+        self.budget = UploadBudget(BODIES)
         self._resolve = lru_cache(ROUTE_CACHE_SIZE)(
             partial(resolve, urlconf=urlconf or settings.ROOT_URLCONF)
         )
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
         """Put `MIDDLEWARE` of this module around the views."""
-        chain: Any = convert_exception_to_response(self._call_view)
-        for middleware in reversed(MIDDLEWARE):
-            with suppress(MiddlewareNotUsed):
-                chain = convert_exception_to_response(middleware(chain))
-        self._chain = chain
+        self._chain = with_middleware(self._call_view)
 
     # Django's stubs have a type for each scope and message; ours are plain mappings.
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        max_bytes = MAX_BATCH if _is_batch_request(scope) else MAX_BODY
-        with Upload(scope, receive, max_bytes, self._budget) as upload:
+        with Upload(scope, receive, max_body(scope), self.budget) as upload:
             try:
                 response = await self._respond(scope, upload, receive)
             except asyncio.CancelledError:
-                # A server that ends cancels its last requests, and would respond with 500.
-                await self.send_response(_stopping(_bare_request(scope)), send)
+                await self.send_response(stopping(scope), send)
                 raise
             if upload.aborted:
                 return
@@ -88,7 +81,7 @@ class ApiHandler(ASGIHandler):
     async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
         request = parse_request(ApiRequest, scope, upload.body)
         if not isinstance(request, ApiRequest):
-            return add_cors_headers(_bare_request(scope), request)
+            return add_cors_headers(bare_request(scope), request)
         # Each request is a task, which begins with Django's defaults for both.
         if prefix := request.META["SCRIPT_NAME"]:
             set_script_prefix(prefix)
@@ -105,8 +98,8 @@ class ApiHandler(ASGIHandler):
         upload: Upload = request.META[_UPLOAD]
         if (refused := upload.too_large()) is not None:
             return refused
-        view, arguments = self._route(request.path_info)
-        if (guard := guard_of(view)) is None:
+        match = self.route(request.path_info)
+        if (guard := guard_of(match.func)) is None:
             return failure(403, "This route does not say which rights it needs")
         # A client that may only read must not use up the upload budget.
         has_body = request.method in {"POST", "PUT"}
@@ -115,36 +108,62 @@ class ApiHandler(ASGIHandler):
             return refused
         if (refused := await upload.read(keep=has_body)) is not None:
             return refused
-        response: HttpResponseBase = await view(request, **arguments)
+        arguments = match.kwargs
+        if match is self._key_route:
+            arguments = {"key": request.path_info.removeprefix(_KEYS)}
+        response: HttpResponseBase = await match.func(request, **arguments)
         return response
 
-    def _route(self, path: str) -> tuple[View, dict[str, str]]:
-        """Return the view and its arguments. To resolve each path anew costs a tenth of a read."""
-        if path.startswith(_KEYS) and (key := path.removeprefix(_KEYS)):
-            # All keys have one route.
-            return self._resolve(f"{_KEYS}key").func, {"key": key}
-        found = self._resolve(path)
-        return found.func, found.kwargs
+    def serves(self, path: str) -> bool:
+        """Whether the path leads to one of the node's own views, with nothing around it."""
+        try:
+            view = self.route(path).func
+        except Resolver404:
+            return False
+        # A decorator of the project copies the attributes of the view that it wraps.
+        return (guard := guard_of(view)) is not None and guard.view is view
+
+    def route(self, path: str) -> ResolverMatch:
+        """Return the route of a path. To resolve each path anew costs a tenth of a read."""
+        is_key = path.startswith(_KEYS) and path != _KEYS
+        return self._key_route if is_key and self._key_route else self._resolve(path)
+
+    @cached_property
+    def _key_route(self) -> ResolverMatch | None:
+        """The one route of all keys; None if a pattern of the project comes first."""
+        with suppress(Resolver404):
+            match = resolve(f"{_KEYS}key", self._urlconf or settings.ROOT_URLCONF)
+            if len(match.tried or ()) == 1 and guard_of(match.func):
+                return match
+        return None
 
 
-def _bare_request(scope: Scope) -> HttpRequest:
-    """Return a request without what may be malformed, for a refusal outside the middleware."""
-    headers = [header for header in scope["headers"] if header[0] != b"content-type"]
-    return ApiRequest({**scope, "query_string": b"", "headers": headers}, BytesIO())
+def with_middleware(respond: GetResponse) -> GetResponse:
+    """Return this function behind `MIDDLEWARE` of this module."""
+    chain: Any = convert_exception_to_response(respond)
+    for middleware in reversed(MIDDLEWARE):
+        with suppress(MiddlewareNotUsed):
+            chain = convert_exception_to_response(middleware(chain))
+    return cast("GetResponse", chain)
 
 
-def _stopping(request: HttpRequest) -> HttpResponseBase:
+def stopping(scope: Scope) -> HttpResponseBase:
+    """Return the response to a request that an ending server cancels. Its own would be a 500."""
+    request = bare_request(scope)
     reads = request.method in {"GET", "HEAD"}
     message = "The node is stopping" + ("" if reads else ": the write may still happen")
     response = retry_response(request, message) or failure(503, message, headers=RETRY_AFTER)
     return add_cors_headers(request, response)
 
 
-def _is_batch_request(scope: Scope) -> bool:
+def max_body(scope: Scope) -> int:
+    """Return the most bytes in the body of this request for one of the node's views."""
     if scope["method"] != "POST":
-        return False
+        return MAX_BODY
     path: str = scope["path"].removeprefix(get_script_prefix(scope).rstrip("/"))
-    return path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"}
+    return (
+        MAX_BATCH if path.removesuffix("/") in {"/gossip/batch", "/gossip/messages"} else MAX_BODY
+    )
 
 
 async def _send_while_connected(sending: Awaitable[None], receive: Receive) -> None:

@@ -5,13 +5,14 @@ All are coroutines, so that no request needs a thread for them.
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeAlias
 
 from asgiref.sync import markcoroutinefunction
 from django.conf import settings
 from django.core.exceptions import MiddlewareNotUsed
 from django.http import HttpRequest
+from django.http.request import validate_host
 from django.http.response import HttpResponseBase
 from django.utils.cache import patch_vary_headers
 
@@ -76,7 +77,8 @@ class HostCheck(_Middleware):
         host = request.headers.get("Host")
         if is_allowed_host(host, settings.GOSSIP) or _accepts_any_host(request):
             return await self.get_response(request)
-        return failure(400, f"Host '{host}' is not ours: name it in GOSSIP_ALLOWED_HOSTS")
+        setting = "GOSSIP_ALLOWED_HOSTS" if "*" in _listed_hosts() else "ALLOWED_HOSTS"
+        return failure(400, f"Host '{host}' is not ours: name it in {setting}")
 
 
 class Cors(_Middleware):
@@ -121,8 +123,22 @@ def is_allowed_host(host: str | None, node: NodeSettings) -> bool:
     if host is None:
         # Probes that speak HTTP/1.0 may send none; every browser does.
         return True
-    named = _match_host(host)
-    return named is not None and node.answers_to(named[1])
+    if (named := _match_host(host)) is None:
+        return False
+    listed = _listed_hosts()
+    if "*" in listed and node.answers_to(named[1]):
+        return True
+    return validate_host(named[1].lower().removesuffix("."), set(listed) - {"*"})
+
+
+def _listed_hosts() -> Sequence[str]:
+    """Return the project's `ALLOWED_HOSTS`, in which `*` stands for the hosts of the node."""
+    if settings.GOSSIP.embedded:
+        return ["*"]
+    # Django has the same default.
+    return settings.ALLOWED_HOSTS or (
+        [".localhost", "127.0.0.1", "[::1]"] if settings.DEBUG else []
+    )
 
 
 def _accepts_any_host(request: HttpRequest) -> bool:

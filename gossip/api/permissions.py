@@ -28,12 +28,14 @@ from enum import StrEnum, auto
 from functools import wraps
 from typing import Any, Final, TypeAlias, TypeVar
 
+from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 
 from gossip import services
+from gossip.api import policies
 from gossip.api.exceptions import RETRY_AFTER, OutOfScope
 from gossip.api.middleware import NOT_LOCAL, is_allowed_host, is_local
 from gossip.api.responses import empty, failure, retry_response
@@ -101,6 +103,9 @@ class RouteGuard:
         """`needs` by method; `HEAD` needs what `GET` does. `headers` are for refusals."""
         self._needs = {**needs, "HEAD": needs["GET"]} if "GET" in needs else needs
         self._headers = {"Cache-Control": "no-cache", **headers}
+        self._allow = {"Allow": ", ".join(sorted(self._needs, key=_METHOD_ORDER.index))}
+        self.view: View | None = None
+        """The view that `guarded` has made with this guard."""
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
         """Return the error response, or None if the request is allowed and `rights_of` is set."""
@@ -111,6 +116,19 @@ class RouteGuard:
         if guard is self and checked_with is node and not node.tokens_file:
             return None
         return self._check(request, node)
+
+    async def project_refusal(
+        self, request: HttpRequest, arguments: dict[str, str]
+    ) -> HttpResponse | None:
+        """Return the refusal by the project's policies, with their headers but in our format."""
+        if self._needs[request.method or ""] in _OPEN:
+            return None
+        if (theirs := await sync_to_async(policies.refusal)(request, arguments)) is None:
+            return None
+        headers = {name: value for name, value in theirs.items() if name != "Content-Type"}
+        data = getattr(theirs, "data", None)
+        why = (isinstance(data, dict) and data.get("detail")) or theirs.reason_phrase
+        return self._refuse(request, theirs.status_code, str(why), self._allow | headers)
 
     def isolate(self, request: HttpRequest, response: HttpResponseBase) -> None:
         """Add `ISOLATION` to the response of a read."""
@@ -123,8 +141,8 @@ class RouteGuard:
         if node.local_http and need is not AccessLevel.PROBE and not is_local(request):
             return self._refuse(request, 403, NOT_LOCAL)
         if need is None:
-            allowed = {"Allow": ", ".join(sorted(self._needs, key=_METHOD_ORDER.index))}
-            return self._refuse(request, 405, f'Method "{request.method}" not allowed.', allowed)
+            why = f'Method "{request.method}" not allowed.'
+            return self._refuse(request, 405, why, self._allow)
         try:
             request.META[_RIGHTS] = _authorize(request, need, node)
         except NotAuthenticated as error:
@@ -159,13 +177,18 @@ def guarded(
 
     @wraps(view)
     async def checked(request: HttpRequest, **arguments: str) -> HttpResponseBase:
-        if (refused := guard.refusal(request)) is not None:
+        refused = guard.refusal(request)
+        if refused is None and policies.has_policies():
+            refused = await guard.project_refusal(request, arguments)
+        if refused is not None:
             return refused
         response: HttpResponseBase = await view(request, **arguments)
         guard.isolate(request, response)
         return response
 
-    vars(checked)["guard"] = guard
+    # Tokens and the header `Origin` do the work of Django's protection against CSRF.
+    vars(checked).update(guard=guard, csrf_exempt=True)
+    guard.view = checked
     return checked
 
 

@@ -4,6 +4,7 @@ Those of the API have headers that are cheap to look up: Django's take a tenth o
 """
 
 from collections.abc import Iterator, Mapping
+from io import BytesIO
 from typing import IO, Any, TypeVar
 
 from django.core.exceptions import BadRequest
@@ -33,6 +34,12 @@ def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpRespo
         # It parses no other header so early. Which error it raises depends on its version.
         return failure(400, "The header Content-Type is malformed")
     return request
+
+
+def bare_request(scope: Scope) -> "ApiRequest":
+    """Return a request without what may be malformed, for a decision outside the middleware."""
+    headers = [header for header in scope["headers"] if header[0] != b"content-type"]
+    return ApiRequest({**scope, "query_string": b"", "headers": headers}, BytesIO())
 
 
 class _Headers(Mapping[str, str]):

@@ -1,6 +1,7 @@
 """Receives the bodies of requests, with a bound on each and on their sum."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from io import BytesIO
@@ -27,14 +28,14 @@ LINGER_BYTES: Final = 16 * 1_048_576
 class UploadBudget:
     """The bytes that are left for the bodies of all requests of a handler."""
 
-    left: int
+    left: float
 
 
 class Upload:
     """The body of one request. It reserves its size in the budget until the block ends."""
 
     def __init__(
-        self, scope: Scope, receive: Receive, max_bytes: int, budget: UploadBudget
+        self, scope: Scope, receive: Receive, max_bytes: float, budget: UploadBudget
     ) -> None:
         self._receive = receive
         self._max_bytes = max_bytes
@@ -74,6 +75,15 @@ class Upload:
         else:
             self.body.seek(0)
         return refused
+
+    def replay(self, then: Callable[[], Awaitable[Message]]) -> Receive:
+        """Return a `receive` that gives the body which `read` has taken, and then calls `then`."""
+        first: list[Message] = [{"type": "http.request", "body": self.body.getvalue()}]
+
+        async def receive() -> Message:
+            return first.pop() if first else await then()
+
+        return receive
 
     def sender(self, response: HttpResponseBase, send: Send) -> Send:
         """Return the `send` for this response. It closes the connection if the body is unread.

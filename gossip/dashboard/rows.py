@@ -1,10 +1,12 @@
 """Members and entries as rows of the page: visible texts of limited length, not yet HTML."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
 from urllib.parse import quote
 
 import msgspec
+from django.conf import settings
+from django.utils import timezone
 
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
@@ -175,11 +177,16 @@ def iso(millis: int) -> str:
 
 def clock(millis: int) -> str:
     """Return the time of day, for people."""
-    return f"{datetime.fromtimestamp(max(0, millis) / 1000, UTC):%H:%M:%S} UTC"
+    return f"{datetime.fromtimestamp(max(0, millis) / 1000, _zone()):%H:%M:%S %Z}"
 
 
 def moment(millis: int) -> str:
     """Return the day and the time, for people; the number itself if it is no likely time."""
     if not 0 < millis <= _LAST:
         return f"{millis} ms"
-    return f"{datetime.fromtimestamp(millis / 1000, UTC):%Y-%m-%d %H:%M:%S} UTC"
+    return f"{datetime.fromtimestamp(millis / 1000, _zone()):%Y-%m-%d %H:%M:%S %Z}"
+
+
+def _zone() -> tzinfo:
+    """Return the `TIME_ZONE` of a standalone node. Within a site, our pages show UTC."""
+    return UTC if settings.GOSSIP.embedded else timezone.get_current_timezone()

@@ -8,6 +8,7 @@ import sys
 from typing import Final
 
 from django.conf import settings
+from django.core.checks import run_checks
 
 from gossip.conf.parsers import in_header
 from gossip.core.errors import GossipError
@@ -38,9 +39,10 @@ class NodeApplication:
     process runs. If there is none, requests get 503 and an explanation.
     """
 
-    def __init__(self, http: Application) -> None:
+    def __init__(self, http: Application, websocket: Application | None = None) -> None:
+        """`websocket` gets the WebSockets that are not links of peers."""
         self._http = http
-        self._websocket = websocket_application()
+        self._websocket = websocket_application(websocket, standalone=True)
         self._starting: asyncio.Event | None = None
         self._listener = process.Listener()
 
@@ -92,6 +94,9 @@ def log_warnings() -> None:
     """Log the warnings about settings, in a process that runs no system checks."""
     for warning in settings.GOSSIP.warnings:
         _log.warning("settings", detail=warning)
+    for message in run_checks(tags=["gossip_project"]):
+        if not message.is_silenced():
+            _log.warning("settings", detail=f"{message.msg} {message.hint}")
 
 
 async def _lifespan(receive: Receive, send: Send, listener: process.Listener) -> None:

@@ -21,7 +21,7 @@ from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from zope.interface import directlyProvides, providedBy
 
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
-from gossip.runtime.websocket import UnprovenInput, message_limit
+from gossip.runtime.websocket import NOT_A_LINK, UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
 from gossip.utils.stderr import unblocked
 
@@ -77,7 +77,9 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         socket = getattr(protocol, "transport", None)
         if isinstance(socket, _Socket) and message["type"] != "websocket.close":
             await socket.output.has_room.wait()
-            if message["type"] == "websocket.send":
+            if NOT_A_LINK in message:
+                socket.unproven.waive()
+            elif message["type"] == "websocket.send":
                 socket.unproven.count_sent()
         await super().handle_reply(protocol, message)
 
@@ -110,7 +112,8 @@ class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
 
     def handleContentChunk(self, data: bytes) -> None:  # noqa: N802
         """Store only so much of a body that the application will refuse it with 413."""
-        if self._stored <= settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
+        limit = getattr(settings, "DATA_UPLOAD_MAX_MEMORY_SIZE", None)
+        if limit is None or self._stored <= limit:
             self._stored += len(data)
             super().handleContentChunk(data)
 

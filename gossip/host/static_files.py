@@ -2,7 +2,7 @@
 
 Django's finders locate the files, without `collectstatic`. They are listed once, at the first
 request for one: a node whose pages nobody opens pays nothing, and no path of a request ever
-reaches the disk. Later changes on disk take effect after a restart.
+reaches the disk. Later changes on disk take effect after a restart, or at once with `DEBUG`.
 
 The `rungossip` of a site serves only the files of our pages, and ignores the site's settings for
 static files: those are for the site's own web server.
@@ -49,7 +49,7 @@ class StaticFiles:
         ):
             await self._application(scope, receive, send)
             return
-        await self._serve(scope, receive, send)
+        await (Lazy(self._list) if settings.DEBUG else self._serve)(scope, receive, send)
 
     def _list(self) -> Application:
         from servestatic import ServeStaticASGI

@@ -21,7 +21,7 @@ from gossip.core.errors import ConfigurationError, GossipError
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets, force_exit
 from gossip.host.uvicorn_protocols import CLOSE_TIMEOUT, HttpProtocol, Sockets, WebSocketProtocol
 from gossip.runtime.tasks import Tasks, report_failure
-from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT, message_limit
+from gossip.runtime.websocket import NOT_A_LINK, PING_INTERVAL, PING_TIMEOUT, message_limit
 from gossip.transport.tls import FollowedTls, server_tls
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
@@ -180,6 +180,8 @@ class RequestGuard:
             if message["type"] == "websocket.close":
                 # uvicorn would wait for as long as the peer does not read.
                 socket.set_deadline(CLOSE_TIMEOUT)
+            elif NOT_A_LINK in message:
+                socket.unproven.waive()
             elif message["type"] == "websocket.send":
                 socket.unproven.count_sent()
             await send(message)

@@ -7,6 +7,8 @@ import logging
 from datetime import UTC, datetime
 from typing import Final
 
+from django.conf import settings
+
 from gossip.core.effects import Notice, NoticeKind
 from gossip.utils.log import NAME, get_logger, logfmt
 from gossip.utils.stderr import unblocked
@@ -58,15 +60,22 @@ def configure(level: str, *, embedded: bool = False) -> None:
     """Log events at or above `level`, a level of `logging` in any case. May be called again.
 
     A host project keeps its logs: there the node only prints its own events, and only if no handler
-    of the project takes them.
+    of the project takes them. A standalone node leaves alone what `LOGGING` has configured.
     """
     if embedded:
         _configure_embedded(level)
         return
-    logging.basicConfig(level=level.upper(), handlers=[_handler()], force=True)
-    for name, threshold in _LIBRARY_LEVELS.items():
-        logging.getLogger(name).setLevel(threshold)
-    logging.getLogger("django.request").addFilter(_has_exception)
+    loggers = settings.LOGGING.get("loggers", {})
+    root = settings.LOGGING.get("root") or loggers.get("") or loggers.get("root") or {}
+    ours = logging.getLevelNamesMapping()[level.upper()]
+    if "handlers" not in root:
+        logging.basicConfig(level=root.get("level", ours), handlers=[_handler()], force=True)
+    theirs = tuple(f"{name}." for name, logger in loggers.items() if "level" in logger)
+    for name, threshold in {NAME: ours, "django": ours, **_LIBRARY_LEVELS}.items():
+        if not f"{name}.".startswith(theirs):
+            logging.getLogger(name).setLevel(threshold)
+    if not "django.request.".startswith(theirs):
+        logging.getLogger("django.request").addFilter(_has_exception)
 
 
 def _configure_embedded(level: str) -> None:

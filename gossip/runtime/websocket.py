@@ -15,6 +15,8 @@ from gossip.utils.log import ThrottledWarnings
 
 PATH: Final = "/ws"
 """The path at which a node accepts links."""
+NOT_A_LINK: Final = "gossip.not_a_link"
+"""A key in the ASGI messages of the project's own consumers, whose clients bring no proof."""
 MESSAGE_LIMIT: Final = Limits().frame_accepted_plain
 """Bytes of an incoming message: a legacy node sends its whole state in one. The core has lower
 limits for other peers."""
@@ -65,6 +67,10 @@ class UnprovenInput:
         """Count a frame of the node. Call it before the peer can respond."""
         self._frames_sent += 1
         self._proven |= self._frames_sent > self._frames_for_strangers
+
+    def waive(self) -> None:
+        """Lift the bound, because the WebSocket is no link."""
+        self._proven = True
 
     def admit(self, nbytes: int) -> bool:
         """Count bytes that were read; return False if the socket must be dropped."""

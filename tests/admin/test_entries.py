@@ -27,7 +27,7 @@ from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from gossip.utils.escaping import visible
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls("gossip.admin.urls")]
+pytestmark = pytest.mark.django_db
 
 LIST = "/admin/gossip/entryrow/"
 ROWS = 1_300

@@ -15,7 +15,7 @@ from gossip.runtime.ports import Unavailable
 from gossip.stores.rows import upsert_peers
 from tests.support.fake_port import ME, NOW, FakePort
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls("gossip.admin.urls")]
+pytestmark = pytest.mark.django_db
 
 PAGES = ("/admin/now/members/", "/admin/now/history/", "/admin/now/refused/")
 

@@ -152,6 +152,9 @@ class NodeProcess(Startable):
     python = sys.executable
     """The interpreter of the node. The benchmarks choose that of a plain installation."""
 
+    cwd = ROOT
+    """The checkout in which the node runs."""
+
     migrates = True
     """Whether a new node creates its tables itself. Otherwise it gets a copy, which is cheaper."""
 
@@ -202,7 +205,7 @@ class NodeProcess(Startable):
         start = WarmProcess if self.warm and fits(command, env) else subprocess.Popen
         with self.open_output() as output, Path(os.devnull).open("rb") as nothing:
             self._process = start(
-                command, cwd=ROOT, env=env, stdin=nothing, stdout=output, stderr=output
+                command, cwd=self.cwd, env=env, stdin=nothing, stdout=output, stderr=output
             )
         NodeProcess.running[self._process.pid] = self
 
@@ -217,7 +220,7 @@ class NodeProcess(Startable):
 
     def fail_to_start(self, within: float = 60.0) -> tuple[int, str]:
         """Run the node until it exits by itself; return its exit code and standard error."""
-        ended = run(self.command(), cwd=ROOT, env=self.environment(), within=within)
+        ended = run(self.command(), cwd=self.cwd, env=self.environment(), within=within)
         return ended.returncode, ended.stderr.decode()
 
     def run(self, program: str) -> list[str]:

@@ -1,5 +1,6 @@
-"""A new Django project with the app, and the programs that a developer runs in it."""
+"""A new Django project with the app, an edited checkout, and the programs that run in them."""
 
+import shutil
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -7,8 +8,9 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 
 from tests.support.ports import free_port
-from tests.support.process import ROOT, NodeProcess
+from tests.support.process import ROOT, Launch, NodeProcess
 from tests.support.shell import Shell, shell
+from tests.support.warm import run
 
 SETTINGS = """
 from pathlib import Path
@@ -61,3 +63,30 @@ class Project(NodeProcess):
     def shell(self, *, green: bool = False) -> AbstractContextManager[Shell]:
         """Run a program of the project that evaluates what the test sends it."""
         return shell(self, "shop.settings", green=green)
+
+
+class Checkout(NodeProcess):
+    """The node of a copy of this project, which its owner edits."""
+
+    def __init__(self, directory, edits=None, *, launch=Launch.RUNGOSSIP, **variables):
+        settings = {"PYTHONPATH": str(ROOT), **variables}
+        super().__init__(free_port(), directory / "node", launch=launch, settings=settings)
+        self.cwd = directory
+        unused = shutil.ignore_patterns("__pycache__", "cli", "client")
+        shutil.copytree(ROOT / "gossipnode", directory / "gossipnode", ignore=unused)
+        shutil.copy(ROOT / "manage.py", directory)
+        self.add(edits or {})
+
+    def add(self, edits):
+        """Append to these files."""
+        for name, text in edits.items():
+            (file := self.cwd / name).parent.mkdir(parents=True, exist_ok=True)
+            with file.open("a") as opened:
+                opened.write(f"\n{text}\n")
+
+    def manage(self, *words, status=0):
+        """Run a command, and return all its output."""
+        ended = run([self.python, "manage.py", *words], cwd=self.cwd, env=self.environment())
+        output = (ended.stdout + ended.stderr).decode()
+        assert ended.returncode == status, output
+        return output

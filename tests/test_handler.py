@@ -1,4 +1,4 @@
-"""The handler of the admin's paths."""
+"""Django's own handler, as it serves the admin. `integration/test_extended.py` has the rest."""
 
 import asyncio
 import threading
@@ -11,7 +11,8 @@ from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler
 from django.http import HttpRequest, HttpResponse
 
-from gossipnode.admin_branch import AT_ONCE, AdminHandler, AdminRequest
+from gossip.api.handler import ApiHandler
+from gossipnode.handler import AT_ONCE, AdminRequest, ProjectHandler
 from tests.support.asgi import ask, scope
 
 LOGIN = b"/admin/login/"
@@ -19,7 +20,7 @@ LOGIN = b"/admin/login/"
 
 async def test_a_body_that_is_too_large_is_refused() -> None:
     body = b"x" * (settings.DATA_UPLOAD_MAX_MEMORY_SIZE + 1)
-    answer = await ask(AdminHandler(), scope("POST", LOGIN), body)
+    answer = await ask(ProjectHandler(ApiHandler()), scope("POST", LOGIN), body)
     assert answer.status == 413
     assert answer.headers["connection"] == "close"
     assert b"larger than 2621440 bytes" in answer.body
@@ -32,14 +33,14 @@ async def test_another_page_may_link_to_the_admin_but_not_load_it(
     async def respond(_: Any, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(b"a page")
 
-    monkeypatch.setattr(ASGIHandler, "run_get_response", respond)
+    monkeypatch.setattr(ASGIHandler, "get_response_async", respond)
     asked = scope("GET", LOGIN)
     asked["headers"] += [
         (b"sec-fetch-site", b"same-site"),
         (b"sec-fetch-mode", b"navigate" if destination == "document" else b"no-cors"),
         (b"sec-fetch-dest", destination.encode()),
     ]
-    answer = await ask(AdminHandler(), asked)
+    answer = await ask(ProjectHandler(ApiHandler()), asked)
     assert answer.status == status
     assert answer.headers["cross-origin-resource-policy"] == "same-origin"
 
@@ -64,7 +65,7 @@ async def test_the_admin_answers_a_bounded_number_of_requests_at_a_time(
         return await sync_to_async(respond)(request)
 
     monkeypatch.setattr(ASGIHandler, "run_get_response", in_a_thread)
-    handler = AdminHandler()
+    handler = ProjectHandler(ApiHandler())
     threads = threading.active_count()
     requests = [asyncio.create_task(ask(handler, scope("GET", LOGIN))) for _ in range(4 * AT_ONCE)]
     async with asyncio.timeout(10):

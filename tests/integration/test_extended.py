@@ -1,0 +1,494 @@
+"""The owner edits the checkout as any Django project, and each edit takes effect."""
+
+import itertools
+import re
+import shlex
+import socket
+import sys
+from contextlib import ExitStack, closing, contextmanager
+
+import httpx
+import pytest
+from websockets.exceptions import InvalidStatus
+from websockets.sync.client import connect
+
+from gossip.api.parsers import MAX_BODY
+from tests.support.admin_browser import NAME, PASSWORD, Browser
+from tests.support.cluster import Cluster, with_key
+from tests.support.manual import commands, text_of
+from tests.support.process import Launch
+from tests.support.project import Checkout
+from tests.support.waiting import eventually
+
+SETTINGS, URLS, ROUTING = (f"gossipnode/{name}.py" for name in ("settings", "urls", "routing"))
+APP = {
+    SETTINGS: """
+INSTALLED_APPS += ["shop"]
+PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+""",
+    URLS: """
+from shop import views
+urlpatterns = [
+    path("gossip/data/mine", views.later),
+    *urlpatterns,
+    path("page/", views.page, name="page"),
+    path("later", views.later),
+    path("size", views.size),
+    path("fault", lambda request: 1 / 0),
+]
+""",
+    ROUTING: """
+from django.urls import path
+from shop.views import Length
+websocket_urlpatterns += [path("length", Length.as_asgi())]
+""",
+    "shop/__init__.py": "",
+    "shop/static/shop.css": "a {}",
+    "shop/templates/page.html": (
+        '{% url "page" %} {% url "admin:index" %} {{ users }} {{ user }} {% now "T" %}'
+        "{% csrf_token %}"
+    ),
+    "shop/views.py": """
+from channels.generic.websocket import WebsocketConsumer
+from django.contrib.auth.models import User
+from django.http import HttpResponse
+from django.shortcuts import render
+from django.views.decorators.csrf import csrf_exempt
+from gossip import services
+
+def page(request):
+    return render(request, "page.html", {"users": User.objects.count()})
+
+async def later(request):
+    return HttpResponse(f"later {await services.aget_value('colour')}")
+
+@csrf_exempt
+def size(request):
+    return HttpResponse(str(len(request.body)))
+
+class Length(WebsocketConsumer):
+    def receive(self, text_data):
+        self.send(str(len(text_data)))
+
+def gate(get_response):
+    def middleware(request):
+        if "X-Gate" not in request.headers and request.path_info != "/readyz":
+            return HttpResponse(status=418)
+        size = len(request.body)
+        response = get_response(request)
+        response["X-Size"] = size
+        return response
+    return middleware
+""",
+}
+GATE = "MIDDLEWARE.insert(0, 'shop.views.gate')"
+CLOSED = (
+    "REST_FRAMEWORK['DEFAULT_PERMISSION_CLASSES'] = ['rest_framework.permissions.IsAuthenticated']"
+)
+USER = {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
+PAGE = "docs/django/extend.md"
+TOKEN = "a-token-for-these-tests"
+BEARER = {"Authorization": f"Bearer {TOKEN}"}
+WRITE = {"key": "colour", "value": "blue"}
+DATA = ("/gossip/data", "/gossip/data/colour", "/gossip/health", "/v1/kv/?recurse", "/metrics", "/")
+
+everywhere = pytest.mark.parametrize(
+    ("launch", "prefix"),
+    [
+        (Launch.DAPHNE, ""),
+        (Launch.RUNGOSSIP, "/node1"),
+        pytest.param(Launch.DAPHNE, "/node1", marks=pytest.mark.full),
+        pytest.param(Launch.RUNGOSSIP, "", marks=pytest.mark.full),
+    ],
+)
+both_servers = pytest.mark.parametrize("launch", [Launch.DAPHNE, Launch.RUNGOSSIP])
+
+
+@contextmanager
+def serving(directory, settings="", launch=Launch.RUNGOSSIP, prefix="", **variables):
+    """Run the project with the app `shop`, and yield a client that has the `node`."""
+    node = Checkout(directory, APP, launch=launch, **variables)
+    node.add({SETTINGS: settings})
+    node.settings["PUBLIC_URL"] = url = f"http://localhost:{node.port}{prefix}"
+    with node, httpx.Client(base_url=url, timeout=60, trust_env=False) as web:
+        web.node = node
+        yield web
+
+
+def statuses(web, paths, **options):
+    return {web.get(path, **options).status_code for path in paths}
+
+
+def websocket(web, path, **options):
+    return connect(
+        f"ws{str(web.base_url).removeprefix('http').rstrip('/')}{path}", proxy=None, **options
+    )
+
+
+@everywhere
+def test_the_views_and_consumers_of_the_project_are_served(tmp_path, launch, prefix):
+    variables = with_key(tmp_path) | USER | {"GOSSIP_API_TOKENS": TOKEN}
+    with serving(tmp_path, "", launch, prefix, **variables) as web:
+        assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 201
+        page = web.get("/page", follow_redirects=True)
+        assert f"{prefix}/page/ {prefix}/admin/ 1 AnonymousUser UTC" in page.text
+        assert "X-Frame-Options" in page.headers
+        assert "Cross-Origin-Resource-Policy" not in page.headers
+        assert web.post("/page/").status_code == 403
+        form = {"csrfmiddlewaretoken": re.search(r'value="(\w+)"', page.text)[1]}
+        assert web.post("/page/", data=form).status_code == 200
+        assert web.get("/later").text == web.get("/gossip/data/mine").text == "later blue"
+        assert web.get("/gossip/data/colour").json()["data"] == "blue"
+        assert web.get("/static/shop.css").status_code == 200
+        assert web.get("/nowhere").json()["success"] is False
+        assert web.get("/fault").json()["success"] is False
+        # More than a peer may send before it has proved that it has the cluster key.
+        with websocket(web, "/length") as link:
+            link.send("x" * 100_000)
+            assert link.recv(30) == "100000"
+        with pytest.raises(InvalidStatus, match="403"), websocket(web, "/nowhere"):
+            pass
+
+
+@everywhere
+def test_every_request_passes_a_middleware(tmp_path, launch, prefix):
+    with serving(tmp_path, GATE, launch, prefix, GOSSIP_API_TOKENS=TOKEN) as web:
+        assert statuses(web, [*DATA, "/healthz", "/admin/", "/later", "/nowhere"]) == {418}
+        for headers in ({}, BEARER):
+            assert web.post("/gossip/data", json=WRITE, headers=headers).status_code == 418
+        web.headers["X-Gate"] = "open"
+        assert web.post("/gossip/data", json=WRITE).status_code == 401
+        with web.stream("GET", "/gossip/events") as stream:
+            written = web.post("/gossip/data", json=WRITE, headers=BEARER)
+            assert any("blue" in line for line in stream.iter_lines())
+        assert written.status_code == 201
+        assert int(written.headers["X-Size"]) == len(written.request.content)
+        assert statuses(web, DATA) == {200}
+        assert web.post("/").status_code == 405
+
+
+@both_servers
+def test_the_bounds_of_the_node_hold_behind_a_middleware(tmp_path, launch):
+    page = "https://page.example"
+    variables = {"GOSSIP_HTTP_ACCESS": "local", "GOSSIP_CORS_ORIGINS": page}
+    with serving(tmp_path, GATE, launch, **variables) as web:
+        remote, foreign = {"X-Forwarded-For": "192.0.2.1"}, {"Host": "other.example"}
+        assert statuses(web, [*DATA, "/later", "/admin/"], headers=remote) == {403}
+        assert statuses(web, ["/healthz"], headers=remote) == {418}
+        assert statuses(web, ["/gossip/data", "/later", "/admin/"], headers=foreign) == {400}
+        with pytest.raises(InvalidStatus), websocket(web, "/length", additional_headers=remote):
+            pass
+        ours = socket.create_connection(("127.0.0.1", web.node.port))
+        with ours, pytest.raises(InvalidStatus), connect("ws://other.example/length", sock=ours):
+            pass
+        web.headers.update({"X-Gate": "open", "Origin": page, "Content-Type": "application/json"})
+        refused = web.put("/gossip/data/k", content=b"1".ljust(MAX_BODY + 1))
+        assert refused.status_code == 413
+        assert refused.headers["Access-Control-Allow-Origin"] == page
+        assert web.put("/gossip/data/k", content=b"1".ljust(MAX_BODY)).status_code == 201
+        batch = b'{"writes":[{"key":"k","value":2}]}'.ljust(2 * MAX_BODY)
+        written = web.post("/gossip/batch", content=batch)
+        assert written.is_success
+        assert written.headers["Access-Control-Allow-Origin"] == page
+        assert web.post("/size", content=b"x" * 3_000_000).status_code == 413
+        own = web.post("/size", content=b"x" * 2_000_000)
+        assert own.text == "2000000"
+        assert "Access-Control-Allow-Origin" not in own.headers
+
+
+def test_stalled_uploads_of_strangers_keep_no_writer_out(tmp_path):
+    head = b"POST /gossip/batch HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n"
+    body = b'{"writes":[{"key":"k","value":2}]}'.ljust(1_000_000)
+    with serving(tmp_path, GATE, GOSSIP_API_TOKENS=TOKEN) as web, ExitStack() as strangers:
+        web.headers.update({"X-Gate": "open", "Content-Type": "application/json"})
+
+        def is_full():
+            stranger = socket.create_connection(("127.0.0.1", web.node.port))
+            strangers.enter_context(stranger).sendall(head + body[:-1])
+            return web.post("/gossip/batch", content=body).status_code == 503
+
+        eventually(is_full)
+        assert web.post("/gossip/batch", content=body, headers=BEARER).is_success
+
+
+@both_servers
+@pytest.mark.parametrize("limit", [1_000, 20_000_000, None])
+def test_the_bound_for_bodies_is_the_projects(tmp_path, launch, limit):
+    with serving(tmp_path, f"DATA_UPLOAD_MAX_MEMORY_SIZE = {limit}", launch) as web:
+        size = limit or 10_000_000
+        assert web.post("/size", content=b"x" * size).text == str(size)
+        assert limit is None or web.post("/size", content=b"x" * (size + 1)).status_code == 413
+        too_large = b"1" * (min(size, MAX_BODY) + 1)
+        assert web.put("/v1/kv/k", content=too_large).status_code == 413
+
+
+@everywhere
+def test_a_permission_class_guards_all_that_shows_data(tmp_path, launch, prefix):
+    basic = "['rest_framework.authentication.BasicAuthentication']"
+    settings = f"{CLOSED}\nREST_FRAMEWORK['DEFAULT_AUTHENTICATION_CLASSES'] = {basic}"
+    with serving(tmp_path, settings, launch, prefix, **USER) as web:
+        assert statuses(web, [*DATA, "/gossip/events"]) == {401}
+        assert statuses(web, DATA, auth=(NAME, "wrong")) == {401}
+        assert web.put("/v1/kv/colour", content=b"1").status_code == 401
+        refused = web.post("/gossip/data", json=WRITE)
+        assert refused.headers["WWW-Authenticate"] == 'Basic realm="api"'
+        assert refused.json()["success"] is False
+        assert statuses(web, ["/healthz", "/readyz", "/health"]) == {200}
+        web.auth = NAME, PASSWORD
+        assert web.post("/gossip/data", json=WRITE).status_code == 201
+        assert statuses(web, DATA) == {200}
+        # A stream keeps no connection to the database: the watchers would use up a server's.
+        before = sum("sqlite3" in name for name in web.node.open_files())
+        with ExitStack() as streams:
+            for _ in range(8):
+                streams.enter_context(web.stream("GET", "/gossip/events"))
+            assert sum("sqlite3" in name for name in web.node.open_files()) < before + 8
+
+
+def test_a_login_of_the_admin_passes_the_permission_but_is_no_token(tmp_path):
+    variables = USER | {"GOSSIP_API_TOKENS": TOKEN}
+    with serving(tmp_path, CLOSED, **variables) as web, closing(Browser(web.node)) as browser:
+        assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 403
+        browser.log_in()
+        web.cookies.update(browser._http.cookies)
+        assert NAME in web.get("/page/").text
+        assert statuses(web, ["/", "/gossip/data"]) == {200}
+        assert "CSRF" in web.post("/gossip/data", json=WRITE, headers=BEARER).json()["message"]
+        web.headers["X-CSRFToken"] = web.cookies[f"gossip_csrf_{web.node.port}"]
+        assert web.post("/gossip/data", json=WRITE).status_code == 401
+        assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 201
+        # The check of CSRF looks for its token in a form, and must leave the body to the view.
+        form = BEARER | {"Content-Type": "application/x-www-form-urlencoded"}
+        assert web.put("/v1/kv/k", content=b"a=b", headers=form).is_success
+        assert web.get("/v1/kv/k?raw").text == "a=b"
+
+
+def test_two_closed_nodes_share_a_key(tmp_path):
+    with serving(tmp_path / "a", CLOSED, **USER) as first:
+        joins = {"GOSSIP_BOOTSTRAP_PEERS": first.node.url}
+        with serving(tmp_path / "b", CLOSED, Launch.DAPHNE, **USER, **joins) as second:
+            first.auth = second.auth = NAME, PASSWORD
+            assert first.post("/gossip/data", json=WRITE).status_code == 201
+            eventually(lambda: second.get("/gossip/data/colour").json().get("data") == "blue")
+
+
+def test_a_throttle_says_when_to_come_back(tmp_path):
+    settings = """REST_FRAMEWORK = {
+        "DEFAULT_THROTTLE_CLASSES": ["rest_framework.throttling.AnonRateThrottle"],
+        "DEFAULT_THROTTLE_RATES": {"anon": "3/day"},
+    }"""
+    with serving(tmp_path, settings) as web:
+        answers = [web.get("/gossip/stats") for _ in range(4)]
+        assert [each.status_code for each in answers] == [200, 200, 200, 429]
+        assert int(answers[-1].headers["Retry-After"]) > 80_000
+        assert web.get("/readyz").is_success
+
+
+@everywhere
+def test_a_redirect_to_tls_applies(tmp_path, launch, prefix):
+    settings = """
+SECURE_SSL_REDIRECT, SECURE_REDIRECT_EXEMPT = True, ["readyz$"]
+SECURE_PROXY_SSL_HEADER = "HTTP_X_FORWARDED_PROTO", "https"
+"""
+    with serving(tmp_path, settings, launch, prefix) as web:
+        moved = web.get("/gossip/data").headers["Location"]
+        assert moved == f"https://localhost:{web.node.port}{prefix}/gossip/data"
+        assert web.get("/gossip/data", headers={"X-Forwarded-Proto": "https"}).is_success
+
+
+def test_a_decorator_around_a_view_of_the_node_has_the_middleware(tmp_path):
+    wrapped = """
+from django.contrib.auth.decorators import login_required
+from django.urls import resolve
+urlpatterns.insert(0, path("metrics", login_required(resolve("/metrics", "gossip.urls").func)))
+"""
+    with Checkout(tmp_path, {URLS: wrapped}) as node:
+        assert node.client.get("/metrics").status == 302
+
+
+@both_servers
+def test_the_usual_settings_take_effect(tmp_path, launch):
+    settings = """
+DEBUG, ALLOWED_HOSTS, TIME_ZONE = True, ["localhost", "127.0.0.1", ".shop.example"], "Asia/Tokyo"
+SESSION_COOKIE_NAME = "mine"
+LOGGING = {
+    "version": 1,
+    "disable_existing_loggers": False,
+    "handlers": {"file": {"class": "logging.FileHandler", "filename": "mine.log"}},
+    "root": {"handlers": ["file"]},
+    "loggers": {"django.request": {"level": "WARNING"}},
+}
+"""
+    variables = USER | {"GOSSIP_API_TOKENS": TOKEN}
+    with serving(tmp_path, settings, launch, **variables) as web:
+        for path in ("/gossip/data", "/later"):
+            assert web.get(path, headers={"Host": "www.shop.example"}).is_success
+            refused = web.get(path, headers={"Host": "192.0.2.1"})
+            assert refused.json()["message"].endswith("name it in ALLOWED_HOSTS")
+        fault = web.get("/fault").text
+        assert "ZeroDivisionError" in fault
+        assert TOKEN not in fault
+        assert PASSWORD not in fault
+        assert web.get("/static/shop.css").is_success
+        # As an editor saves it. The server may still be reading the old file.
+        web.node.add({"new.css": "a {} b {}"})
+        (tmp_path / "new.css").rename(tmp_path / "shop/static/shop.css")
+        assert "b {}" in web.get("/static/shop.css").text
+        web.post("/gossip/data", json=WRITE, headers=BEARER)
+        with closing(Browser(web.node)) as browser:
+            assert "mine" in browser.log_in().history[0].cookies
+            assert "JST" in browser.get("/page/")
+            assert "JST" in browser.get("/admin/gossip/entryrow/")
+        web.get("/nowhere")
+        logged = (tmp_path / "mine.log").read_text()
+        assert "event=listening" in logged
+        assert "Not Found: /nowhere" in logged
+        assert "event=listening" not in web.node.output.read_text()
+
+
+@pytest.mark.parametrize(
+    ("edit", "advice"),
+    [
+        ("", None),
+        ("DATABASES['mine'] = DATABASES['default'] | {'NAME': 'mine.db'}", None),
+        ("DATABASES['default']['NAME'] = 'mine.db'", "DATABASE_URL or GOSSIP_DATA_DIR"),
+        ("DATABASES['default']['ATOMIC_REQUESTS'] = True", "transaction.atomic"),
+        ("CACHES = {'default': CACHES['default']}", None),
+        ("CACHES['node'] = CACHES['default']", "GOSSIP_REDIS_URL"),
+        (
+            "CHANNEL_LAYERS['default']['BACKEND'] = 'channels_redis.core.RedisChannelLayer'",
+            "GOSSIP_REDIS_URL",
+        ),
+        (
+            "MIDDLEWARE += ['django.contrib.auth.middleware.LoginRequiredMiddleware']",
+            "DEFAULT_PERMISSION_CLASSES",
+        ),
+    ],
+)
+def test_a_check_says_what_to_set_instead_of_a_futile_edit(tmp_path, edit, advice):
+    output = Checkout(tmp_path, {SETTINGS: edit}).manage("check")
+    assert output.count("gossip.W010") == bool(advice)
+    assert (advice or "no issues") in output
+
+
+@both_servers
+def test_a_server_shows_that_check_too(tmp_path, launch):
+    edit = {SETTINGS: "CACHES['node'] = CACHES['default']"}
+    with Checkout(tmp_path, edit, launch=launch) as node:
+        assert node.output.read_text().count("Set GOSSIP_REDIS_URL") == 1
+
+
+def test_the_check_finds_a_mistake_in_the_admin_of_an_app(tmp_path):
+    mistake = """
+from django.contrib import admin
+from django.contrib.auth.models import Group
+admin.site.unregister(Group)
+admin.site.register(Group, list_display=["missing"])
+"""
+    checkout = Checkout(tmp_path, APP | {"shop/admin.py": mistake})
+    assert "admin.E108" in checkout.manage("check", "--tag", "admin", status=1)
+
+
+def test_the_admin_may_move_and_be_written_as_usual(tmp_path):
+    urls = 'from django.contrib import admin\nurlpatterns[1:] = [path("back/", admin.site.urls)]'
+    with Checkout(tmp_path, {URLS: urls}, **USER) as node, closing(Browser(node)) as browser:
+        index = browser.post("/back/login/?next=/back/", username=NAME, password=PASSWORD)
+        assert {"Entries", "Members", "Users"} <= set(re.findall(r">(\w+)</a>", index.text))
+        assert index.headers["Cross-Origin-Resource-Policy"] == "same-origin"
+        assert node.client.get("/admin/").status == 404
+
+
+@both_servers
+def test_an_unchanged_project_loads_the_admin_at_its_first_request(tmp_path, launch):
+    spy = """
+import sys
+sys.addaudithook(lambda event, args: event == "import" and print("loads", args[0], flush=True))
+"""
+    with Checkout(tmp_path, {SETTINGS: spy}, launch=launch) as node:
+        node.client.set("colour", "blue")
+        assert node.client.get("/nowhere").status == 404
+        # Only Django's own handler would add it.
+        assert "Referrer-Policy" not in node.client.read("colour").headers
+        assert "loads gossip.admin.pages" not in node.output.read_text()
+        assert node.client.get("/admin").status == 302
+        assert node.client.get("/admin/login/").status == 200
+        assert "loads gossip.admin.pages" in node.output.read_text()
+
+
+class Runserver(Checkout):
+    def command(self):
+        return [sys.executable, "manage.py", "runserver"]
+
+    def edit_until(self, name, text, condition):
+        """Save a file until the reloader notices: it compares with what it saw first."""
+        (file := self.cwd / name).write_text(text)
+
+        def noticed():
+            if not (seen := condition()):
+                file.touch()
+            return seen
+
+        eventually(noticed, within=90, pause=3)
+
+
+def test_runserver_reloads_in_good_order_and_waits_for_a_fault_to_be_mended(tmp_path):
+    with Cluster(tmp_path, 1) as peers:
+        [peer] = peers
+        node = Runserver(tmp_path / "project", APP, GOSSIP_BOOTSTRAP_PEERS=peer.url)
+        node.add({"shop/models.py": ""})
+        with node:
+            node.client.set("colour", "blue")
+            eventually(lambda: list(peer.client.statuses().values()) == ["active"])
+            node.edit_until("shop/models.py", "import absent", lambda: "'absent'" in node.tail())
+            assert "event=peer_left" in peer.output.read_text()
+            node.edit_until("shop/models.py", "", node.client.is_ready)
+            eventually(lambda: node.client.is_ready() and node.client.data() == {"colour": "blue"})
+            assert node.stop() == 0
+        assert "peer_suspected" not in peer.output.read_text()
+
+
+def test_runserver_without_the_reloader_ends_with_the_fault(tmp_path):
+    checkout = Checkout(tmp_path, APP | {"shop/models.py": "import absent"})
+    assert "'absent'" in checkout.manage("runserver", "--noreload", status=1)
+
+
+def test_the_page_works_as_it_is_written(tmp_path):
+    node = Runserver(tmp_path)
+    # A plain installation has no pytest.
+    node.add({"pytest.py": "raise ImportError"})
+    (tmp_path / "gossip").symlink_to(node.settings["PYTHONPATH"] + "/gossip")
+    steps = re.findall(r"^```(\w+)\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
+    typed = iter(commands(PAGE))
+    with ExitStack() as running:
+        for kind, text in steps:
+            if kind == "python":
+                node.add({text.splitlines()[0].removeprefix("# "): text})
+                if node.is_running:
+                    node.stop()
+                    node.bring_up()
+            for _ in range(text.count("$ ")):
+                _type(node, next(typed), running)
+        with connect(f"ws://localhost:{node.port}/door", proxy=None) as door:
+            assert door.recv(30) == '{"open": true}'
+
+
+def _type(node, command, running):
+    words = shlex.split(command.text.replace("8000", str(node.port)))
+    if words[-1] == "runserver":
+        running.enter_context(node)
+    elif words[0] == "python":
+        output = node.manage(*words[2:])
+        assert words[-1] != "test" or "Ran 1 test" in output
+    else:
+        assert command.shows(_curl(words[1:]))
+
+
+def _curl(words):
+    """Do what the page does with curl, which `make test` does not need."""
+    options = {word: after for word, after in itertools.pairwise(words) if word[0] == "-"}
+    [url] = [word for word in words if word.startswith("http")]
+    header = options.get("-H", "Content-Type: application/x-www-form-urlencoded").split(": ")
+    method = options.get("-X", "POST" if "-d" in options else "GET")
+    return httpx.request(
+        method, url, content=options.get("-d"), headers=[header], trust_env=False
+    ).text

@@ -1,6 +1,7 @@
-"""A scaled node survives a fail-over of Redis and a full Redis."""
+"""A scaled node survives a fail-over of Redis and a full Redis, and names one that is unfit."""
 
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -9,7 +10,7 @@ import pytest
 from tests.support.ports import free_port
 from tests.support.proxy import Network
 from tests.support.scaled import ScaledNode
-from tests.support.valkey import valkey
+from tests.support.valkey import Valkey, valkey
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -54,3 +55,55 @@ def test_a_node_goes_on_with_a_full_redis_and_logs_it_once(node: ScaledNode) -> 
         said = active.output.read_text()
         assert said.count("lease_failing") == said.count("lease_recovered") == 1
         assert "maxmemory" in said
+
+
+@pytest.mark.parametrize("trouble", ["full", "cannot save"])
+def test_a_new_web_process_finds_the_worker_of_its_machine_while_redis_takes_no_writes(
+    node: ScaledNode, trouble: str
+) -> None:
+    with node:
+        late = node.web[1]
+        late.stop()
+        if trouble == "full":
+            node.redis.call("CONFIG", "SET", "maxmemory", "1")
+        else:
+            (node.redis.directory / "dump.rdb").mkdir()
+            node.redis.call("CONFIG", "SET", "save", "3600 1")
+            node.redis.call("BGSAVE")
+        eventually(lambda: not node.redis.call("EXISTS", "{gossip}:place"), within=20)
+        late.start()
+        late.wait_ready(20)
+        late.client.set("k", 1)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        ("--user", "default", "on", "nopass", "~*", "&*", "+@all", "-@scripting"),
+        ("--rename-command", "EVALSHA", ""),
+    ],
+)
+def test_a_worker_that_may_run_no_scripts_ends_and_says_so(
+    node: ScaledNode, options: tuple[str, ...]
+) -> None:
+    worker = node.workers[0]
+    with valkey(options=options) as server:
+        worker.settings["GOSSIP_REDIS_URL"] = server.url
+        code, errors = worker.fail_to_start(20)
+    assert (code, "standing_by" in errors) == (1, False)
+    assert "scripts" in errors.splitlines()[-1]
+
+
+def test_a_worker_that_redis_cluster_sends_elsewhere_ends_and_says_so(node: ScaledNode) -> None:
+    def member(bus: int) -> AbstractContextManager[Valkey]:
+        return valkey(options=("--cluster-enabled", "yes", "--cluster-port", str(bus)))
+
+    worker, bus = node.workers[0], free_port()
+    with member(bus) as owner, member(free_port()) as other:
+        owner.call("CLUSTER", "ADDSLOTSRANGE", 0, 16_383)
+        other.call("CLUSTER", "MEET", "127.0.0.1", owner.port, bus)
+        eventually(lambda: b"cluster_state:ok" in other.call("CLUSTER", "INFO"), within=20)
+        worker.settings["GOSSIP_REDIS_URL"] = other.tcp_url
+        code, errors = worker.fail_to_start(20)
+    assert (code, "standing_by" in errors) == (1, False)
+    assert "Redis Cluster" in errors.splitlines()[-1]

@@ -87,7 +87,7 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
 async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: str) -> RemoteNode:
     # Imported here, because other nodes need no client of Redis.
     from gossip.host.workers import announcements
-    from gossip.host.workers.lease import worker_address
+    from gossip.host.workers.lease import is_vacant, worker_address
     from gossip.host.workers.redis_client import RedisUnavailable, open_redis
 
     last: Address | None = None
@@ -96,6 +96,11 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
         nonlocal last
         try:
             found = await worker_address(redis, settings.redis_prefix)
+            # The lease of a live worker expires in a Redis that takes no writes. But a worker that
+            # has the lease is about to publish its address, and a change of address aborts calls.
+            if found is None and await is_vacant(redis, settings.redis_prefix):
+                last = None
+                return local_address(settings.data_dir)
         except RedisUnavailable:
             # No standby takes over without Redis, so the worker is where it was.
             if address := last or local_address(settings.data_dir):
@@ -206,7 +211,7 @@ def node_has_run() -> bool:
 
 def database_port() -> NodePort:
     """Return a port that reads the database of the project's node."""
-    if can_have_threads():
+    if _has_pools():
         return shared_node()
     return cast("NodePort", DirectReads(django_settings.GOSSIP.database_alias))
 
@@ -217,10 +222,13 @@ def stored_contents() -> Contents:
     if lacks_file(alias):
         # A query would create the file.
         return Contents()
-    # Once the main thread has ended, as in `atexit`, pools of threads take no more work.
-    has_pool = can_have_threads() and threading.main_thread().is_alive()
-    reader = shared_node().stored if has_pool else DirectReads(alias)
+    reader = shared_node().stored if _has_pools() else DirectReads(alias)
     return reader.read_now(lambda: contents(alias=alias))
+
+
+def _has_pools() -> bool:
+    """Whether pools of threads take work. They do not once the main thread has ended."""
+    return can_have_threads() and threading.main_thread().is_alive()
 
 
 def warn_if_node_is_missing() -> None:

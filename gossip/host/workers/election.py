@@ -25,6 +25,9 @@ POLL_INTERVAL: Final = 0.25
 """Seconds between two tries of a process that has lost."""
 GIVE_WAY_WITHIN: Final = 5.0
 """Seconds for a node in development to stop. Its process may be suspended."""
+RUNS_ELSEWHERE: Final = (
+    "another process runs the node, with the peers and other settings that it was given"
+)
 
 _log = get_logger()
 
@@ -71,8 +74,12 @@ class Election(Protocol):
     def has_successor(self) -> bool:
         """Whether another process will go on with the node as soon as this one ends."""
 
+    @property
+    def why_lost(self) -> str:
+        """Why `campaign` has returned False, for the log."""
+
     async def campaign(self) -> bool:
-        """Try to win. Raises `PortServed`, or `ConfigurationError` if another node has won."""
+        """Try to win. Raises `PortServed`, or `ConfigurationError` if this process never can."""
 
     async def wait_won(self) -> None:
         """Try again until this process wins."""
@@ -94,6 +101,7 @@ async def by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]
 
 class _LockElection:
     last_epoch = 0
+    why_lost = RUNS_ELSEWHERE
     has_successor = False
     """Always false: the lock does not show who waits, and mostly the whole server stops."""
 

@@ -213,7 +213,7 @@ class Lease:
 
 
 def _key(prefix: str, name: str) -> str:
-    """Return the key with the hash tag that lets a script use all of them in a Redis Cluster."""
+    """Return the key with the hash tag that keeps all of them on one shard, as a script needs."""
     return f"{{{prefix}}}:{name}"
 
 
@@ -225,3 +225,9 @@ async def worker_address(redis: Redis, prefix: str) -> bytes | None:
     async with redis_timeout():
         # Our clients decode nothing.
         return cast("bytes | None", await redis.get(_key(prefix, "place")))
+
+
+async def is_vacant(redis: Redis, prefix: str) -> bool:
+    """Whether the lease has expired or is lost, but was not released. Raises `RedisUnavailable`."""
+    async with redis_timeout():
+        return await redis.get(_key(prefix, "lease")) is None

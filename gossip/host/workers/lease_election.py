@@ -20,14 +20,15 @@ from django.db import connections
 from redis.asyncio import Redis
 
 from gossip.conf import NodeSettings, data_dir
+from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
 from gossip.host.workers import announcements, snapshot_cache
 from gossip.host.workers.addresses import worker_hosts
-from gossip.host.workers.election import POLL_INTERVAL, Election
+from gossip.host.workers.election import POLL_INTERVAL, RUNS_ELSEWHERE, Election
 from gossip.host.workers.lease import Lease
 from gossip.host.workers.lease_guard import LeaseGuard
 from gossip.host.workers.redis_backends import open_layer
-from gossip.host.workers.redis_client import RedisUnavailable, open_redis
+from gossip.host.workers.redis_client import RedisUnavailable, RedisUnfit, open_redis
 from gossip.rpc.server import Address, RpcServer, serve_locally
 from gossip.runtime.engine import Engine
 from gossip.runtime.instruments import LayerCounts, Vitals
@@ -80,6 +81,7 @@ class LeaseElection:
             term=settings.lease_term / 1000,
         )
         self._outage = Outage("lease")
+        self.why_lost = RUNS_ELSEWHERE
         self._keeping: list[asyncio.Task[None]] = []
         """Keeps the lease while the state is loaded."""
 
@@ -93,7 +95,15 @@ class LeaseElection:
         return self._lease.held and self._lease.has_standby
 
     async def campaign(self) -> bool:
-        if won := await self._is_ours(self._lease.acquire()):
+        try:
+            won = await self._lease.acquire()
+        except RedisUnfit as error:
+            raise ConfigurationError(str(error)) from error
+        except RedisUnavailable as error:
+            self._outage.begin(error)
+            self.why_lost = f"no worker can take the node over until Redis works ({error})"
+            return False
+        if won:
             self._won()
         return won
 

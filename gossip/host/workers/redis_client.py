@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from redis.asyncio import Redis
 from redis.asyncio.sentinel import Sentinel
-from redis.exceptions import ReadOnlyError, RedisError
+from redis.exceptions import MovedError, NoPermissionError, RedisError, ResponseError
 
 from gossip.conf.backends import sentinel_options, server_options
 from gossip.conf.redis_url import parse_redis_url
@@ -23,6 +23,10 @@ CALL_TIMEOUT: Final = 2.0
 
 class RedisUnavailable(Unavailable):
     """Redis does not respond, or refuses a command. The text is for people."""
+
+
+class RedisUnfit(RedisUnavailable):
+    """This Redis will never serve the node, unless its operator changes it."""
 
 
 @asynccontextmanager
@@ -37,6 +41,9 @@ async def redis_timeout() -> AsyncIterator[None]:
             yield
     except TimeoutError as error:
         raise RedisUnavailable(f"Redis did not answer within {CALL_TIMEOUT:g} seconds") from error
+    except MovedError as error:
+        why = "GOSSIP_REDIS_URL leads to a Redis Cluster: use a single Redis, or Sentinel"
+        raise RedisUnfit(why) from error
     except RedisError as error:
         raise RedisUnavailable(f"Redis: {str(error) or type(error).__name__}") from error
 
@@ -53,9 +60,13 @@ class Script:
         async with redis_timeout():
             try:
                 return await self._run(keys=keys, args=arguments)
-            except ReadOnlyError:
-                # This server became a replica; a new connection leads to the new primary.
+            except ResponseError as error:
+                # This server may have become a replica, and a new connection leads to the primary.
+                # The error's class does not tell, because Redis 6.2 wraps `READONLY` in another.
                 await self._redis.connection_pool.disconnect()
+                if isinstance(error, NoPermissionError) or "unknown command" in str(error):
+                    why = f"Redis must let a worker run scripts on the node's keys: {error}"
+                    raise RedisUnfit(why) from error
                 raise
 
 

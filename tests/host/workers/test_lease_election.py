@@ -19,6 +19,7 @@ from gossip.host.workers import lease_election
 from gossip.host.workers.lease import Lease, worker_address
 from gossip.host.workers.lease_election import LeaseElection
 from gossip.host.workers.redis_backends import open_layer
+from gossip.host.workers.redis_client import open_redis
 from gossip.rpc.client import RpcClient
 from gossip.rpc.protocol import RemotePort
 from gossip.rpc.server import Address
@@ -128,3 +129,14 @@ async def test_a_worker_that_another_one_replaced_answers_no_reads(
     with pytest.raises(Unavailable, match="taken over"):
         await upstream.call(RemotePort.get, "k")
     await upstream.close()
+
+
+async def test_a_worker_that_has_lost_says_whether_to_a_worker_or_to_redis(
+    world: World, server: Valkey, tmp_path: Path
+) -> None:
+    settings = load({"GOSSIP_REDIS_PREFIX": "p", "GOSSIP_REDIS_URL": server.url}, tmp_path)
+    async with open_layer(settings) as layer, open_redis(f"unix://{tmp_path}/none") as down:
+        for redis, why in (world.redis, "another process runs"), (down, "Redis"):
+            election = LeaseElection(settings, redis, layer, "me")
+            assert not await election.campaign()
+            assert why in election.why_lost

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from redis.asyncio import Redis
 
-from gossip.host.workers.redis_client import RedisUnavailable, open_redis, redis_timeout
+from gossip.host.workers.redis_client import RedisUnavailable, Script, open_redis, redis_timeout
 from tests.support.certificate import certified
 from tests.support.ports import free_port
 from tests.support.valkey import Valkey, replicated, valkey
@@ -138,6 +138,16 @@ async def test_a_client_reconnects_to_a_restarted_server() -> None:
             server.start()
             async with redis_timeout():
                 assert await redis.ping()
+
+
+async def test_a_script_that_a_replica_refuses_ends_its_connection(server: Valkey) -> None:
+    # This is how Redis 6.2 reports it; later releases begin with `READONLY`.
+    wrapped = "ERR Error running script: @user_script: 1: -READONLY You can't write"
+    async with open_redis(with_password(server.url)) as redis:
+        before = await redis.client_id()
+        with pytest.raises(RedisUnavailable, match="READONLY"):
+            await Script(redis, "return redis.error_reply(ARGV[1])")([], wrapped)
+        assert await redis.client_id() != before
 
 
 async def test_sentinels_lead_a_client_to_the_server_and_to_its_successor(tmp_path: Path) -> None:

@@ -70,6 +70,8 @@ class Lookup(registry.Fallback):
         """The connection by process id. Without it, an import would take a fifth of each read."""
         self._laptop_has_entries = False
         """Once it has, every read uses the database, so we skip the query of `_in_development`."""
+        self._why_deployed = ""
+        """Why `_in_development` last returned None although the settings allow development."""
 
     def running(self) -> NodeHandle | None:
         if is_tested():
@@ -99,7 +101,7 @@ class Lookup(registry.Fallback):
         data_dir.warn_of_surprises(settings.GOSSIP)
         if self._laptop_has_entries and connect.node_has_run():
             return connect.database_port()
-        if (stored := _in_development()) is not None:
+        if (stored := self._in_development()) is not None:
             self._laptop_has_entries = stored.entries
             return connect.database_port() if stored.entries else _EMPTY
         if not connect.node_has_run():
@@ -118,14 +120,16 @@ class Lookup(registry.Fallback):
         if not apps.models_ready or self.why_refused():
             return None
         data_dir.warn_of_surprises(settings.GOSSIP)
-        if _in_development() is None:
+        if not _may_be_laptop():
             return None
         from gossip.host import development
 
-        return development.start()
+        development.refuse_if_forked()
+        return None if self._in_development() is None else development.start()
 
     def why_refused(self) -> str | None:
-        return data_dir.refusal(settings.GOSSIP)
+        # A test does not use the store, and its runner turns `DEBUG` off.
+        return None if is_tested() else data_dir.refusal(settings.GOSSIP)
 
     def why_no_node(self) -> str:
         node = settings.GOSSIP
@@ -138,30 +142,43 @@ class Lookup(registry.Fallback):
         if not can_have_threads():
             return f"{NEEDS_THREADS}; the reads need {command} with {directory}"
         redis = " or by GOSSIP_REDIS_URL" if node.redis_url else ""
+        debug = self._why_deployed and f", and DEBUG starts none because {self._why_deployed}"
         return (
-            f"no node responds in {directory}{redis}: if it runs elsewhere, use its machine and its"
-            f" GOSSIP_DATA_DIR; otherwise run {command} as this user and with this directory"
+            f"no node responds in {directory}{redis}{debug}: if it runs elsewhere, use its machine"
+            f" and its GOSSIP_DATA_DIR; otherwise run {command} as this user and with this"
+            " directory"
         )
 
+    def _in_development(self) -> "Contents | None":
+        """Return what the node's database holds if the site is in development, and else None.
 
-def _in_development() -> "Contents | None":
-    """Return what the node's database holds if the site is in development, and else None.
+        `DEBUG` alone is not enough. A node that knows other members must not join them from a
+        shell, and its database may lack what they have written. And a node that starts on the
+        database of another node stops that node for good.
+        """
+        if not _may_be_laptop():
+            return None
+        from gossip.host.workers import connect
 
-    `DEBUG` alone is not enough. A node that knows other members must not join them from a shell,
-    and its database may lack what they have written. And a node that starts on the database of
-    another node stops that node for good.
-    """
-    node = settings.GOSSIP
-    if not (settings.DEBUG and node.allows_development):
+        node = settings.GOSSIP
+        try:
+            stored = connect.stored_contents()
+            if stored.members:
+                self._why_deployed = "its node has stored other members"
+            elif _is_of_another_directory(node, stored):
+                name = database_name(node.database_alias)
+                self._why_deployed = f"another data directory's node last used the database {name}"
+            else:
+                self._why_deployed = ""
+                return stored
+        except (ConfigurationError, Unavailable) as error:
+            # A database that we cannot read may have members.
+            self._why_deployed = str(error)
         return None
-    from gossip.host.workers import connect
 
-    try:
-        stored = connect.stored_contents()
-        return None if stored.members or _is_of_another_directory(node, stored) else stored
-    except (ConfigurationError, Unavailable):
-        # A database that we cannot read may have members.
-        return None
+
+def _may_be_laptop() -> bool:
+    return bool(settings.DEBUG and settings.GOSSIP.allows_development)
 
 
 def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:

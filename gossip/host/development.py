@@ -44,11 +44,6 @@ def start() -> registry.NodeHandle:
     while (node := registry.running()) is None:
         if time.monotonic() > deadline:
             raise Unavailable(f"the node has not started: {error or 'it still loads its state'}")
-        if _shares_sqlite_with_parent():
-            raise Unavailable(
-                "a node here would lose writes, because this process was forked from one that used"
-                " the database: run `manage.py rungossip --no-web`"
-            )
         with _starting.setdefault(pid, Lock()):
             if (thread := _threads.get(pid)) is None or not thread.is_alive():
                 thread = _threads[pid] = _NodeThread()
@@ -60,12 +55,19 @@ def start() -> registry.NodeHandle:
     return node
 
 
-def _shares_sqlite_with_parent() -> bool:
+def refuse_if_forked() -> None:
+    """Raise `Unavailable` if this process has inherited a connection to the node's SQLite file."""
     connection = connections[settings.GOSSIP.database_alias]
     if connection.settings_dict["OPTIONS"].get("factory") is sqlite.Connection:
-        return sqlite.has_inherited_connection()
-    # The site has defined the database itself, so we know only of the parent's development node.
-    return connection.vendor == "sqlite" and bool(_threads.keys() - {os.getpid()})
+        inherited = sqlite.is_inherited(connection.settings_dict["NAME"])
+    else:
+        # The site has defined the database, so we know only of the parent's development node.
+        inherited = connection.vendor == "sqlite" and bool(_threads.keys() - {os.getpid()})
+    if inherited:
+        raise Unavailable(
+            "a node here would lose writes, because this process was forked from one that used"
+            " the database: run `manage.py rungossip --no-web`"
+        )
 
 
 @atexit.register

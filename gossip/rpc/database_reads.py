@@ -4,11 +4,12 @@ import asyncio
 import os
 import threading
 from collections.abc import AsyncIterator, Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
+from weakref import WeakKeyDictionary
 
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
@@ -33,6 +34,12 @@ KEEP_OPEN: Final = 0.1
 does not stay longer, because SQLite empties its log only when the last connection closes."""
 KEYS: Final = 32
 """Keys in one step of `get_many`: few queries, and 4 MiB with the largest values."""
+_STOPPING: Final = "this process is stopping"
+
+_submitting: Final = threading.RLock()
+"""A fork holds it too, so that no read opens a connection meanwhile."""
+_disconnecting: Final["WeakKeyDictionary[StoredEntries, Future[None]]"] = WeakKeyDictionary()
+"""The last job of each reader, which closes its connection."""
 
 
 class StoredEntries:
@@ -45,7 +52,6 @@ class StoredEntries:
     def __init__(self, alias: str | None) -> None:
         self._alias = alias or ""
         self._thread = ThreadPoolExecutor(1, "reads")
-        self._submitting = threading.Lock()
         self._more_work = threading.Event()
         """Ends the thread's wait after the latest read."""
         self._file: object = None
@@ -59,9 +65,8 @@ class StoredEntries:
         self._thread.shutdown(wait=False)
 
     def disconnect(self) -> None:
-        """Close the connection now. The next read opens another."""
-        with suppress(Unavailable):
-            self.read_now(self._disconnect)
+        """Make the thread close its connection right after the latest read."""
+        self._more_work.set()
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """See `NodePort.get_many`."""
@@ -95,16 +100,22 @@ class StoredEntries:
 
     def _submit(self, read: Callable[[], T]) -> Future[T]:
         self._check_open()
-        with self._submitting:
-            earlier, self._more_work = self._more_work, threading.Event()
-            reading = self._thread.submit(self._read, read)
-            self._thread.submit(self._disconnect_if_idle, self._more_work)
-            earlier.set()
+        with _submitting:
+            earlier, latest = self._more_work, threading.Event()
+            self._more_work = latest
+            try:
+                reading = self._thread.submit(self._read, read)
+                _disconnecting[self] = self._thread.submit(self._disconnect_if_idle, latest)
+            except RuntimeError:
+                # Python has begun to exit, and its pools of threads take no more work.
+                raise Unavailable(_STOPPING) from None
+            finally:
+                earlier.set()
         return reading
 
     def _check_open(self) -> None:
         if self._closed:
-            raise Unavailable("this process is stopping")
+            raise Unavailable(_STOPPING)
         if not self._alias:
             raise Unavailable("the node does not answer, and its database is not this project's")
 
@@ -113,27 +124,34 @@ class StoredEntries:
         if (file := _file_identity(self._alias)) != self._file:
             self._disconnect()
             self._file = file
-        _connected.add(self)
         return read()
 
     def _disconnect_if_idle(self, more_work: threading.Event) -> None:
-        if not more_work.wait(KEEP_OPEN):
+        more_work.wait(KEEP_OPEN)
+        if more_work is self._more_work:
             self._disconnect()
 
     def _disconnect(self) -> None:
         """Call it in the thread: each thread has a connection of its own."""
         connections[self._alias].close()
-        _connected.discard(self)
 
 
-def _disconnect_all() -> None:
-    """Close the connections before a fork: in the child, SQLite would assume the parent's locks."""
-    for reader in tuple(_connected):
+def _before_fork() -> None:
+    """Close the connections: a child that inherits one cannot use SQLite (`stores.sqlite`)."""
+    _submitting.acquire()
+    for reader, job in list(_disconnecting.items()):
         reader.disconnect()
+        wait([job], READ_WITHIN)
+    _disconnecting.clear()
 
 
-_connected: Final[set[StoredEntries]] = set()
-os.register_at_fork(before=_disconnect_all, after_in_child=_connected.clear)
+def _after_fork() -> None:
+    # A server that forks in C may call only this hook.
+    with suppress(RuntimeError):
+        _submitting.release()
+
+
+os.register_at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_child=_after_fork)
 
 
 def _file_identity(alias: str) -> object:

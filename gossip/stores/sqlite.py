@@ -5,8 +5,14 @@ the database. Before SQLite 3.51.3, the database may be damaged if one connectio
 checkpoint just after another has ended one, while a third writes
 (<https://sqlite.org/wal.html#walresetbug>); and the admin and commands write beside the journal.
 If no node runs, the last connection to close makes the checkpoint, which is safe: it is alone.
+
+No connection may cross a fork (<https://sqlite.org/howtocorrupt.html>). SQLite in the child would
+believe that it has the parent's locks, and take none, even for a new connection. It would read old
+values, and delete the log with another process's commits when it closes. So we close what we can
+before a fork. A child that inherits a connection all the same never touches that file again.
 """
 
+import ctypes
 import os
 import sqlite3
 import threading
@@ -14,6 +20,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
+
+from django.db import connections
 
 from gossip.stores.files import keep_private
 
@@ -23,13 +31,17 @@ The writer then waits for it."""
 EARLIER: Final = 50
 """After so many changed rows, the journal makes a checkpoint early, while no writer waits."""
 
+_FORKED: Final = (
+    "this process was forked while its parent had the file open, so SQLite would lose writes here:"
+    " run the node in a process of its own, with `manage.py rungossip --no-web`"
+)
 _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 """After these errors the log lacks the page that marks the commit, which SQLite writes last."""
 
 _creating = threading.Lock()
 _open: Final["WeakSet[Connection]"] = WeakSet()
-_inherited: Final["WeakSet[Connection]"] = WeakSet()
-os.register_at_fork(after_in_child=lambda: _inherited.update(_open))
+"""The connections to files."""
+_inherited: Final[set["Connection"]] = set()
 
 
 class Connection(sqlite3.Connection):
@@ -45,20 +57,27 @@ class Connection(sqlite3.Connection):
 
     def __init__(self, database: str | Path, *arguments: Any, **options: Any) -> None:
         if not str(database).startswith(("file:", ":memory:")):
-            file = Path(database)
+            self.file = file = Path(database)
+            if is_inherited(file):
+                raise sqlite3.OperationalError(_FORKED)
+            # First, because another thread may fork while SQLite opens the file.
+            _open.add(self)
             _make_private(file)
             if is_read_only(file):
                 database = uri_to_read(file)
-        super().__init__(database, *arguments, **options)
-        _open.add(self)
+        try:
+            super().__init__(database, *arguments, **options)
+        except sqlite3.Error:
+            _open.discard(self)
+            raise
         self.checkpoint_at(0)
         self._moved = 0
         """Rows that had changed by the last early checkpoint."""
 
     def close(self) -> None:
-        super().close()
-        _open.discard(self)
-        _inherited.discard(self)
+        if self not in _inherited:
+            super().close()
+            _open.discard(self)
 
     def checkpoint_at(self, pages: int) -> None:
         """Make a checkpoint after a commit that leaves this many pages in the log; 0: never."""
@@ -81,13 +100,27 @@ class Connection(sqlite3.Connection):
             raise
 
 
-def has_inherited_connection() -> bool:
-    """Whether this process was forked while its parent had the database open.
+def is_inherited(file: str | Path) -> bool:
+    """Whether this process was forked while its parent had this database open."""
+    return any(connection.file == Path(file) for connection in _inherited)
 
-    SQLite then believes that it has the parent's locks, and takes none. Another process would take
-    itself for the last one, and delete the log with our commits.
-    """
-    return bool(_inherited)
+
+def _close_before_fork() -> None:
+    """Close what the forking thread has left open, as after a query of our models."""
+    # Without a connection, Django may have no settings yet.
+    for each in connections.all(initialized_only=True) if _open else ():
+        if each.connection in _open and not each.connection.in_transaction:
+            each.close()
+
+
+def _keep_inherited() -> None:
+    for connection in _open:
+        _inherited.add(connection)
+        # Python would close it when the process exits, unless a reference stays for ever.
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(connection))
+
+
+os.register_at_fork(before=_close_before_fork, after_in_child=_keep_inherited)
 
 
 def may_have_committed(error: Exception) -> bool:

@@ -7,10 +7,12 @@ from channels.generic.websocket import AsyncWebsocketConsumer
 from django.conf import settings
 
 from gossip.conf import data_dir
+from gossip.core.context import CloseCode
 from gossip.runtime import registry
 from gossip.runtime.ports import Hub, OpenLink
 from gossip.runtime.websocket import truncate_reason
 from gossip.utils.asgi import Receive, Scope, Send
+from gossip.utils.log import ThrottledWarnings
 from gossip.utils.loopback import is_forwarded, is_loopback_address
 from gossip.utils.streams import IN_REQUEST, STREAMS
 
@@ -22,6 +24,8 @@ _NO_CLOSE_FRAME: Final = (None, 1005, 1006)
 """What servers report for a connection that broke. They do not agree."""
 _PRIVATE_CODES: Final = 3000
 """Added to a standard close code that the server refuses to send: 1013 becomes 4013."""
+
+_warnings: Final = ThrottledWarnings()
 
 
 class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels has no types
@@ -58,7 +62,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             await self.disconnect(code)
 
     async def connect(self) -> None:
-        """Open a link, unless a foreign web page asks or no node runs."""
+        """Open a link, unless a foreign web page asks, or no node runs that admits peers."""
         if not _origin_is_allowed(self.scope):
             await self.close()
             return
@@ -66,6 +70,11 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         await self.accept()
         if (hub := _hub()) is None:
             await self.close(TRY_AGAIN_LATER)
+        elif data_dir.is_deployed_from_development(node := settings.GOSSIP):
+            detail = f"{node.data_dir} was created in development: {data_dir.remedies(node)}"
+            _warnings.warn("peer_refused", detail=detail)
+            # This code tells a new node that a cluster is here, so that it founds no other.
+            await self.close(CloseCode.NOT_ADMITTED, "this store is from development")
         else:
             self._link = hub.opened(
                 self, remote_is_loopback=remote_is_loopback(self.scope), tls=came_by_tls(self.scope)
@@ -142,8 +151,7 @@ def _origin_is_allowed(scope: Scope) -> bool:
 
 
 def _hub() -> Hub | None:
-    alone = settings.GOSSIP.offline or data_dir.is_deployed_from_development(settings.GOSSIP)
-    running = None if alone else registry.running()
+    running = None if settings.GOSSIP.offline else registry.running()
     # A thread of this process may have found a node in another one. It takes no links of our loop.
     if running is None or running.port.loop is not asyncio.get_running_loop():
         return None

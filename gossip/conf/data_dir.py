@@ -1,9 +1,9 @@
 """Chooses and creates the data directory, and keeps a laptop's store out of clusters.
 
 The default is `data/<PORT>`, so two nodes in one checkout need only two ports. But Django's users
-expect a server to have the database that `migrate` and the shell have, whatever its port. So these
-processes take the directory of the commands: a standalone `daphne` without a port, a standalone
-`runserver`, and each process of a site in development that serves no peers.
+expect a server to have the database that `migrate` and the shell have, whatever its port. So a
+`runserver` that is no node of its own, and a standalone `daphne` without a port, borrow the
+directory of `manage.py`.
 
 The default directory lies within the project, so a deployment may copy it. The values that a
 developer has tried would then replace those of the cluster. To prevent that, a default directory
@@ -14,6 +14,7 @@ that was created in development has a mark.
 import os
 from collections.abc import MutableMapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
 from typing import Final
@@ -25,7 +26,7 @@ from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.stores.files import create_once, prepare_directory
-from gossip.stores.location import ELSEWHERE_FILE, KEY_FILE, SQLITE_FILE
+from gossip.stores.location import ELSEWHERE_FILE, KEY_FILE, SQLITE_FILE, external_database
 from gossip.utils.log import get_logger
 
 MARK: Final = "development"
@@ -37,12 +38,15 @@ _MARK_TEXT: Final = (
 _log = get_logger()
 
 
-def shared_with_commands(node: NodeSettings, their_port: int) -> Path:
-    """Return the directory of the commands, unless these settings are those of another node."""
-    has_own = node.data_dir_given or os.path.exists(node.data_dir)
-    if has_own or their_port in local_peer_ports(node):
-        return node.data_dir
-    return node.data_dir.with_name(str(their_port))
+def borrow(node: NodeSettings, theirs: Path) -> NodeSettings:
+    """Give a site's `runserver` the directory of `manage.py`."""
+    if theirs != node.data_dir and _has_store(node.data_dir):
+        detail = (
+            f"`runserver` uses the directory of `manage.py`, while {node.data_dir} has a store:"
+            " GOSSIP_DATA_DIR chooses one"
+        )
+        _warn_once("other_data_dir", theirs, detail)
+    return replace(node, data_dir=theirs)
 
 
 def local_peer_ports(node: NodeSettings) -> set[int]:
@@ -53,16 +57,17 @@ def local_peer_ports(node: NodeSettings) -> set[int]:
 
 
 def share_in(environ: MutableMapping[str, str]) -> None:
-    """Give a standalone server the directory of `manage.py`, before its settings are read.
+    """Give a standalone server the directory of `manage.py`, unless it is a node of its own.
 
-    Raises `ConfigurationError`.
+    Call it before the settings are read. Raises `ConfigurationError`.
     """
     node = load(environ, Path())
     if node.data_dir_given:
         return
-    chosen = shared_with_commands(node, DEFAULT_PORT)
+    theirs = node.data_dir.with_name(str(DEFAULT_PORT))
+    has_own = os.path.exists(node.data_dir) or DEFAULT_PORT in local_peer_ports(node)
+    chosen = node.data_dir if has_own else theirs
     environ["GOSSIP_DATA_DIR"] = str(chosen)
-    theirs = chosen.with_name(str(DEFAULT_PORT))
     if chosen != theirs and _has_store(theirs):
         detail = f"`manage.py` has another node, in {theirs}: PORT={node.port} gives it this one"
         _warn_once("other_data_dir", chosen, detail)
@@ -71,7 +76,8 @@ def share_in(environ: MutableMapping[str, str]) -> None:
 def prepare(node: NodeSettings) -> None:
     """Create the directory, and mark a new store in development. Raises `ConfigurationError`."""
     prepare_directory(node.data_dir)
-    if not _is_empty_default(node):
+    _warn_if_empty(node)
+    if not (node.embedded and _is_empty_default(node)):
         return
     if not settings.DEBUG:
         detail = "a new release folder or image will lose this store: set GOSSIP_DATA_DIR"
@@ -92,8 +98,16 @@ def refusal(node: NodeSettings) -> str | None:
         return None
     return (
         f"{node.data_dir} was created in development, and its values would replace those of the"
-        f" cluster: delete that directory, or only its file `{MARK}` if you want to spread them"
+        f" cluster: {remedies(node)}"
     )
+
+
+def remedies(node: NodeSettings) -> str:
+    """Return the two ways to get rid of the mark."""
+    drop = "delete that directory"
+    if server := external_database(node.data_dir):
+        drop = f"replace {server}, which has them, by another database, and then {drop}"
+    return f"to lose all its values, {drop}; to spread them, delete only {node.data_dir / MARK}"
 
 
 def is_deployed_from_development(node: NodeSettings) -> bool:
@@ -104,15 +118,18 @@ def is_deployed_from_development(node: NodeSettings) -> bool:
 def warn_of_surprises(node: NodeSettings) -> None:
     """Log, once in a process, if the directory may not have the values that its user expects."""
     if is_deployed_from_development(node):
-        detail = (
-            "this store has values from development, so its node works only alone: delete its file"
-            f" `{MARK}` to keep the values and admit peers, or the directory to lose all values"
-        )
+        detail = f"this store is from development, so its node admits no peers: {remedies(node)}"
         _warn_once("development_store", node.data_dir, detail)
-    if _is_empty_default(node):
+    _warn_if_empty(node)
+
+
+def _warn_if_empty(node: NodeSettings) -> None:
+    # A new standalone node with bootstrap peers is empty on purpose: it fetches the state.
+    if _is_empty_default(node) and (node.embedded or not node.bootstrap_peers):
         with suppress(OSError):
-            if other := min(filter(_has_store, node.data_dir.parent.iterdir()), default=None):
-                detail = f"it is empty, while {other} has a store: GOSSIP_DATA_DIR chooses one"
+            if others := sorted(filter(_has_store, node.data_dir.parent.iterdir())):
+                places = " and in ".join(map(str, others))
+                detail = f"it is empty, while a store is in {places}: GOSSIP_DATA_DIR chooses one"
                 _warn_once("other_data_dir", node.data_dir, detail)
 
 
@@ -121,8 +138,8 @@ def _is_marked(node: NodeSettings) -> bool:
 
 
 def _is_empty_default(node: NodeSettings) -> bool:
-    """Whether a site has its default directory, and no store in it."""
-    return node.embedded and not (node.data_dir_given or _has_store(node.data_dir))
+    """Whether a node has its default directory, and no store in it."""
+    return not (node.data_dir_given or _has_store(node.data_dir))
 
 
 def _has_store(directory: Path) -> bool:

@@ -26,7 +26,6 @@ from gossip.conf.variables import VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, runserver_command
 from gossip.stores.location import unsupported
-from gossip.utils.circumstances import may_serve_asgi
 
 T = TypeVar("T")
 
@@ -106,6 +105,17 @@ def _apply_override(*, setting: str, value: Any, **_: Any) -> None:
 
 
 def _node_settings(settings: Any) -> NodeSettings:
+    address = _address()
+    node = _load(settings, address)
+    has_daphne = any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS)
+    if runserver_command.is_running(sys.argv) and not has_daphne:
+        # Django's own server serves no peers, so its port names no node.
+        of_commands = _load(settings, _without(address, {"PORT"}))
+        return data_dir.borrow(node, of_commands.data_dir)
+    return node
+
+
+def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     given = getattr(settings, "GOSSIP", {})
     if not isinstance(given, Mapping):
         raise ImproperlyConfigured(
@@ -115,9 +125,7 @@ def _node_settings(settings: Any) -> NodeSettings:
         raise ImproperlyConfigured(f"GOSSIP: {min(standalone_only)} is for a node of its own")
     environ = _without(os.environ, STANDALONE_ONLY)
     # The command that runs knows its address better than the settings do.
-    address = _address()
     environ |= address
-    port_in_settings = str(given.get("PORT"))
     given = _without(given, address)
     ignored = tuple(_foreign(_without(environ, given)))
     environ = {"PORT": PORT} | _without(environ, ignored)
@@ -133,19 +141,7 @@ def _node_settings(settings: Any) -> NodeSettings:
         if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
     )
     warnings = (*node.warnings, *misplaced)
-    node = replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
-    if settings.DEBUG and node.allows_development and not _may_serve_peers(settings):
-        # A port in the settings holds for the commands and for `rungossip` alike.
-        usual = int(port_in_settings if port_in_settings.isdecimal() else PORT)
-        return replace(node, data_dir=data_dir.shared_with_commands(node, usual))
-    return node
-
-
-def _may_serve_peers(settings: Any) -> bool:
-    """Whether this process may run a node on its port, so that the port names that node."""
-    if runserver_command.is_running(sys.argv):
-        return any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS)
-    return "rungossip" in sys.argv[1:2] or may_serve_asgi()
+    return replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
 
 
 def _foreign(environ: Mapping[str, str]) -> Iterator[str]:

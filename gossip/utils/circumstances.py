@@ -33,16 +33,6 @@ _MIGRATORS: Final = {"migrate": _MIGRATE, "rungossip": "gossip.stores.migrating"
 """These commands import the migrations of all apps only once they run, through these modules."""
 _PREPARING: Final = frozenset({"importlib._bootstrap", _MIGRATE, "django.db.migrations.executor"})
 """The modules that are on the stack during an import or a migration."""
-_ASGI: Final = (
-    *("daphne.cli", "uvicorn", "hypercorn", "granian", "gunicorn.workers.gasgi"),
-    # This covers other servers, unless `asgi.py` calls `django.setup()` before its imports.
-    "django.core.asgi",
-)
-
-
-def may_serve_asgi() -> bool:
-    """Whether an ASGI server may be loading the site. Call it before the apps are loaded."""
-    return any(module in sys.modules for module in _ASGI)
 
 
 def _is_runner() -> bool:

@@ -32,7 +32,7 @@ def environment(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]
 def project(**given: Any) -> Any:
     database = {"ENGINE": "django.db.backends.sqlite3", "NAME": "site.sqlite3"}
     made = {"DATABASES": {"default": database}, "DATABASE_ROUTERS": ["theirs"], "BASE_DIR": "/site"}
-    return SimpleNamespace(**made | {"DEBUG": False} | given)
+    return SimpleNamespace(**made | {"DEBUG": False, "INSTALLED_APPS": ["gossip"]} | given)
 
 
 def test_a_project_without_node_settings_gets_a_node_with_its_own_database() -> None:

@@ -5,6 +5,8 @@ import shutil
 import socket
 import subprocess
 import sys
+from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
@@ -37,8 +39,6 @@ class Site(Project):
 
     def try_a_value(self):
         assert self.evaluate(WRITE) == "laptop"
-        # The reader's server has port 8000.
-        self.store.with_name("8000").rename(self.store)
 
     def deploy(self, **variables):
         self.add({"settings.py": "DEBUG = False"})
@@ -94,15 +94,25 @@ def test_either_advice_leads_to_a_working_asgi_site(site, tmp_path, kept):
             eventually(lambda: site.client.data() == production.client.data() == {"k": kept})
 
 
-def test_a_lone_site_serves_the_store_with_one_warning_and_gives_it_to_no_peer(site, tmp_path):
+def test_a_lone_site_serves_the_store_with_one_warning_and_refuses_peers(site, tmp_path):
     site.try_a_value()
     site.deploy()
     *values, logged = site.evaluate("value('k'), value('k'), logged")
     assert (values, str(logged).count("development_store")) == (["laptop"] * 2, 1)
     joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url, "GOSSIP_FOUND_AFTER": "1000"}
-    with site, NodeProcess(free_port(), tmp_path / "peer", settings=joins) as peer:
-        assert (site.client.data(), peer.client.data()) == ({"k": "laptop"}, {})
+    peer = NodeProcess(free_port(), tmp_path / "peer", settings=joins)
+    with site, ExitStack() as held:
+        held.callback(peer.kill)
+        peer.start()
+        eventually(lambda: listens(peer.port), within=60)
+        eventually(lambda: b"a cluster is there" in peer.client.get("/gossip/health").body)
+        assert (site.client.data(), peer.client.is_ready()) == ({"k": "laptop"}, False)
         assert site.tail().count("development_store") == 1
+        [refusal] = re.findall("peer_refused.*", site.tail())
+        [mark] = re.findall(r"/\S+/development", refusal)
+        Path(mark).unlink()
+        peer.wait_ready()
+        assert peer.client.data() == {"k": "laptop"}
 
 
 @pytest.mark.parametrize(
@@ -119,6 +129,7 @@ def test_a_lone_site_serves_the_store_with_one_warning_and_gives_it_to_no_peer(s
 def test_a_server_of_peers_marks_a_store_of_its_own_and_names_the_other(site, tmp_path, line):
     site.add({"settings.py": DAPHNE})
     site.evaluate(WRITE)
+    site.store.rename(site.store.with_name("8000"))
     joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url}
     with site.serve(line) as server:
         eventually(site.client.is_ready, within=60)
@@ -131,15 +142,40 @@ def test_a_server_of_peers_marks_a_store_of_its_own_and_names_the_other(site, tm
     assert "created in development" in site.evaluate("value('second')")
 
 
-def test_djangos_runserver_on_another_port_has_the_keys_of_the_shell(site):
+@pytest.mark.parametrize("line", mostly_full(["shell -c {read}", "gossip identity"]))
+def test_a_process_that_finds_its_directory_empty_names_the_other_stores(site, line):
+    site.evaluate(WRITE)
+    shutil.copytree(site.store, site.store.with_name("3001"), ignore=lambda *_: ["node.sock"])
+    site.store.rename(site.store.with_name("8000"))
+    words = line.format(read="__import__('gossip.services').services.get('k')").split()
+    [warning] = re.findall("other_data_dir.*", site.python("-m", "django", *words)[1])
+    assert re.search(f"data/{site.port}.*data/3001.*data/8000", warning)
+
+
+def test_a_process_that_starts_before_the_worker_of_its_port_has_that_node(site):
+    with site.shell() as early:
+        assert early("value('k')") is None
+        with site:
+            assert early(WRITE) == "laptop"
+            assert site.client.data() == {"k": "laptop"}
+
+
+@pytest.mark.parametrize("case", mostly_full(["plain", "an older store", "deployed"]))
+def test_djangos_runserver_on_another_port_has_the_keys_of_the_shell(site, case):
     view = "lambda _: HttpResponse(services.get('k').data)"
     imports = "from django.http import HttpResponse\nfrom gossip import services"
     site.add({"urls.py": f"{imports}\nurlpatterns = [path('', {view})]"})
-    site.settings["PORT"] = "8000"
+    if case == "an older store":
+        site.evaluate("services.set('k', 'older').data")
+    site.settings["PORT"] = "5000"
     site.evaluate(WRITE)
-    with site.serve("django runserver --noreload {port}"):
+    if case == "deployed":
+        site.deploy()
+    with site.serve("django runserver --noreload {port}") as server:
         eventually(lambda: listens(site.port), within=60)
         assert site.client.get("/").body == b"laptop"
+        named = re.search(f"other_data_dir.*data/5000.*data/{site.port}", server.text)
+        assert bool(named) == (case == "an older store")
 
 
 def test_a_laptop_may_name_its_cluster_and_an_unmarked_store_gets_no_mark(site):
@@ -182,24 +218,50 @@ def test_a_site_that_may_found_no_cluster_is_not_in_development(site):
         assert [str(shell(code))[:8] for code in ("value('k')", WRITE)] == ["NoEngine"] * 2
 
 
+def on_server(url, node_id=""):
+    return f"""
+from gossip.conf.databases import postgres, settings_of
+DATABASES["gossip"] = settings_of(postgres().parse({url!r}), BASE_DIR)
+GOSSIP = {{"NODE_ID": {node_id!r}}}
+"""
+
+
+@pytest.mark.full
+def test_the_advice_for_values_on_a_database_server_names_it(site, postgres_server):
+    name = postgres_server.new_database()
+    site.add({"settings.py": on_server(postgres_server.url(name))})
+    assert site.python("-m", "django", "migrate", "--database", "gossip")[0] == 0
+    site.try_a_value()
+    site.deploy()
+    [warning] = [it for it in site.evaluate("value('k'), logged")[1] if "development_store" in it]
+    site.deploy(GOSSIP_FOUND_AFTER="never")
+    for advice in warning, site.evaluate("value('k')"):
+        assert re.search(f"{name}.*another database", advice)
+
+
+def test_a_site_with_debug_whose_node_has_members_says_why_a_write_starts_none(site, tmp_path):
+    joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url}
+    with site, NodeProcess(free_port(), tmp_path / "peer", settings=joins) as peer:
+        peer.client.set("k", 1)
+        eventually(lambda: site.client.data() == {"k": 1})
+        site.stop()
+    assert "its node has stored other members" in site.evaluate(WRITE)
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("node_id", ["", "the-same-everywhere"])
 def test_only_the_directory_that_has_used_a_database_server_starts_a_node_on_it(
     tmp_path, postgres_server, node_id
 ):
-    url = postgres_server.url(postgres_server.new_database())
-    database = f"""
-from gossip.conf.databases import postgres, settings_of
-DATABASES["gossip"] = settings_of(postgres().parse({url!r}), BASE_DIR)
-GOSSIP = {{"NODE_ID": {node_id!r}}}
-"""
+    name = postgres_server.new_database()
+    database = on_server(postgres_server.url(name), node_id)
     first, other = Site(tmp_path / "first"), Site(tmp_path / "other")
     for each in first, other:
         each.add({"settings.py": database})
     assert first.python("-m", "django", "migrate", "--database", "gossip")[0] == 0
     for _ in range(2):
         assert first.evaluate(WRITE) == "laptop"
-        assert other.evaluate(WRITE).startswith("NoEngine")
+        assert re.match(f"NoEngine.*another data directory.*{name}", other.evaluate(WRITE))
         # That gives the other directory a key of its own.
         assert other.python("-m", "django", "gossip", "identity")[0] == 0
 
@@ -225,7 +287,7 @@ if os.fork() == 0:
     ("before", "result"),
     [
         ("services.set('k', 1)", "would lose writes"),
-        ("EntryRow.objects.count()", "would lose writes"),
+        ("EntryRow.objects.count()", "written"),
         ("services.get('k')", "written"),
     ],
 )
@@ -259,3 +321,27 @@ browser.force_login(User.objects.create_superuser("root"))
     assert [("created in development" in it, "laptop&quot;" in it) for it in pages] == [
         (True, False)
     ] * 2
+
+
+ADMIN_TEST = """
+from django.contrib.auth.models import User
+from django.test import TestCase
+
+class Admin(TestCase):
+    databases = "__all__"
+
+    def test_the_list_opens(self):
+        self.client.force_login(User.objects.create_superuser("root"))
+        self.assertEqual(self.client.get("/gossip/entryrow/").status_code, 200)
+"""
+
+
+@pytest.mark.full
+def test_the_mark_does_not_fail_the_tests_of_a_sites_admin(site):
+    urls = "from django.contrib import admin\nurlpatterns = [path('', admin.site.urls)]"
+    site.add({"settings.py": ADMIN, "urls.py": urls, "tests.py": ADMIN_TEST})
+    site.add({"settings.py": "SILENCED_SYSTEM_CHECKS = ['admin.E402', 'admin.E404']"})
+    site.settings["GOSSIP_CLUSTER"] = "production"
+    site.try_a_value()
+    code, output = site.python("-m", "django", "test", "shop")
+    assert (code, "Ran 1 test" in output) == (0, True), output

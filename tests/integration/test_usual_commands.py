@@ -214,6 +214,13 @@ def test_a_process_that_joins_through_the_other_is_not_the_same_node(clone):
 
 
 @on_default_ports
+def test_a_daphne_whose_port_is_typed_later_names_the_store_that_it_had(clone):
+    clone.start(DAPHNE).stop()
+    [line] = clone.start(f"{DAPHNE} -p 8000").lines("other_data_dir")
+    assert re.search("data/8000.*data/3001", line)
+
+
+@on_default_ports
 def test_a_daphne_whose_url_is_not_announced_says_so(clone):
     clone.start(RUNGOSSIP)
     given = "GOSSIP_PUBLIC_URL=ws://127.0.0.2:8000/ws"

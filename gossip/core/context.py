@@ -7,7 +7,7 @@ runtime fires a timer only after it has delivered the waiting frames, and a late
 `stalled_at`. Every rule that draws a conclusion from a delay uses `late`, `lossy` or `waited`.
 """
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from math import inf
 from random import Random
@@ -42,6 +42,9 @@ LATE_FOR = LOSSY_FOR
 so that an ack which we read late never counts as packet loss."""
 MOST_PATIENCE = 10
 """The factor by which a node that keeps running late may extend its wait for a dead peer."""
+COMPLAINTS, COMPLAINT_LENGTH, COMPLAINT_PERIOD = 5, 300, 60.0
+"""Lines that one reason for refusals may log, their characters, and in how many seconds. A guess:
+enough to find the keys of a broken writer, and too few for a stranger to fill the log."""
 
 
 class CloseCode:
@@ -104,6 +107,9 @@ class Context:
         """Monotonic seconds until which we assume that the network loses many packets."""
         self.stalled_at = -inf
         """Monotonic seconds when a timer last fired late."""
+        self._complaints: defaultdict[tuple[NoticeKind, str], set[Notice]] = defaultdict(set)
+        """What this period has logged, by kind and reason."""
+        self._complaints_since = -inf
         self._effects: list[Effect] = []
         self._timers: dict[str, tuple[int, Callable[[], None]]] = {}
         """By name: the latest generation, and what it does when it fires."""
@@ -207,10 +213,24 @@ class Context:
         """Count input that was refused."""
         self.stats.refused[reason] += count
 
-    def fault(self, link: Link, reason: str) -> None:
-        """Count a frame fault; too many close the link."""
+    def reject(self, link: Link, reason: str, why: str, key: str | None = None) -> None:
+        """Count and log a frame, or the entry of this key, that somebody has to correct."""
         self.refuse(reason)
-        link.faults += 1
-        if link.faults >= self.config.limits.faults:
-            self.notice(NoticeKind.LINK_FAULTED, link.peer or "not joined", reason)
-            self.close(link, CloseCode.FAULTS, reason)
+        why = why if key is None else f"key {key[:100]!r}: {why}"
+        self._complain(NoticeKind.INPUT_REFUSED, link, reason, why)
+
+    def close_for_fault(self, link: Link, reason: str) -> None:
+        """Close a link because of what its peer sent, and log that."""
+        self._complain(NoticeKind.LINK_FAULTED, link, reason, reason)
+        self.close(link, CloseCode.FAULTS, reason)
+
+    def _complain(self, kind: NoticeKind, link: Link, reason: str, why: str) -> None:
+        if self.now.monotonic - self._complaints_since >= COMPLAINT_PERIOD:
+            self._complaints_since = self.now.monotonic
+            self._complaints.clear()
+        notice = Notice(kind, link.peer or link.dialed or "not joined", why[:COMPLAINT_LENGTH])
+        # Each reason has its own allowance, so that a flood of one hides no other.
+        logged = self._complaints[kind, reason]
+        if len(logged) < COMPLAINTS and notice not in logged:
+            logged.add(notice)
+            self.emit(notice)

@@ -9,7 +9,7 @@
     ├── WriteUnconfirmed     the peers': the write happened, but may have too few copies
     └── WriteUnanswered      nobody's or the node's: the write may have happened
 
-The core counts the faults of peers by `reason`, and never raises them to its caller.
+The core counts the faults of peers by `reason` and logs them, but never raises them to its caller.
 """
 
 
@@ -22,10 +22,13 @@ class ConfigurationError(GossipError):
 
 
 class FrameFault(GossipError):
-    """A frame that violates the protocol. `reason` is a short stable word for counters."""
+    """A frame that violates the protocol. `reason` is a stable word for counters.
 
-    def __init__(self, reason: str) -> None:
-        super().__init__(reason)
+    The text is for people, and names the field or the limit.
+    """
+
+    def __init__(self, reason: str, detail: str = "") -> None:
+        super().__init__(detail or reason)
         self.reason = reason
 
 

@@ -47,7 +47,7 @@ class Exchanges:
     def receive(self, link: Link, message: Envelope, body: Body) -> None:  # noqa: C901  # one short case for each exchange
         """Handle an exchange of a native node. A peer that has not joined gets no response."""
         if not link.joined or not link.native:
-            self._context.refuse("not-joined")
+            self._context.reject(link, "not-joined", "an exchange needs a signed `join` before it")
             return
         anti_entropy = self._sets[message.about]
         match body:

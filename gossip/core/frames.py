@@ -3,8 +3,7 @@
 from collections.abc import Callable
 
 from gossip.core.bounded import BoundedDict
-from gossip.core.context import CloseCode, Context
-from gossip.core.effects import NoticeKind
+from gossip.core.context import COMPLAINT_LENGTH, Context
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import FrameReceived
 from gossip.core.links import Link
@@ -48,20 +47,26 @@ class Frames:
         frame = data if link.receive_cipher is None else link.receive_cipher.decrypt(data)
         if frame is None:
             self._context.refuse("decryption")
-            self._context.notice(NoticeKind.LINK_FAULTED, link.peer or "not joined", "decryption")
-            self._context.close(link, CloseCode.FAULTS, "decryption")
+            self._context.close_for_fault(link, "decryption")
             return
         try:
             if (message := self._decode(link, frame, len(data))) is not None:
                 self._deliver(link, message, frame)
         except FrameFault as fault:
-            if self._admission.awaits_proof(link):
-                self._admission.refuse(link, f"it sent a frame that is wrong: {fault.reason}")
-            elif isinstance(fault, EnvelopeFault) and not link.native:
-                # A legacy node relays the malformed frames of others in good faith.
-                self._context.refuse(fault.reason)
-            else:
-                self._context.fault(link, fault.reason)
+            self._on_fault(link, fault)
+
+    def _on_fault(self, link: Link, fault: FrameFault) -> None:
+        """Report a fault. Too many close the link."""
+        if self._admission.awaits_proof(link):
+            why = str(fault)[:COMPLAINT_LENGTH]
+            self._admission.refuse(link, f"it sent a frame that is wrong: {why}")
+            return
+        self._context.reject(link, fault.reason, str(fault))
+        # A legacy node relays the malformed frames of others in good faith.
+        if link.native or not isinstance(fault, EnvelopeFault):
+            link.faults += 1
+            if link.faults >= self._context.config.limits.faults:
+                self._context.close_for_fault(link, fault.reason)
 
     def _decode(self, link: Link, data: bytes, size: int) -> Envelope | None:
         """Check and decode a frame that came as `size` bytes. None: dropped without a fault."""
@@ -74,7 +79,7 @@ class Frames:
         else:
             max_size = limits.frame_accepted_plain if legacy else limits.frame_accepted
         if size > max_size:
-            raise FrameFault("size")
+            raise FrameFault("size", f"the frame has {size:,} bytes, and the limit is {max_size:,}")
         message = decode(data, limits)
         if unauthenticated and not self._admission.accepts_before_proof(message):
             context.refuse("not-admitted")

@@ -35,13 +35,13 @@ JOIN_WINDOW: Final = 10.0
 them all."""
 NOTICES_PER_HOUR: Final = 500
 """Notices of one kind that are recorded in an hour, so that a flood of strangers does not push out
-what else happened. The log has all.
+what else happened.
 """
 TAG_CHANGES_PER_HOUR: Final = 50
 """The same for changes of tags, which a healthy cluster may have every second for weeks."""
 _log = get_logger()
-_LOG_ONLY: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL}
-"""Notices that are not recorded: they matter only without other members, which health reports."""
+_LOG_ONLY: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL, NoticeKind.INPUT_REFUSED}
+"""Notices that are not recorded, because health or the counters show what they are about."""
 
 
 class _Baseline(NamedTuple):

@@ -17,6 +17,7 @@ _log = get_logger()
 _WARNINGS = frozenset(
     {
         NoticeKind.PEER_REMOVED,
+        NoticeKind.INPUT_REFUSED,
         NoticeKind.LINK_FAULTED,
         NoticeKind.BOOTSTRAP_SILENT,
         NoticeKind.ID_TAKEN,

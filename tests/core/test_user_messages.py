@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from msgspec import Raw
 
-from gossip.core.effects import Deliver, Effect
+from gossip.core.effects import Deliver, Effect, Notice
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable, SendRequested
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
@@ -18,7 +18,7 @@ from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_POSTED, Ack, Post, Round
 from tests.support import meeting
-from tests.support.core import ME, Subject, closed, sent
+from tests.support.core import ME, Subject, closed, notices, sent
 from tests.support.frames import WALL, Frame, key_of, record, row, rows
 
 ABLE: dict[str, Any] = {"capabilities": (NATIVE, CAPABILITY), "started": WALL}
@@ -181,14 +181,15 @@ def test_early_frames_take_bounded_memory() -> None:
 )
 def test_an_invalid_message_is_neither_delivered_nor_forwarded(item: bytes) -> None:
     subject = linked()
-    assert subject.receive(2, signed(subject, post(1, items=(Raw(item),)))) == []
+    [only] = subject.receive(2, signed(subject, post(1, items=(Raw(item),))))
+    assert notices([only]) == [("input_refused", "b")]
     assert subject.refused.total() == 1
 
 
 def test_a_plain_frame_that_is_too_long_or_for_another_node_is_invalid() -> None:
     subject = linked()
     for each in post(1, items=post(1, LONG).items * 3), post(1, to="b"):
-        assert subject.receive(1, framed(each)) == []
+        assert all(isinstance(effect, Notice) for effect in subject.receive(1, framed(each)))
     assert subject.refused == {"post": 2}
 
 

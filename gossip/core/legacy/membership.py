@@ -144,7 +144,8 @@ class LegacyNodes:
                 self._join(link, message, named(record))
             case Join():
                 # A native node would send its row, and only on its own link.
-                self._context.refuse("record")
+                why = "a `join` needs its `nodeId` in `from`; a signed one needs `row` and `ttl` 0"
+                self._context.reject(link, "record", why)
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
                 # Only its own `leave` counts: a relayed one proves nothing.
                 self._table.left(member)
@@ -186,6 +187,8 @@ class LegacyNodes:
     def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
         """Handle a `join`: of the node at the other end, or of another one that it relays."""
         if link.peer is None:
+            if message.ttl is None:
+                self._context.reject(link, "envelope", "the `join` of a peer needs `ttl` 0")
             # Version 0.1 answers a dialer with its own `join`, and TypeScript nodes never do.
             own = message.ttl == 0 and link.dialed in (None, record.gossip_endpoint)
         else:

@@ -21,7 +21,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.effects import Fetch, NoticeKind
-from gossip.core.errors import FrameFault
+from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import Fetched, LinkId
 from gossip.core.health import Problem
 from gossip.core.legacy.bridges import Bridges
@@ -76,11 +76,7 @@ class _PeersResponse(msgspec.Struct):
 
 
 class ResponseFault(FrameFault):
-    """No response came, or an invalid one. `detail` says why, for people."""
-
-    def __init__(self, reason: str, detail: str) -> None:
-        super().__init__(reason)
-        self.detail = detail
+    """No response came, or an invalid one."""
 
 
 _decode_state_response = msgspec.json.Decoder(_StateResponse).decode
@@ -123,14 +119,9 @@ def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord | None:
     body = _body(response)
     try:
         peers = msgspec.json.decode(body, type=_PeersResponse).peers
-    except MALFORMED:
-        peers = None
-    if peers == []:
-        return None
-    record = peer_record(peers[0], peers[0].node_id, limits) if peers else None
-    if record is None:
-        raise ResponseFault("plain-peers", "the answer is not the list of a node")
-    return record
+        return peer_record(peers[0], peers[0].node_id, limits) if peers else None
+    except (EnvelopeFault, *MALFORMED):
+        raise ResponseFault("plain-peers", "the answer is not the list of a node") from None
 
 
 class _Peer(msgspec.Struct):
@@ -344,7 +335,7 @@ class LegacyStates:
         except ResponseFault as fault:
             self._context.refuse(fault.reason)
             if link is not None:
-                self.unreadable(link.peer or "", f"{event.url}: {fault.detail}")
+                self.unreadable(link.peer or "", f"{event.url}: {fault}")
         callback(False)
         return None
 

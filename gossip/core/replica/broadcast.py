@@ -201,7 +201,11 @@ class Broadcaster:
         try:
             entry, new, forwarded = self._merge(text, link)
         except EntryFault as fault:
-            self._context.refuse(fault.reason)
+            if self.name == "data":
+                self._context.reject(link, fault.reason, str(fault), fault.key)
+            else:
+                # Nobody is to blame for a row that comes before its record (`row_delta`).
+                self._context.refuse(fault.reason)
             return None
         if new:
             self.on_new_entry(entry, link)

@@ -284,7 +284,8 @@ class UserMessages:
             self._receive_signed(link, post)
             return
         if post.to not in ("", self._me) or sum(map(len, post.items)) > self._limits.frame_sent:
-            raise FrameFault("post")
+            most = self._limits.frame_sent
+            raise FrameFault("post", f"a post has another node in `to`, or over {most:,} bytes")
         member = self._table.get(link.peer or "")
         key = link.proven.node_key if link.proven else ""
         if member is None or not self._inbound.may_send_as(member, key):
@@ -303,7 +304,7 @@ class UserMessages:
             self._context.refuse("post-origin")
             return
         if len(framed(replace(post, flood=True))) + TAG_SIZE > self._limits.frame_sent:
-            raise FrameFault("post")
+            raise FrameFault("post", f"a post has over {self._limits.frame_sent:,} bytes")
         age = (self._table.clocks.majority_time() - post.at) / 1000
         messages = self._read(member, post, age)
         self._seen[name] = None
@@ -355,9 +356,9 @@ class UserMessages:
                 # Unknown fields are forwarded too, so they must be UTF-8 and of bounded depth.
                 item = _item(text.decode())
                 if canonical_json.depth_exceeds(text, limits.depth + 1):
-                    raise FrameFault("post")
+                    raise FrameFault("post", f"a message is nested deeper than {limits.depth}")
                 if not all(fields.is_text(t, limits.key) for t in (item.topic, item.reply or "-")):
-                    raise FrameFault("post")
+                    raise FrameFault("post", f"a topic must have 1 to {limits.key} bytes")
                 value = canonical_json.normalise(bytes(item.value), limits)
                 position = None if post.to else (post.run, post.n, index)
                 deadline = self._deadlines.of(item, member, age - _CLOCKS_DIFFER)
@@ -366,8 +367,8 @@ class UserMessages:
                         sender, item.topic, value, post.to, item.reply, position, deadline
                     )
                 )
-        except (EntryFault, *MALFORMED):
-            raise FrameFault("post") from None
+        except (EntryFault, *MALFORMED) as error:
+            raise FrameFault("post", f"a message is invalid: {error}") from None
         return tuple(messages)
 
     def _take(

@@ -13,6 +13,7 @@ from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.spelling import closest_match, suggestion
+from gossip.core.wire.decoding import CAUSES as CAUSES  # noqa: PLC0414  # for `formats`
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.fields import MALFORMED, WireEntry
 
@@ -20,14 +21,6 @@ FIELDS: Final = WireEntry.__struct_encode_fields__
 MOST_OTHERS: Final = 16
 """Unknown fields that an entry may have. To compare each with our own takes time."""
 NO_VALUE: Final = "it has neither `value` nor `deleted`"
-CAUSES: Final = {
-    "entry": "a text is not valid Unicode, or a number is out of range",
-    "key": f"`key` must be a text of 1 to {Limits().key} bytes",
-    "version": "`version` must be a whole number from 1 to 2^53 - 1",
-    "expiry": "`expiresAt` must be a whole number of milliseconds since 1970",
-    "deleted-value": "it has both `value` and `deleted`",
-}
-"""For those faults of `decode_entry` that have only a word."""
 
 _KNOWN: Final = frozenset(FIELDS)
 _decode_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
@@ -44,10 +37,7 @@ def decode_line(line: bytes, limits: Limits) -> Entry:
         raise EntryFault("entry", CAUSES["key"])
     if "value" not in members and bytes(members.get("deleted", b"")) != b"true":
         raise EntryFault("entry", NO_VALUE)
-    try:
-        return decode_entry(line, limits)
-    except EntryFault as fault:
-        raise EntryFault(fault.reason, CAUSES.get(fault.reason, str(fault))) from None
+    return decode_entry(line, limits)
 
 
 def check_names(names: Collection[str], *, strict: bool = False) -> None:

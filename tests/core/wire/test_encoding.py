@@ -112,7 +112,7 @@ def test_received_values_are_normalised() -> None:
     "text", [b"5", b"null", b"[]", b"{}", b'{"version":1}', b'{"key":"\xff","version":1}']
 )
 def test_a_malformed_entry_is_refused(text: bytes) -> None:
-    with pytest.raises(EntryFault, match="entry"):
+    with pytest.raises(EntryFault, check=lambda fault: fault.reason == "entry"):
         decode_entry(text, LIMITS)
 
 

@@ -1,0 +1,123 @@
+"""What the log says about frames and entries that a node refuses."""
+
+import json
+from typing import Any
+
+import pytest
+
+from gossip.core.effects import Effect, Notice
+from gossip.core.events import Fetched
+from gossip.core.limits import Limits
+from tests.support.core import Subject, mesh
+from tests.support.frames import Frame, exchange, heartbeat, legacy_join, message
+
+DEEP = json.loads("[" * 40 + "]" * 40)
+
+
+def logged(effects: list[Effect], kind: str = "input_refused") -> list[tuple[str, str]]:
+    notices = (effect for effect in effects if isinstance(effect, Notice))
+    return [(notice.subject, notice.detail) for notice in notices if notice.kind == kind]
+
+
+def without(frame: Frame, field: str) -> Frame:
+    return {name: value for name, value in frame.items() if name != field}
+
+
+def pushing(sender: str, **fields: Any) -> str:
+    entry = {"key": "the-key", "version": 1, "value": 1} | fields
+    return json.dumps(message("sync", sender, [entry]), separators=(",", ":"))
+
+
+@pytest.mark.parametrize(
+    ("frame", "named"),
+    [
+        ("{", "JSON"),
+        (without(legacy_join("p"), "messageId"), "`messageId` must be a text of 1 to 256 bytes"),
+        (without(legacy_join("p"), "from"), "`from` must be"),
+        (without(legacy_join("p"), "type"), "`type`"),
+        (without(legacy_join("p"), "data"), "`data`"),
+        (without(legacy_join("p"), "ttl"), "`ttl`"),
+        (legacy_join("p") | {"type": "hello"}, "'hello'"),
+        (legacy_join("p") | {"from": "q"}, "`nodeId`"),
+        (legacy_join("p", nodeId=None), "`nodeId` must be"),
+        (legacy_join("p", gossipEndpoint="ws://p.example"), "`gossipEndpoint`"),
+        (legacy_join("p", capabilities=["c"] * 33), "32 `capabilities`"),
+        (heartbeat("p") | {"data": 5}, "`data`"),
+        (exchange("p", "ping"), "`join`"),
+        ("x" * 1_048_577, "1,048,576"),
+    ],
+    ids=lambda value: str(value)[:20],
+)
+def test_a_refused_frame_is_logged_with_its_field(frame: Frame | str, named: str) -> None:
+    subject = Subject()
+    subject.accept(1)
+    [(peer, why)] = logged(subject.receive(1, frame))
+    assert (peer, named in why) == ("not joined", True), why
+    assert subject.statuses() == {}
+
+
+@pytest.mark.parametrize(
+    ("fields", "named"),
+    [
+        ({"value": DEEP}, "deeper than 32"),
+        ({"value": "x" * 140_000}, "131072 bytes"),
+        ({"value": "\ud83d"}, "Unicode"),
+        ({"key": "the-key" * 100}, "512 bytes"),
+        ({"version": "1"}, "`version`"),
+        ({"version": 2**53 - 1}, "365,000 days"),
+        ({"expiresAt": "soon"}, "`expiresAt`"),
+        ({"deleted": True}, "`deleted`"),
+    ],
+    ids=lambda value: str(value)[:20],
+)
+@pytest.mark.parametrize("way", ["native", "legacy", "fetched"])
+def test_a_refused_entry_is_logged_with_its_peer_its_key_and_the_limit(
+    way: str, fields: dict[str, Any], named: str
+) -> None:
+    subject = Subject()
+    (subject.joined if way == "native" else subject.legacy)(1, "p")
+    if way == "fetched":
+        subject.hear(15, p=1)
+        entry = {"version": 1, "value": 1} | fields
+        state = {"state": {"nodeId": "p", "data": {entry.pop("key", "the-key"): entry}}}
+        body = json.dumps(state, separators=(",", ":")).encode()
+        effects = subject.handle(Fetched("http://p.example:3001/gossip/state", body))
+    else:
+        effects = subject.receive(1, pushing("p", **fields))
+    [(peer, why)] = logged(effects)
+    assert (peer, "the-key" in why, named in why) == ("p", True, True), why
+
+
+def test_no_part_of_a_value_is_taken_for_a_missing_key() -> None:
+    frame = message("gossip", "a", {"version": 1, "value": {"of": "shop", "key": "secret"}})
+    [(_, why)] = logged(mesh().receive(1, frame))
+    assert ("`key`" in why, "secret" in why) == (True, False)
+
+
+def test_an_entry_beyond_the_quota_is_logged() -> None:
+    subject = mesh(max_state_bytes=10_000)
+    [(_, why)] = logged(subject.receive(1, pushing("a", value="x" * 100_000)))
+    assert ("the-key" in why, "GOSSIP_MAX_STATE_BYTES" in why) == (True, True)
+
+
+def test_a_refusal_that_repeats_is_logged_once_a_minute() -> None:
+    subject = Subject()
+    subject.legacy(1, "p")
+    effects: list[Effect] = []
+    for _ in range(14):
+        effects += subject.receive(1, pushing("p", value=DEEP)) + subject.hear(5, p=1)
+    assert (len(logged(effects)), subject.refused["depth"]) == (2, 14)
+
+
+def test_a_flood_gets_a_few_short_lines_and_hides_no_other_reason() -> None:
+    subject = mesh(limits=Limits(faults=1))
+    effects: list[Effect] = []
+    for link in range(10, 110):
+        subject.legacy(link, f"stranger-{link}")
+        effects += subject.receive(link, message(f"{link}\n" * 2_000, "x", {}))
+        effects += subject.receive(link, pushing("x", key=f"{link}\n" * 2_000))
+        effects += subject.receive(link, "{")
+    lines = logged(effects) + logged(effects, "link_faulted")
+    assert len(lines) == 4 * 5
+    assert all(len(why) <= 300 and why.isprintable() for _, why in lines)
+    assert logged(subject.receive(1, pushing("a", value=DEEP)))

@@ -149,6 +149,9 @@ class LegacyNodes:
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
                 # Only its own `leave` counts: a relayed one proves nothing.
                 self._table.left(member)
+                # Its process does not end while a connection is open.
+                for each in self._context.links.to(member.record.node_id):
+                    self._context.close(each, CloseCode.GOODBYE, "you left")
             case Heartbeat() as beat:
                 if message.ttl and link.joined:
                     self._heartbeats.forward(link, message.sender, message.ttl, beat, frame)

@@ -124,6 +124,16 @@ def test_a_legacy_node_that_sends_a_leave_is_inactive_for_a_minute() -> None:
     assert subject.statuses() == {}
 
 
+def test_all_links_to_a_legacy_node_close_at_its_leave() -> None:
+    """Its process does not end while one is open."""
+    subject = Subject()
+    for link, peer in enumerate("ppq", 1):
+        subject.legacy(link, peer)
+    effects = subject.receive(2, message("leave", "p", {"reason": "shutdown"}, 5))
+    assert closed(effects) == {1: 1000, 2: 1000}
+    assert subject.statuses() == {"p": "inactive", "q": "active"}
+
+
 def test_a_legacy_node_cannot_send_a_leave_for_another() -> None:
     subject = Subject()
     subject.legacy(2, "p")

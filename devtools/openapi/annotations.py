@@ -14,7 +14,7 @@ from drf_spectacular.utils import (
     OpenApiResponse,
     PolymorphicProxySerializer,
 )
-from rest_framework.serializers import CharField, DictField
+from rest_framework.serializers import CharField, ChoiceField, DictField
 
 from devtools.openapi import bodies, events
 from devtools.openapi.bodies import ErrorSerializer, TrueField, success
@@ -286,7 +286,9 @@ OPERATIONS: Final = {
     "GET /gossip/history": OperationSpec(
         "cluster", _ok("History", "The records", history=serializers.RecordSerializer(many=True))
     ),
-    "GET /healthz": OperationSpec("operation", _ok("Alive", "It does", alive=TrueField()), ()),
+    "GET /healthz": OperationSpec(
+        "operation", _ok("Alive", "It does", alive=TrueField(), status=ChoiceField(["ok"])), ()
+    ),
     "GET /readyz": OperationSpec(
         "operation",
         _ok("Ready", "It can", ready=TrueField())

@@ -34,6 +34,7 @@ class Problem(StrEnum):
     STANDBY = "standby"
     STARTING = "starting"
     STOPPING = "stopping"
+    SUSPECTED = "suspected"
     TOKENS_FILE = "tokens-file"
     UNENCRYPTED = "unencrypted"
     UNREACHABLE = "unreachable"

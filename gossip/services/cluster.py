@@ -45,8 +45,8 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     """How well this node is connected."""
 
     status: str
-    """`healthy`; `isolated`: no active peer; `degraded`: more suspected than active peers, or
-    `overview.reasons` is not empty; always while no worker responds."""
+    """`healthy`; `isolated`: no active peer; `degraded`: `overview.reasons` is not empty; always
+    while no worker responds."""
     peers: PeerCounts
     overview: Overview
 
@@ -310,6 +310,9 @@ async def _overview(port: NodePort) -> Overview:
     now = await port.overview()
     # A web process may have another copy of a file than its worker.
     own = [problem for problem in process_problems() if problem not in now.reasons]
+    if now.suspected > now.active > 0:
+        counts = f"{now.suspected:,} members, against {now.active:,} active"
+        own.append(Problem.SUSPECTED.reason(counts))
     return msgspec.structs.replace(now, reasons=(*now.reasons, *own)) if own else now
 
 
@@ -325,4 +328,4 @@ def _status(peers: PeerCounts, reasons: tuple[str, ...]) -> str:
         return "degraded"
     if peers.active == 0:
         return "isolated"
-    return "degraded" if reasons or peers.suspected > peers.active else "healthy"
+    return "degraded" if reasons else "healthy"

@@ -40,7 +40,6 @@ async def test_health_reports_status_peers_gossip_and_connectivity(
         (["active"], (), "healthy"),
         (["active", "suspected"], (), "healthy"),
         (["active", "inactive", "inactive"], (), "healthy"),
-        (["active", "suspected", "suspected"], (), "degraded"),
         (["active"], ("clock",), "degraded"),
         ([], ("worker: none answers",), "degraded"),
     ],
@@ -61,6 +60,16 @@ async def test_the_status_depends_on_the_members_and_reasons(
     assert answer.json()["health"]["reasons"] == list(reasons)
 
 
+async def test_more_suspected_than_active_members_are_a_reason(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    for number, member in enumerate(["active", "suspected", "suspected"]):
+        port.know(f"0x{number}", member)
+    health = (await client.get("/gossip/health")).json()["health"]
+    assert health["status"] == "degraded"
+    assert health["reasons"] == ["suspected: 2 members, against 1 active"]
+
+
 async def test_the_totals_omit_lost_members(client: httpx.AsyncClient, port: FakePort) -> None:
     port.know("0xa")
     for number in range(3):
@@ -79,7 +88,7 @@ async def test_health_has_no_gossip_time_before_the_first_round(client: httpx.As
 @pytest.mark.parametrize("path", ["/healthz", "/health"])
 async def test_a_process_without_a_node_is_alive(configure: Configure, path: str) -> None:
     answer = await configure(reads_need_token=True).get(path, headers={"Host": "any.example"})
-    assert (answer.status_code, answer.text) == (200, '{"success":true,"alive":true}')
+    assert (answer.status_code, answer.text) == (200, '{"success":true,"alive":true,"status":"ok"}')
 
 
 async def test_a_running_node_is_ready(client: httpx.AsyncClient) -> None:
@@ -100,6 +109,15 @@ async def test_a_node_that_is_not_ready_gives_its_reasons(
         "message": "Not ready: journal; stopping",
         "reasons": ["journal", "stopping"],
     }
+
+
+@pytest.mark.parametrize(("method", "fine"), [("GET", 200), ("HEAD", 200), ("OPTIONS", 204)])
+async def test_the_probe_checks_whatever_its_method(
+    client: httpx.AsyncClient, node: FakeNode, method: str, fine: int
+) -> None:
+    assert (await client.request(method, "/readyz")).status_code == fine
+    node.port.ready = False
+    assert (await client.request(method, "/readyz")).status_code == 503
 
 
 async def test_a_draining_node_is_not_ready_but_reports_its_health(

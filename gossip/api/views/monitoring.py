@@ -1,9 +1,9 @@
 """Liveness and readiness probes, `/metrics`, and the response to `/ws` without an upgrade."""
 
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from django.conf import settings
-from django.http import HttpResponse
+from django.http import HttpResponse, HttpResponseBase
 from rest_framework.request import Request
 from rest_framework.response import Response
 
@@ -26,7 +26,8 @@ class AliveView(NodeView):
 
     async def get(self, _request: Request) -> Response:
         """Whether the process responds."""
-        return Response({"success": True, "alive": True})
+        # The clients of legacy nodes read `status`.
+        return Response({"success": True, "alive": True, "status": "ok"})
 
 
 class ReadyView(NodeView):
@@ -48,6 +49,13 @@ class ReadyView(NodeView):
             reasons = tuple(map(kind_of, reasons))
         message = f"Not ready: {'; '.join(reasons)}"
         return failure(503, message, headers=RETRY_AFTER, reasons=reasons)
+
+    async def options(  # type: ignore[override]
+        self, request: Request, *_args: Any, **_kwargs: Any
+    ) -> HttpResponseBase:
+        # HAProxy probes with this method by default, and takes a 204 for ready.
+        checked = await self.get(request)
+        return await super().options(request) if checked.status_code == 200 else checked
 
 
 class MetricsView(NodeView):

@@ -3,6 +3,7 @@
 import sys
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
+from urllib.parse import urlsplit
 
 import typer
 
@@ -148,7 +149,7 @@ def _print_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
 def forget(
     named: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[MEMBER]...", help="The id or the name of a member."),
+        typer.Argument(metavar="[MEMBER]...", help="The id, name or HOST:PORT of a member."),
     ] = None,
     lost: Annotated[bool, typer.Option("--lost", help="Forget all members that are lost.")] = False,
     url: Url = None,
@@ -163,7 +164,7 @@ def forget(
         raise Failure("Name the members to forget, or give --lost, but not both", ExitCode.USAGE)
     with node(url, token) as client:
         listed = client.members(StatusChoice.LOST if lost else StatusChoice.ALL)
-        if not {*(named or ())} <= {text for each in listed for text in (each.node_id, each.name)}:
+        if not {*(named or ())} <= {text for each in listed for text in _names(each)}:
             listed += client.members(StatusChoice.ABSENT)
         # Look all up first, so that a typing error changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
@@ -174,16 +175,21 @@ def forget(
             print_line(f"forgot {in_line(node_id)}")
 
 
+def _names(member: "Member") -> set[str]:
+    """Return all that may stand for a member. Health calls one without a name by its address."""
+    return {member.node_id, member.name, urlsplit(member.gossip_endpoint or "").netloc} - {""}
+
+
 def _find(named: str, listed: list["Member"]) -> "Member":
-    """Return the member with this id, or else with this name."""
+    """Return the member with this id, or else with this name or address."""
     found = [member for member in listed if member.node_id == named]
-    found = found or [member for member in listed if named and member.name == named]
+    found = found or [member for member in listed if named in _names(member)]
     # A machine often has the name of the one that it replaced.
     found = [
         each for each in found if each.status in (StatusChoice.SUSPECTED, StatusChoice.LOST)
     ] or found
     if not found:
-        raise Failure(f"No member has the id or name '{named}'", ExitCode.NOT_FOUND)
+        raise Failure(f"No member has the id, name or address '{named}'", ExitCode.NOT_FOUND)
     if len(found) > 1:
         ids = ", ".join(member.node_id for member in found)
         raise Failure(f"Several members have the name '{named}'; give an id: {ids}", ExitCode.USAGE)

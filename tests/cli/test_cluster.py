@@ -1,6 +1,7 @@
 """`gossipnode members`, `forget` and `health` in a small cluster."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -73,3 +74,13 @@ def test_a_name_means_the_replaced_member_and_not_its_replacement(tmp_path: Path
         assert first.client.statuses()[gone] == "inactive"
         third.resume()
         eventually(lambda: first.client.statuses()[gone] == "active")
+
+
+def test_forget_takes_the_address_by_which_health_names_a_member(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 2, settings={"GOSSIP_CLEANUP_TIMEOUT": "1000"}) as cluster:
+        first, second = cluster
+        script, gone = Script(url(first), tmp_path), second.client.node_id()
+        second.kill()
+        eventually(lambda: first.client.statuses()[gone] == "lost", within=30)
+        [address] = re.findall(r"lost: (\S+) since", script("health").output)
+        assert script("forget", address) == Ended(0, f"forgot {gone}\n")

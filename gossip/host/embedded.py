@@ -30,6 +30,11 @@ from gossip.utils.streams import IN_REQUEST, STREAMS
 START_TIMEOUT: Final = 20.0
 """Seconds that the site waits for its node, whose database may hang. gunicorn allows 30."""
 
+_NO_LIFESPAN: Final = (
+    "no ASGI lifespan has reached `gossip.embed`, so this process runs no node and gets no signals:"
+    " remove `--lifespan off`, or give Granian `--interface asgi`"
+)
+
 _log = get_logger()
 
 
@@ -41,6 +46,7 @@ def embed(site: Application) -> Application:
         # Under `runserver`, the system checks have already shown these warnings.
         log_warnings()
     if developing or daphne_command.is_running():
+        application.expects_lifespan = False
         daphne_command.with_reactor(application.run_until)
     return application
 
@@ -53,6 +59,8 @@ class EmbeddedApplication:
         self._websocket = websocket_application(site)
         self._starting: asyncio.Event | None = None
         self._listener = process.Listener()
+        self.expects_lifespan = True
+        """Whether the first call must be the lifespan, because nothing else starts the node."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one connection, or the lifespan."""
@@ -61,6 +69,9 @@ class EmbeddedApplication:
             await self._starting.wait()
         if scope["type"] != "lifespan":
             self._listener.note_connection(scope)
+            if self.expects_lifespan and not is_tested():
+                _log.warning("no_lifespan", detail=_NO_LIFESPAN)
+        self.expects_lifespan = False
         if scope["type"] == "websocket":
             await self._websocket(scope, receive, send)
         elif scope["type"] == "lifespan" and not is_tested():

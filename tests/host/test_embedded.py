@@ -214,6 +214,32 @@ async def test_an_exception_in_the_startup_of_a_site_is_logged(
     assert [entry["event"] for entry in logs] == ["site_startup_failed"]
 
 
+@pytest.mark.parametrize(
+    ("server", "warnings"),
+    [
+        (f"{SERVERS['uvicorn']} --lifespan off", 1),
+        *(pytest.param(line, 0, marks=pytest.mark.full) for line in SERVERS.values()),
+    ],
+    ids=["off", *SERVERS],
+)
+def test_a_server_that_starts_no_node_is_reported_once(
+    server: str, warnings: int, tmp_path: Path
+) -> None:
+    port = free_port()
+    env = {
+        "PYTHONPATH": str(ROOT),
+        "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
+        "WITH_NODE": "1",
+        "PORT": str(port),
+    }
+    command = [sys.executable, "-m", *server.format(port=port).split()]
+    with running(command, env, tmp_path, warm=True) as process:
+        assert eventually(lambda: answer(port, "/"), within=60) == answer(port, "/")
+        process.child.terminate()
+        process.ended()
+    assert process.text.count("no_lifespan") == warnings
+
+
 async def test_no_node_starts_while_django_tests_the_project(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

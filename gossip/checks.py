@@ -16,6 +16,7 @@
 | `gossip.W006` | the default cache is the replicated state |
 | `gossip.W007` | django-waffle or django-constance caches its objects in the replicated state |
 | `gossip.W008` | consumers on `RedisChannelLayer` fail after some quiet seconds |
+| `gossip.W009` | django-cachalot or django-dbbackup takes the node's database for the site's |
 | `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
 """
 
@@ -244,6 +245,23 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
     ]
 
 
+def all_databases(**_: Any) -> list[CheckMessage]:
+    """Return W009 for each known app that works on all databases, and so on the node's."""
+    harms = {
+        "cachalot": "caches queries of the node's database, so pages show old or foreign values",
+        "dbbackup": "copies the node's database too, and fails where no node has run",
+    }
+    alias, messages = settings.GOSSIP.database_alias, list[CheckMessage]()
+    others = [each for each in settings.DATABASES if each != alias]
+    for app, harm in harms.items():
+        name = f"{app.upper()}_DATABASES"
+        chosen = getattr(settings, name, settings.DATABASES)
+        if others and apps.is_installed(app) and (chosen == "supported_only" or alias in chosen):
+            hint = f"Set {name} = {others}."
+            messages.append(CheckWarning(f"django-{app} {harm}.", hint=hint, id="gossip.W009"))
+    return messages
+
+
 def old_constance(**_: Any) -> list[CheckMessage]:
     """Return E005 if our backend is configured and django-constance is too old for it."""
     try:
@@ -330,5 +348,6 @@ def register_all() -> None:
     register(cached_pages, "gossip", Tags.caches, Tags.security)
     register(default_cache, "gossip", Tags.caches)
     register(cached_objects, "gossip", Tags.caches)
+    register(all_databases, "gossip")
     register(old_constance, "gossip")
     register(layer_timeouts, "gossip")

@@ -1,4 +1,4 @@
-"""django-constance, django-waffle and `RedisChannelLayer` beside a node: the checks."""
+"""The checks of other apps, and of `RedisChannelLayer`, beside a node."""
 
 import asyncio
 import sys
@@ -49,11 +49,33 @@ DATABASE = {"CONSTANCE_BACKEND": "constance.backends.database.DatabaseBackend"}
 def test_an_app_that_would_cache_objects_in_the_state_gives_a_warning(
     tmp_path: Path, app: str | None, default: object, given: dict[str, Any], named: str | None
 ) -> None:
-    # In a process of its own, because models of an app stay registered for ever.
+    caches = {"default": default, "gossip": OURS, "local": LOCAL}
+    output = checked(tmp_path, app, given | {"CACHES": caches})
+    assert output.count("gossip.W007") == bool(named)
+    assert named is None or f"Set {named}" in output
+
+
+@pytest.mark.parametrize("app", ["cachalot", "dbbackup"])
+@pytest.mark.parametrize(
+    ("chosen", "warns"),
+    [(None, True), ("supported_only", True), (["default", "gossip"], True), (["default"], False)],
+)
+def test_an_app_that_would_take_the_database_of_the_node_gives_a_warning(
+    tmp_path: Path, app: str, chosen: object, warns: bool
+) -> None:
+    # The check needs only the name of the app.
+    (tmp_path / f"{app}.py").touch()
+    name = f"{app.upper()}_DATABASES"
+    own = {"DATABASES": {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}}
+    output = checked(tmp_path, app, own | ({name: chosen} if chosen else {}))
+    assert output.count("gossip.W009") == output.count(f"Set {name} = ['default']") == warns
+
+
+def checked(tmp_path: Path, app: str | None, given: dict[str, Any]) -> str:
+    """Run `check` in a process of its own, because models of an app stay registered for ever."""
     given = given | {
         "INSTALLED_APPS": ["django.contrib.auth", "django.contrib.contenttypes", "gossip"]
         + ([app] if app else []),
-        "CACHES": {"default": default, "gossip": OURS, "local": LOCAL},
     }
     (tmp_path / "shop.py").write_text(f"globals().update({given!r})")
     env = clean_environment() | {
@@ -63,8 +85,7 @@ def test_an_app_that_would_cache_objects_in_the_state_gives_a_warning(
     ended = run([sys.executable, "-m", "django", "check"], cwd=tmp_path, env=env, within=60)
     output = ended.stderr.decode()
     assert ended.returncode == 0, output
-    assert output.count("gossip.W007") == bool(named)
-    assert named is None or f"Set {named}" in output
+    return output
 
 
 LISTS = "channels_redis.core.RedisChannelLayer"

@@ -9,7 +9,7 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from django.contrib import admin, messages
-from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
+from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
 from django.contrib.admin.models import LogEntry
 from django.contrib.admin.views.main import ChangeList
 from django.db import router
@@ -112,6 +112,13 @@ class EntryList(IndexedChangeList):
         super().get_results(request)
 
 
+class _ActionForm(ActionForm):
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        # The theme Unfold shows the button only once this attribute has told it of a choice.
+        self.fields["action"].widget.attrs["x-model"] = "action"
+
+
 class EntryAdmin(LargeTableAdmin):
     """The entries, in order of keys."""
 
@@ -130,6 +137,9 @@ class EntryAdmin(LargeTableAdmin):
         " at most, and its last page links to the next ones."
     )
     actions = (delete_selected,)
+    action_form = _ActionForm
+    # Without it, the theme Unfold has no link to add an entry.
+    show_add_link = True
     change_list_template = "gossip/admin/entries.html"
 
     # Reading

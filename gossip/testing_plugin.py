@@ -10,6 +10,18 @@ if TYPE_CHECKING:
 
 RUNNING: Final[list[object]] = []
 """The running test, then the scope of each fixture in its set-up: see `testing.isolation`."""
+_ATTEMPT: Final = pytest.StashKey[object]()
+
+
+def scope_of(node: pytest.Item | pytest.Collector) -> object:
+    """Return the scope of a node's writes. A test that a plugin repeats has a new one each time."""
+    return node.stash.get(_ATTEMPT, node)
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> Iterator[None]:
+    item.stash[_ATTEMPT] = object()
+    yield
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)

@@ -147,8 +147,9 @@ os.register_at_fork(after_in_child=ISOLATION.after_fork)
 def _scopes() -> _Scopes | None:
     """Return the scopes of the running test; None between tests."""
     # We do not import the plugin, because it needs pytest.
-    if nodes := list(getattr(sys.modules.get("gossip.testing_plugin"), "RUNNING", ())):
-        return _Scopes(nodes[0].listchain(), nodes[-1])
+    plugin = sys.modules.get("gossip.testing_plugin")
+    if plugin and (nodes := list(getattr(plugin, "RUNNING", ()))):
+        return _Scopes(list(map(plugin.scope_of, nodes[0].listchain())), plugin.scope_of(nodes[-1]))
     # The main thread comes first. The caller may be a live server, or the event loop of a test,
     # whose stack lacks the outer scopes.
     return (

@@ -229,6 +229,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
         "live_channels.py": CHANNELS,
         "own_runner.py": OWN_RUNNER,
         "wide.py": WIDE_SCOPES,
+        "repeated.py": REPEATED,
         "browser.py": BROWSER,
         "frozen.py": FROZEN,
     }
@@ -292,6 +293,35 @@ def test_django_marks_a_test_run_as_we_expect() -> None:
     from django.test import utils
 
     assert hasattr(utils._TestState, "saved_data")
+
+
+REPEATED = """
+import pytest
+from _pytest.runner import runtestprotocol
+from gossip import services
+
+def pytest_runtest_protocol(item, nextitem):
+    "What pytest-rerunfailures does with a test that fails once."
+    runtestprotocol(item, nextitem=item.parent, log=False)
+    runtestprotocol(item, nextitem=nextitem)
+    return True
+
+@pytest.fixture(scope="module")
+def of_module():
+    services.set("module", 1, if_absent=True)
+
+@pytest.fixture
+def of_test():
+    services.set("fixture", 1, if_absent=True)
+
+def test_it(of_module, of_test):
+    assert services.get("module") and services.get("fixture")
+    services.set("test", 1, if_absent=True)
+"""
+
+
+def test_a_test_that_is_repeated_does_not_see_its_first_writes(project: Project) -> None:
+    assert_passes(project, f"{PYTEST} -p shop.repeated shop/repeated.py", "1 passed")
 
 
 WIDE_SCOPES = """

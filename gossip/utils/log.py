@@ -12,7 +12,9 @@ import sys
 from collections import Counter
 from collections.abc import Mapping
 from functools import partial
+from inspect import currentframe
 from time import monotonic
+from traceback import walk_stack
 from typing import Any, Final
 
 from gossip.utils.escaping import in_line
@@ -53,7 +55,11 @@ def _emit(level: int, event: str, /, exc_info: Any, **fields: object) -> None:
     logger = logging.getLogger(NAME)
     if logger.isEnabledFor(level):
         fields = {"event": event, **fields}
-        logger.log(level, logfmt(fields), exc_info=exc_info or None, extra={NAME: fields})
+        # The record names the first caller outside this module as its origin.
+        stack = enumerate(walk_stack(currentframe()), 1)
+        depth = next((at for at, (frame, _) in stack if frame.f_globals is not globals()), 1)
+        extra = {NAME: fields}
+        logger.log(level, logfmt(fields), exc_info=exc_info or None, extra=extra, stacklevel=depth)
 
 
 def logfmt(fields: Mapping[str, object]) -> str:

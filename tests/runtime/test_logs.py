@@ -112,6 +112,16 @@ def test_a_handler_of_the_project_is_the_only_one_for_the_nodes_events() -> None
     assert done.stderr == "shop: event=peer_lost\n"
 
 
+def test_a_record_names_the_code_that_logged_it():
+    done = run(
+        "logging.basicConfig(format='%(filename)s %(funcName)s')\n"
+        "from gossip.utils.log import Outage, ThrottledWarnings\n"
+        "def work(): log.error('a'); ThrottledWarnings().warn('b'); Outage('c').begin('')\n"
+        "work()"
+    )
+    assert done.stderr == "<string> work\n" * 3
+
+
 def flooding(embedded, then):
     """Start a process that logs 3 MB, and then prints how many lines it has dropped."""
     code = (

@@ -192,9 +192,9 @@ def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
     try:
         tables = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
-        end = f"line {len(text.splitlines())}, the last"
+        end = f"at line {len(text.splitlines())}, the last"
         raise UnusableFile(
-            f"it is not TOML: {str(error).replace('end of document', end)}"
+            f"it is not TOML: {str(error).replace('at end of document', end)}"
         ) from None
     found: dict[str, Rights] = {}
     for name, table in tables.items():

@@ -93,6 +93,16 @@ def test_a_wrong_address_is_still_shown(peer: str, tmp_path: Path) -> None:
     assert peer in complaints(tmp_path, {"GOSSIP_BOOTSTRAP_PEERS": peer})
 
 
+@pytest.mark.parametrize(
+    ("text", "named"), [("[a]\nb = 1 2\n", "or end of document after"), ("[a]\nb = [", "at line 2")]
+)
+def test_a_file_of_tokens_that_is_no_toml_gets_a_true_message(
+    tmp_path: Path, text: str, named: str
+) -> None:
+    (tmp_path / "tokens").write_text(text)
+    assert named in complaints(tmp_path, {"GOSSIP_TOKENS_FILE": "tokens"})
+
+
 def test_any_word_in_place_of_the_word_token_is_hidden(tmp_path: Path) -> None:
     said = complaints(tmp_path, {"GOSSIP_READ_ACCESS": "hunter"})
     assert said == "GOSSIP_READ_ACCESS must be one of open, token"

@@ -8,7 +8,7 @@ from gossip.dashboard.texts import REFUSED
 PROJECT = Path(__file__).parents[2]
 CORE = PROJECT / "gossip" / "core"
 COUNTED = re.compile(
-    r"""(?: \.refuse\( | \bfault\(link,\s | \bwhy\s=\s | [A-Z][a-z]+Fault\( ) "([a-z-]+)\"""",
+    r"""(?: \.refuse\( | \.reject\(link,\s | \bwhy\s=\s | [A-Z][a-z]+Fault\( ) "([a-z-]+)\"""",
     re.VERBOSE,
 )
 COMPUTED = {"entry", "data", "floor", "json", "owner", "quota"}

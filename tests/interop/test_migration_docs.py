@@ -10,6 +10,7 @@ import pytest
 
 from tests.interop.double.double import Double
 from tests.interop.mixed import SETTINGS, data, legacy, running, soon
+from tests.support.command import Ended, Script
 from tests.support.manual import ROOT, Command, commands
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
@@ -98,3 +99,19 @@ async def test_every_command_of_the_migration_prints_what_the_manual_shows(stage
     survivor = stage.legacy["node3"]
     everything = {f"written/{name}": number for number, name in enumerate(LEGACY, 1)}
     await soon(lambda: data(survivor) == everything | {"moved": 1})
+
+
+async def test_the_manual_forgets_a_replaced_signer(tmp_path: Path) -> None:
+    [line] = re.findall(r"^gossipnode (forget .*)", TEXT, re.MULTILINE)
+    old, new = free_ports(2)
+    token = "the-token-of-the-operator"
+    stays = NodeProcess(new, tmp_path / "stays", settings=SETTINGS | {"GOSSIP_API_TOKENS": token})
+    joins = SETTINGS | {"GOSSIP_BOOTSTRAP_PEERS": stays.url}
+    async with running(stays):
+        async with legacy("node-1", port=old, bootstrap=[stays.url]):
+            await soon(lambda: stays.client.statuses() == {"node-1": "active"})
+        async with running(NodeProcess(old, tmp_path / "replacement", settings=joins)):
+            await soon(lambda: stays.client.statuses()["node-1"] == "lost")
+            line = line.replace("node4.example:3001", f"localhost:{new}").replace("$TOKEN", token)
+            assert Script("", tmp_path)(*line.split()) == Ended(0, "forgot node-1\n")
+            await soon(lambda: stays.client.health()["status"] == "healthy")

@@ -4,6 +4,8 @@ In a Django site, add "gossip" to `INSTALLED_APPS`. Then `gossip.services` write
 in `services.set("sale", True)` and `services.get_value("sale")`. A template reads one with
 `{% load gossip %}{{ "sale"|gossip_value }}`. In production, run `manage.py rungossip --no-web`
 beside the site.
+
+PYTEST_DONT_REWRITE: or pytest warns if a site imports this package before pytest loads our plugin.
 """
 
 from typing import TYPE_CHECKING

@@ -251,6 +251,7 @@ REASONS = (
         "It notifies the other members and takes no more writes.",
         "Nothing to do, if somebody meant it to stop.",
     ),
+    SUSPECTED,
     Explanation(
         "tokens-file",
         "The file of tokens cannot be read",

@@ -91,7 +91,7 @@ async def status(request: HttpRequest) -> HttpResponseBase:
 
 async def help_page(request: HttpRequest) -> HttpResponseBase:
     """`GET /help`: every kind of problem, with advice."""
-    context = {"reasons": (texts.SUSPECTED, *texts.REASONS)}
+    context = {"reasons": texts.REASONS}
     return _page(request, "gossip/help.html", context)
 
 

@@ -197,6 +197,9 @@ class Reconnector:
         member.failures = member.failures + 1 if soon else 0
         spread = backoff(REDIAL_JITTER, member.failures, self._config.dial_backoff_max)
         wait = self._context.rng.uniform(0, spread)
+        if member.record.left is not None and not member.record.native:
+            # It may still listen, and a new link would keep its process from ending.
+            wait += RECONNECT_TIMEOUT
         self._dials.lost(link.peer, wait)
         if member.record.left is None or not member.record.native:
             # A legacy node that left may return as a native one. If it then knows only legacy

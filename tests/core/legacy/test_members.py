@@ -134,6 +134,14 @@ def test_all_links_to_a_legacy_node_close_at_its_leave() -> None:
     assert subject.statuses() == {"p": "inactive", "q": "active"}
 
 
+def test_a_legacy_node_that_leaves_has_time_to_end_before_it_is_dialed_again() -> None:
+    subject = Subject()
+    subject.legacy(1, "p")
+    subject.receive(1, message("leave", "p", {"reason": "shutdown"}, 5))
+    assert dials(subject.lose(1, 1000) + subject.wait(5.0)) == []
+    assert dials(subject.wait(2.0)) == [endpoint("p")]
+
+
 def test_a_legacy_node_cannot_send_a_leave_for_another() -> None:
     subject = Subject()
     subject.legacy(2, "p")

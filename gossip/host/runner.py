@@ -80,9 +80,6 @@ MAX_BACKOFF: Final = 60.0
 REDIAL_WITHIN: Final = 2.0
 """Seconds that a stopping embedded node waits for a link on which it can leave. A dial and a `join`
 take two round trips, or four with TLS."""
-_RUNS_ELSEWHERE: Final = (
-    "another process runs the node, with the peers and other settings that it was given"
-)
 
 T = TypeVar("T")
 Resource = AbstractAsyncContextManager[None]
@@ -238,7 +235,7 @@ class Runner:
             election = await held.enter_async_context(_election_of(settings, self._role))
             remote = None
             if not await self._wait(election.campaign()):
-                about = {"data_dir": str(settings.data_dir), "detail": _RUNS_ELSEWHERE}
+                about = {"data_dir": str(settings.data_dir), "detail": election.why_lost}
                 if self._role is Role.WORKER:
                     node = await self._wait(connect.connect(settings))
                     until_won.push_async_callback(node.close)

@@ -130,7 +130,9 @@ async def test_the_list_has_every_method_of_every_route(port: FakePort) -> None:
     paths = {resolve(where).func: where for _, where, _, _ in REQUESTS}
     # tests/consul/test_access.py has such a list for the routes below /v1/.
     ours = {
-        view for view in views(get_resolver("gossip.urls").url_patterns) if ".consul." not in view.__module__
+        view
+        for view in views(get_resolver("gossip.urls").url_patterns)
+        if ".consul." not in view.__module__
     }
     assert ours == paths.keys()
     listed = {(method, where) for method, where, _, _ in REQUESTS}

@@ -23,7 +23,8 @@
 import re
 import sqlite3
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from importlib import metadata
 from typing import Any
 
@@ -32,6 +33,7 @@ from django.conf import settings
 from django.core.checks import CheckMessage, Error, Info, Tags, register
 from django.core.checks import Warning as CheckWarning
 from django.db import connections
+from django.urls import Resolver404, URLResolver, get_resolver, resolve
 from django.utils.module_loading import import_string
 
 from gossip.cache import GossipCache
@@ -54,6 +56,7 @@ _CACHED_PAGES = (
 )
 _LOCATION = {"ENGINE", "NAME", "HOST", "PORT"}
 _LOGIN_REQUIRED = "django.contrib.auth.middleware.LoginRequiredMiddleware"
+_MODEL_PERMISSIONS = "rest_framework.permissions.DjangoModelPermissions"
 _SET_REDIS = "Set GOSSIP_REDIS_URL instead: it configures the layer and the node's cache."
 _CONSTANCE_DATABASE = "constance.backends.database.DatabaseBackend"
 _OUR_BACKEND = "gossip.constance.GossipBackend"
@@ -115,12 +118,32 @@ def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
     if node.redis_url is None and "redis" in layer.get("BACKEND", "").lower():
         text = "The processes of the node do not find each other by the Redis of CHANNEL_LAYERS."
         yield text, _SET_REDIS
-    policies = getattr(settings, "REST_FRAMEWORK", {})
-    if _LOGIN_REQUIRED in settings.MIDDLEWARE and not policies.get("DEFAULT_PERMISSION_CLASSES"):
+    classes = getattr(settings, "REST_FRAMEWORK", {}).get("DEFAULT_PERMISSION_CLASSES", ())
+    if _LOGIN_REQUIRED in settings.MIDDLEWARE and not classes:
         yield (
             "LoginRequiredMiddleware leaves the node's API open, as every view of REST framework.",
             'Set "DEFAULT_PERMISSION_CLASSES" in REST_FRAMEWORK.',
         )
+    if any(_extends(each, [_MODEL_PERMISSIONS]) for each in classes):
+        yield (
+            "The node's views have no model, so they fail under DjangoModelPermissions.",
+            "Give that class to your own views, and choose another default.",
+        )
+    for route in _hidden_routes(get_resolver().url_patterns):
+        yield f"The node answers at /{route} before your view.", "Put yours first in `urlpatterns`."
+
+
+def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
+    """Yield the routes of the project that lead to a view of the node, such as those in `v1/`."""
+    for each in patterns:
+        route = start + str(each.pattern).strip("^$")
+        if isinstance(each, URLResolver):
+            # To read the admin's patterns would load it.
+            yield from () if each.app_name == "admin" else _hidden_routes(each.url_patterns, route)
+        elif not hasattr(each.callback, "guard"):
+            with suppress(Resolver404):
+                if resolve(f"/{route}").func is resolve(f"/{route}", "gossip.urls").func:
+                    yield route
 
 
 def supported_database(**_: Any) -> list[CheckMessage]:

@@ -129,7 +129,7 @@ class AdminRequest(ProjectRequest):
         Not every proxy reports TLS, and one behind another may report the opposite. Other sites
         cannot forge this, because the browser sets the origin of the page that sends a form.
         """
-        by_tls = self.headers.get("Origin") == f"https://{self.get_host()}"
+        by_tls = self.headers.get("Origin") == f"https://{self.META.get('HTTP_HOST')}"
         return "https" if by_tls else str(super().scheme)
 
 

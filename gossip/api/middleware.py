@@ -74,8 +74,12 @@ class HostCheck(_Middleware):
     """Refuses a `Host` that is not ours, because DNS rebinding makes a browser a local client."""
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
-        host = request.headers.get("Host")
-        if is_allowed_host(host, settings.GOSSIP) or _accepts_any_host(request):
+        host, node = request.headers.get("Host"), settings.GOSSIP
+        # A page can set this header too, so the `Host` that its browser sent must still be ours.
+        forwards = settings.USE_X_FORWARDED_HOST and not node.embedded
+        if forwards and is_allowed_host(host, node, also="*"):
+            host = request.headers.get("X-Forwarded-Host", host)
+        if is_allowed_host(host, node) or _accepts_any_host(request):
             return await self.get_response(request)
         setting = "GOSSIP_ALLOWED_HOSTS" if "*" in _listed_hosts() else "ALLOWED_HOSTS"
         return failure(400, f"Host '{host}' is not ours: name it in {setting}")
@@ -118,17 +122,17 @@ def is_local(request: HttpRequest) -> bool:
     return is_loopback_address(address) and not is_forwarded(request.headers)
 
 
-def is_allowed_host(host: str | None, node: NodeSettings) -> bool:
-    """Whether the node accepts this `Host`."""
+def is_allowed_host(host: str | None, node: NodeSettings, also: str = "") -> bool:
+    """Whether the node accepts this `Host`. `also` counts as part of `ALLOWED_HOSTS`."""
     if host is None:
         # Probes that speak HTTP/1.0 may send none; every browser does.
         return True
     if (named := _match_host(host)) is None:
         return False
-    listed = _listed_hosts()
+    listed = {*_listed_hosts(), also}
     if "*" in listed and node.answers_to(named[1]):
         return True
-    return validate_host(named[1].lower().removesuffix("."), set(listed) - {"*"})
+    return validate_host(named[1].lower().removesuffix("."), listed - {"*"})
 
 
 def _listed_hosts() -> Sequence[str]:

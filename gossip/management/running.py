@@ -7,9 +7,11 @@ one line; `--traceback` shows the traceback instead.
 import gc
 import os
 import sys
+from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final
 
+from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility
 from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -17,6 +19,7 @@ from django.db.backends.signals import connection_created
 
 from gossip.core.errors import GossipError
 from gossip.host import runserver_command
+from gossip.stores.files import prepare_directory
 from gossip.utils.escaping import for_stream
 
 SILENT: Final = {"makemigrations", "rungossip", "runserver"}
@@ -29,6 +32,10 @@ class _Commands(ManagementUtility):
     """Django's commands, with our `migrate` and `runserver`."""
 
     def fetch_command(self, subcommand: str) -> BaseCommand:
+        if subcommand == "makemigrations":
+            # It opens the database, and warns if SQLite cannot create the file.
+            with suppress(GossipError):
+                prepare_directory(settings.GOSSIP.data_dir)
         if subcommand not in {"migrate", "runserver"}:
             return super().fetch_command(subcommand)
         # Imported here: every other command would wait for Django's migrations or the node to load.
@@ -69,8 +76,6 @@ def run(arguments: list[str]) -> None:
 
 def _report_database(*, needs_tables: bool) -> None:
     """Print which database is in use."""
-    from django.conf import settings
-
     from gossip.stores.location import database_name, unused_state
     from gossip.stores.rows import stored_epoch
 

@@ -11,18 +11,19 @@ import sys
 import threading
 import traceback
 from contextlib import suppress
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser, SystemCheckError
 from django.core.management.commands.runserver import naiveip_re
 from django.utils import autoreload
 
 from gossip.core.errors import GossipError
-from gossip.host.runner import Runner, run_command
-from gossip.host.workers.election import Role
 from gossip.management.commands.rungossip import run_node
 from gossip.runtime.tasks import in_thread
 from gossip.utils.stderr import STDERR
+
+if TYPE_CHECKING:
+    from gossip.host.runner import Runner
 
 
 class Command(BaseCommand):
@@ -48,17 +49,23 @@ class Command(BaseCommand):
             if options["noreload"] or is_usage or isinstance(error, GossipError):
                 raise
             traceback.print_exc()
-            _wait_for_edit()
-            _restart()
+            with suppress(KeyboardInterrupt):
+                _wait_for_edit()
+                _restart()
 
     def handle(self, *_args: Any, addrport: str | None, noreload: bool, **_options: Any) -> None:
         """Serve until a stop signal."""
         if addrport is not None and not naiveip_re.match(addrport):
             raise CommandError(f"{addrport!r} is neither a port nor address:port")
-        run_node(Role.WEB, run=run_command if noreload else _run_until_edit)
+        # Imported here: after a failed setup, our models would raise an error of their own.
+        from gossip.host.workers.election import Role
+
+        run_node(Role.WEB, run=None if noreload else _run_until_edit)
 
 
-async def _run_until_edit(runner: Runner) -> int:
+async def _run_until_edit(runner: "Runner") -> int:
+    from gossip.host.runner import run_command
+
     edit = in_thread(_wait_for_edit)
     edit.add_done_callback(lambda _: runner.stop())
     code = await run_command(runner)

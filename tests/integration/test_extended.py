@@ -363,12 +363,39 @@ LOGGING = {
             "MIDDLEWARE += ['django.contrib.auth.middleware.LoginRequiredMiddleware']",
             "DEFAULT_PERMISSION_CLASSES",
         ),
+        (CLOSED, None),
+        (
+            CLOSED.replace("IsAuthenticated", "DjangoModelPermissionsOrAnonReadOnly"),
+            "another default",
+        ),
     ],
 )
 def test_a_check_says_what_to_set_instead_of_a_futile_edit(tmp_path, edit, advice):
     output = Checkout(tmp_path, {SETTINGS: edit}).manage("check")
     assert output.count("gossip.W010") == bool(advice)
     assert (advice or "no issues") in output
+
+
+def test_a_check_names_the_views_that_the_node_hides(tmp_path):
+    urls = """
+from shop.views import later
+mine = [path("", later), path("v1/", include([path("orders/<int:id>", later)])), path("v2", later)]
+urlpatterns = [path("help", later), *urlpatterns, path("", include(mine))]
+"""
+    output = Checkout(tmp_path, APP | {URLS: urls}).manage("check")
+    assert sorted(re.findall(r"answers at (\S+)", output)) == ["/", "/v1/orders/<int:id>"]
+
+
+def test_a_forwarded_host_is_checked_beside_the_host(tmp_path):
+    settings = "USE_X_FORWARDED_HOST, ALLOWED_HOSTS = True, ['shop.example']"
+    with serving(tmp_path, settings) as web:
+        for host, forwarded, status in [
+            ("localhost", "shop.example", 200),
+            ("shop.example", "other.example", 400),
+            ("other.example", "shop.example", 400),
+        ]:
+            headers = {"Host": host, "X-Forwarded-Host": forwarded}
+            assert statuses(web, ["/gossip/data", "/later"], headers=headers) == {status}
 
 
 @both_servers
@@ -411,7 +438,9 @@ sys.addaudithook(lambda event, args: event == "import" and print("loads", args[0
         assert "Referrer-Policy" not in node.client.read("colour").headers
         assert "loads gossip.admin.pages" not in node.output.read_text()
         assert node.client.get("/admin").status == 302
-        assert node.client.get("/admin/login/").status == 200
+        with socket.create_connection(("127.0.0.1", node.port)) as without_host:
+            without_host.sendall(b"GET /admin/login/ HTTP/1.0\r\n\r\n")
+            assert b" 200 " in without_host.recv(20)
         assert "loads gossip.admin.pages" in node.output.read_text()
 
 
@@ -447,9 +476,19 @@ def test_runserver_reloads_in_good_order_and_waits_for_a_fault_to_be_mended(tmp_
         assert "peer_suspected" not in peer.output.read_text()
 
 
-def test_runserver_without_the_reloader_ends_with_the_fault(tmp_path):
-    checkout = Checkout(tmp_path, APP | {"shop/models.py": "import absent"})
-    assert "'absent'" in checkout.manage("runserver", "--noreload", status=1)
+@pytest.mark.parametrize(
+    "fault", [{"shop/models.py": "import absent"}, {SETTINGS: "INSTALLED_APPS += ['absent']"}]
+)
+def test_runserver_shows_a_fault_of_the_setup(tmp_path, fault):
+    node = Runserver(tmp_path, APP | fault)
+    last = "ModuleNotFoundError: No module named 'absent'\n"
+    assert node.manage("runserver", "--noreload", status=1).endswith(last)
+    node.start()
+    try:
+        eventually(lambda: node.tail().endswith(last))
+        assert node.is_running
+    finally:
+        node.kill()
 
 
 def test_the_page_works_as_it_is_written(tmp_path):
@@ -478,6 +517,7 @@ def _type(node, command, running):
         running.enter_context(node)
     elif words[0] == "python":
         output = node.manage(*words[2:])
+        assert "Warning" not in output
         assert words[-1] != "test" or "Ran 1 test" in output
     else:
         assert command.shows(_curl(words[1:]))

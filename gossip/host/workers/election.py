@@ -160,7 +160,7 @@ class _LockElection:
     def _port_advice(self) -> str | None:
         """Return what to set if this server announces another port of this machine than its own."""
         node, url = self._settings, self._settings.gossip_public_url
-        if self._role not in {Role.SERVER, Role.WEB} or url is None:
+        if self._role not in {Role.SERVER, Role.WEB} or node.embedded or url is None:
             return None
         there = place(url)
         if there.port == node.port or not (names_loopback(url) or there.host == node.host):

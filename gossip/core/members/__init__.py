@@ -5,6 +5,7 @@
     member_table       merges rows, and writes verdicts into them
     member_list        the base class of the table: queries, and notices of changes
     timeouts           from suspected to lost, and from lost to removed
+    witnesses          doubts a member that we cannot reach once its witness has gone
     isolation          what a node shows while it hears nobody
     reserved_ids       ids that belong to one node key
     unlisted           the rows of members that left or were forgotten

@@ -51,8 +51,23 @@ def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
         return sorted(links, key=lambda link: (link.silent, distances[link.id]))
     # Nodes behind NAT may reach only us, so the links between the others hold the cluster together.
     hidden = {link.id for link in links if (it := table.get(link.peer or "")) and it.url is None}
+    gateways = _gateways(context, table)
     # The id of a `join` ends in random digits, and a random graph needs few hops.
-    return sorted(links, key=lambda link: (link.silent, link.id in hidden, link.join_id[::-1]))
+    return sorted(
+        links,
+        key=lambda it: (it.silent, it.peer not in gateways, it.id in hidden, it.join_id[::-1]),
+    )
+
+
+def _gateways(context: Context, table: MemberList) -> set[str]:
+    """Return the peers that may be the only way to the members that a full mesh lacks.
+
+    Those are their witnesses. After a restart we may have heard of them from our own site instead,
+    so the bootstrap peers count too.
+    """
+    far = [] if table.sparse else [it for it in table.native() if it.url and not it.responsive]
+    seeds = [it for url in context.config.bootstrap for it in table.at(url)] if far else []
+    return {it.witness for it in far} | {it.record.node_id for it in seeds}
 
 
 def _wanted(context: Context, table: MemberList, *, meshed: bool) -> int:

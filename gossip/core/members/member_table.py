@@ -65,10 +65,15 @@ _LATE = 2.0
 _BACKDATED = 3.0
 """Seconds by which we date back a verdict that a partition could explain. It then counts as late
 even at a node whose clock is a second behind."""
+_HEARSAY_WAIT = 10.0
+"""The same for a member that we know only through others, so that its silence says little. Its
+refutation may have to wait for a link that is dialed anew, or for a round of anti-entropy."""
 _MOST_TRUST = 15.0
 """The most seconds that a member has to refute a late verdict: three rounds of anti-entropy."""
 _HOUR = 3_600_000
 """Milliseconds between two stores of the time when a legacy node was last seen."""
+_MOST_UNWITNESSED = 3
+"""Checks, or 10 to 15 s, in which a witness may restart, or a member may name another."""
 RENEWED_WITHIN = 3 * RENEW_AFTER
 """Seconds without a new record or a link after which we suspect a node that nobody can dial, or
 suspect again one that refuted our suspicion."""
@@ -159,6 +164,8 @@ class MemberTable(MemberList):
         if known is not None:
             self._trust_if_late(known, row)
         self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
+        if ends is None and (member := self._members.get(row.key)) and not member.responsive:
+            member.heard_through = link.peer or ""
         return True
 
     def _trust_if_late(self, member: Member, row: Entry) -> None:
@@ -221,6 +228,7 @@ class MemberTable(MemberList):
         self._seen(member)
         if not (was_responsive := member.responsive):
             member.observe(Observation.FRAME)
+            member.heard_through = ""
         member.mark_alive(self._context.now.monotonic)
         if member.unheard or not was_responsive:
             self.isolation.on_heard_again(member)
@@ -273,23 +281,42 @@ class MemberTable(MemberList):
             return
         member.mark_silent()
         alone = self.isolation.hears_nobody()
-        self._accuse(member, why, backdated=_BACKDATED if maybe_partitioned or alone else 0.0)
+        if member.unreachable or (maybe_partitioned and self._is_hearsay(member)):
+            self._accuse(member, why, backdated=_HEARSAY_WAIT, wait=True)
+        else:
+            member.end_trust()
+            self._accuse(member, why, backdated=_BACKDATED if maybe_partitioned or alone else 0.0)
         if alone:
             self.isolation.begin()
 
-    def _accuse(self, member: Member, why: str, *, backdated: float) -> None:
+    def _is_hearsay(self, member: Member) -> bool:
+        """Whether we may never get a link to it. In a sparse cluster we may just not have tried."""
+        return bool(member.heard_through) and not (self.sparse and member.url)
+
+    def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
+        """`wait`: give it as much time to refute the verdict as the other nodes will."""
         ends = self.verdicts.end_of_suspicion()
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
-        # Trust an unreachable member only while its record is recent. It may have failed since,
-        # together with all members that could reach it.
-        alive = member.unreachable and self._context.now.monotonic - member.since < RENEWED_WITHIN
+        alive = member.unreachable and not self.doubt_about(member)
         if over or alive or (member.until is not None and member.until <= ends):
             self.changed(member, why)
             return
         if member.record.native:
             member.observe(Observation.ACCUSATION)
+        if wait and member.status is Status.ACTIVE:
+            member.trust(self._context.now.monotonic + backdated)
         since = self._context.now.wall - round(backdated * 1000)
         self.set_verdict(member, Verdict.SUSPECTED, since, ends, why)
+
+    def doubt_about(self, member: Member) -> str:
+        """Say why a member that we cannot reach must prove that it is alive; empty if it need not.
+
+        It may have failed together with all members that could reach it.
+        """
+        if member.unwitnessed >= _MOST_UNWITNESSED:
+            return "the member through which we heard of it has gone"
+        old = self._context.now.monotonic - member.since >= RENEWED_WITHIN
+        return "it did not renew its record" if old else ""
 
     def _start_or_await_timeout(self, member: Member) -> bool:
         """Start `suspicion_timeout`, if the operator set it. Returns whether it still runs."""

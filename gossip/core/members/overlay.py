@@ -140,6 +140,7 @@ class Overlay:
             link
             for link in self._links.native()
             if link.opened < before
+            and link.peer != self._context.me.witness
             and (hidden or ((m := self._table.get(link.peer or "")) and m.url is not None))
         ]
         # Messages that are under way on a link are lost with it.

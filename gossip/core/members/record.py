@@ -65,6 +65,8 @@ class PeerRecord(
     it."""
     legacy: str = ""
     """The legacy nodes that it is linked to (see `gossip.core.legacy.bridges`)."""
+    witness: str = ""
+    """If nobody can dial it: the id of one of its peers (see `witnesses`)."""
     incarnation: int = 0
     """Of two records of a node, the one with the greater number is the later."""
     started: int = 0

@@ -146,6 +146,7 @@ def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
         node_key="0" * 64,
         cluster_keys=("0" * 8,) * _LIMITS.capabilities,
         legacy="0" * LEGACY_DIGITS * MOST_LEGACY,
+        witness="" if me.gossip_endpoint else "0" * _LIMITS.node_id,
         incarnation=MAX_VERSION,
         started=MAX_VERSION,
         left=MAX_VERSION,

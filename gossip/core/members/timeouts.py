@@ -10,7 +10,8 @@ from gossip.core.context import Context
 from gossip.core.due_queue import DueQueue
 from gossip.core.events import Instant
 from gossip.core.members.member import Member, Status, Verdict
-from gossip.core.members.member_table import RENEWED_WITHIN, MemberTable
+from gossip.core.members.member_table import MemberTable
+from gossip.core.members.witnesses import check_witnesses
 
 _STARTUP_GRACE = 10.0
 """Seconds after a start in which no timeout makes a member lost or removes it."""
@@ -32,6 +33,7 @@ class MemberTimeouts:
     def start(self) -> None:
         """Note the time at which this node lists the members of its last run."""
         self._started = self._context.now
+        check_witnesses(self._context, self._table)
 
     def tick(self) -> None:
         """Apply the timeouts that are due."""
@@ -55,9 +57,6 @@ class MemberTimeouts:
             times.append(
                 0 if member.pending_suspicion or member.trusted_until else member.until or 0
             )
-        elif member is not None and _is_hidden(member):
-            now, wall = self._context.now
-            times.append(wall + (member.since + RENEWED_WITHIN - now) * 1000)
         if times:
             self._due.add(node_id, min(times))
         else:
@@ -70,13 +69,11 @@ class MemberTimeouts:
         if 0 < member.trusted_until <= now:
             member.end_trust()
             self._table.changed(member, "it did not refute the verdict of another node")
-        if member.until is None:
-            if _is_hidden(member) and now - member.since >= RENEWED_WITHIN:
-                self._table.suspect(member, "it did not renew its record")
-        elif member.until > wall or now - self._started.monotonic < _STARTUP_GRACE:
-            # This node may have just started, and so may the member.
+        # This node may have just started, and so may the member.
+        starting = now - self._started.monotonic < _STARTUP_GRACE
+        if member.until is None or member.until > wall or starting:
             return
-        elif member.verdict is Verdict.SUSPECTED:
+        if member.verdict is Verdict.SUSPECTED:
             dead = member.until + self._table.verdicts.lost_for
             self._table.set_verdict(member, Verdict.DEAD, member.silent_since, dead)
         elif not member.responsive and (
@@ -92,8 +89,3 @@ class MemberTimeouts:
         uptime = self._context.now.monotonic - self._started.monotonic
         by_uptime = uptime >= LEAST_SEARCH and time <= self._started.wall + uptime * 1000
         return by_uptime or time <= self._table.clocks.confirmed_time()
-
-
-def _is_hidden(member: Member) -> bool:
-    """Whether a native member responds on none of our links, and has no address to dial."""
-    return member.record.gossip_endpoint is None and member.record.native and not member.responsive

@@ -9,7 +9,7 @@ from gossip.core.events import DialFailed, LinkBlocked, LinkId
 from gossip.core.members.record import MESH, NATIVE
 from tests.support.core import Subject, closed, dials, hops, sent
 from tests.support.frames import endpoint, exchange, row
-from tests.support.members import deliver_rows
+from tests.support.members import SUSPECTED, deliver_rows, table, verdict
 from tests.support.probing import OTHERS, helped, probing, spoken
 
 
@@ -43,11 +43,11 @@ def test_a_dial_that_times_out_while_we_are_late_accuses_nobody_at_once(
     subject = probing("b")
     deliver_rows(subject, row("a"))
     for _ in range(dials_until_suspected):
-        assert subject.statuses()["a"] == "active"
+        assert verdict(table(subject)["a"])[1] != SUSPECTED
         spoken(subject, 0.1, b=1)
         late_by(subject, pause)
         subject.handle(DialFailed(endpoint("a"), refused=False))
-    assert subject.statuses()["a"] == "suspected"
+    assert verdict(table(subject)["a"])[1] == SUSPECTED
 
 
 @pytest.mark.parametrize("late", [False, True])

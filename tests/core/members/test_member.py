@@ -6,6 +6,7 @@ import pytest
 
 from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
+from gossip.core.members.record import unseal
 from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, dials, forgotten, notices
 from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row
@@ -267,9 +268,10 @@ def test_a_node_without_an_endpoint_renews_its_record_every_ten_minutes() -> Non
     subject = quiet(gossip_endpoint=None)
     subject.reach(SENDER_LINK, endpoint("teller"))
     subject.joined(2, "teller")
+    assert unseal(pushed_rows(subject.wait(6.0))["0xme"]["value"]).witness == "teller"
     assert pushed_rows(subject.wait(590.0)) == {}
     effects = subject.wait(20.0)
-    assert verdict(pushed_rows(effects)["0xme"]) == (WALL + 1, 0)
+    assert verdict(pushed_rows(effects)["0xme"]) == (WALL + 2, 0)
     assert subject.node.stats.refutations == 0
 
 
@@ -280,7 +282,8 @@ def test_a_member_without_an_endpoint_has_half_an_hour_to_renew_its_record() -> 
         subject.wait(1_700.0)
         assert subject.statuses()["x"] == "active"
         deliver_rows(subject, row(later("x", number, gossip_endpoint=None)))
-    subject.wait(1_802.0)
+    # The next check may be five seconds away, and then the member has ten to refute.
+    subject.wait(1_817.0)
     assert subject.statuses()["x"] == "suspected"
 
 

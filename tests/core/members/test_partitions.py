@@ -99,9 +99,14 @@ def test_a_verdict_is_dated_back_if_a_helper_sends_no_ack(silent: str, late: boo
     assert (subject.wall - said["timestamp"] >= 3_000) is late
 
 
-@pytest.mark.parametrize(("refused", "age"), [(True, 0), (False, 3_000)])
-def test_a_verdict_is_dated_back_if_dials_only_time_out(refused: bool, age: int) -> None:
+@pytest.mark.parametrize(
+    ("refused", "others", "age"), [(True, [], 0), (False, FAR, 3_000), (False, [], 10_000)]
+)
+def test_a_verdict_is_dated_back_if_dials_only_time_out(
+    refused: bool, others: list[str], age: int
+) -> None:
     subject = knowing_x()
+    deliver_rows(subject, *map(row, others))
     for _ in range(2):
         subject.handle(DialFailed(endpoint("x"), refused=refused))
     assert table(subject)["x"]["timestamp"] == WALL - age

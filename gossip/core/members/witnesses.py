@@ -1,0 +1,42 @@
+"""Witnesses: the members on whose word we list those that we cannot reach.
+
+Theory of operation. A member that fails together with all its peers leaves nobody to suspect it. So
+each member that we cannot reach has a *witness*, and we suspect the member if its witness stays
+gone. If it is alive, it refutes that before any list shows it, and so gets a new witness.
+
+The witness of an unreachable member is the peer that brought us its latest record. A member that
+nobody can dial names one of its peers in its record, and names another when it loses that one. So
+all nodes have the same witness for it, and a failure costs a row only for those that named the
+failed node. If each node chose for itself, nearly every failure would put all of them in doubt.
+"""
+
+import msgspec
+
+from gossip.core.context import Context
+from gossip.core.members.member import Status
+from gossip.core.members.member_table import MemberTable
+
+_CHECK_INTERVAL = 5.0
+"""Seconds between two checks. We count checks, not seconds, so that our pause accuses nobody."""
+
+
+def check_witnesses(context: Context, table: MemberTable) -> None:
+    """Suspect the members that we cannot reach and have reason to doubt, now and from now on."""
+    context.set_timer("witnesses", _CHECK_INTERVAL, lambda: check_witnesses(context, table))
+    if context.me.gossip_endpoint is None:
+        _name_witness(context, table)
+    unreachable = [each for each in table.unreachable() if each.record.gossip_endpoint]
+    for member in table.at(None) + unreachable:
+        witness = table.get(member.witness)
+        watched = member.responsive or member.status is not Status.ACTIVE
+        gone = member.witness and (witness is None or witness.status is not Status.ACTIVE)
+        member.unwitnessed = member.unwitnessed + 1 if gone and not watched else 0
+        if member.record.native and not watched and (why := table.doubt_about(member)):
+            table.suspect(member, why, maybe_partitioned=True)
+
+
+def _name_witness(context: Context, table: MemberTable) -> None:
+    """Put a peer into our record, unless the present one responds. The next tick publishes it."""
+    peers = [each.record.node_id for each in table.native() if each.responsive and each.url]
+    if peers and context.me.witness not in peers:
+        context.me = msgspec.structs.replace(context.me, witness=context.rng.choice(peers))

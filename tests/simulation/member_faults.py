@@ -3,14 +3,14 @@
 import gc
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import count
 
 from msgspec.structs import replace
 
 from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
-from gossip.sim.cluster import Cluster, name_of
+from gossip.sim.cluster import Cluster, name_of, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault
 from tests.simulation.busy import BusyCluster
@@ -22,6 +22,10 @@ RIGHT = "right"
 _KEYED = Rules(mode=Admission.REQUIRE, keys=(ClusterKey(b"k" * 32),))
 _SIZES = {(40, 70): 20, (71, 80): 65, (81, 110): 12, (111, 250): 3}
 """Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
+_SIZES_OF_SITES = {(8, 40): 1}
+"""Only a full mesh keeps the one link between two sites."""
+_WITNESSED = 60.0
+"""Seconds for which a member may stay active after its last witness has gone."""
 _RESTARTED = 16
 """Nodes that a rolling restart covers. Each costs every other node two rows."""
 _SPARE = 2
@@ -55,11 +59,12 @@ class Trial:
         busy: bool = False,
         nat: bool = False,
         keyed: bool = False,
+        sizes: Mapping[tuple[int, int], int] = _SIZES,
     ) -> None:
         """`busy`: events cost processor time. `nat`: nobody can dial a fifth of the nodes."""
         self.rng = rng = random.Random(f"members/{seed}")
-        [sizes] = rng.choices(list(_SIZES), list(_SIZES.values()))
-        drawn, conditions = rng.randint(*sizes), rng.choice([Conditions(), CALM])
+        [bounds] = rng.choices(list(sizes), list(sizes.values()))
+        drawn, conditions = rng.randint(*bounds), rng.choice([Conditions(), CALM])
         size = nodes or drawn
         self.hidden = [name_of(index) for index in range(3, size, 5) if nat]
         self.cluster = (BusyCluster if busy else Cluster)(
@@ -127,9 +132,13 @@ def _pause(trial: Trial) -> None:
 
 
 def _rolling_restart(trial: Trial) -> None:
-    cluster = trial.cluster
     trial.form()
-    for name in trial.names[:_RESTARTED]:
+    _restart_in_turn(trial, trial.names[:_RESTARTED])
+
+
+def _restart_in_turn(trial: Trial, names: list[str]) -> None:
+    cluster = trial.cluster
+    for name in names:
         process = cluster.hosts[name].process
         assert process is not None
         cluster.stop(name)
@@ -138,6 +147,38 @@ def _rolling_restart(trial: Trial) -> None:
         cluster.run(trial.rng.uniform(0, 1))
         trial.start(name)
         cluster.run(trial.rng.uniform(0, 1))
+
+
+def _two_sites(trial: Trial) -> None:
+    """One pair of nodes connects two sites. They rest, restart in turn, and lose each other."""
+    cluster, rng = trial.cluster, trial.rng
+    near, far, *others = trial.names
+    # Each site gets a second node that can be dialed, so that a restart isolates nobody.
+    public = [name for name in others if name not in trial.hidden]
+    free = [name for name in others if name not in public[:2]]
+    west = [far, public[0], *rng.sample(free, rng.randint(1, len(free) - 1))]
+    east = [name for name in trial.names if name not in west]
+    for name in west[1:]:
+        host = cluster.hosts[name]
+        host.config = replace(host.config, bootstrap=(url_of(far),))
+    # The judge is not told of these cuts, so they excuse no suspicion.
+    cluster.world.network.partition(set(east) - {near}, west, reset=False)
+    cluster.world.network.partition([near], west[1:], reset=False)
+    trial.form()
+    cluster.run(rng.uniform(20, 120))
+    _restart_in_turn(trial, rng.sample(trial.names[:6], 6))
+    cluster.run(rng.uniform(RECOVERY, 90))
+    ending = rng.choice(["the link fails", "a gateway stops", "a site loses its power"])
+    if ending == "a gateway stops":
+        cluster.stop(rng.choice([near, far]))
+        cluster.run(1)
+    elif ending == "a site loses its power":
+        for name in west:
+            cluster.kill(name, dark=True)
+    cluster.partition(east, west)
+    cluster.run(_WITNESSED)
+    trial.ask()
+    cluster.heal()
 
 
 def _replacements(trial: Trial) -> None:
@@ -222,6 +263,7 @@ FAULTS: dict[str, Callable[[Trial], None]] = {
     "half-for-minutes": partial(_cut, half=True, shortest=70, longest=130),
     "pause": _pause,
     "rolling-restart": _rolling_restart,
+    "two-sites": _two_sites,
     "replacements": _replacements,
     "cold-start": _cold_start,
     "packet-loss": _packet_loss,
@@ -248,7 +290,9 @@ def prove(
         # Every other seed, and in the next turn of the faults the others.
         keyed = sum(divmod(seed - 1, len(_TURNS))) % 2 == 0
     begun = time.monotonic()
-    trial = Trial(seed, nodes, busy=fault in SHORTAGES, nat=seed % 7 in {0, 4}, keyed=keyed)
+    sizes = _SIZES_OF_SITES if fault == "two-sites" else _SIZES
+    nat = seed % 7 in {0, 4}
+    trial = Trial(seed, nodes, busy=fault in SHORTAGES, nat=nat, keyed=keyed, sizes=sizes)
     # The nodes make little cyclic garbage, and each collection would scan all their tables.
     gc.collect()
     gc.disable()

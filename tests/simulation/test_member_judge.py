@@ -121,9 +121,17 @@ def test_the_notices_must_add_up_to_the_list() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("fault", [fault for fault in FAULTS if fault not in SHORTAGES])
+@pytest.mark.parametrize(
+    "fault", [each for each in FAULTS if each not in {*SHORTAGES, "two-sites"}]
+)
 def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
     assert prove(19, "", fault=fault, nodes=72).outcome == RIGHT
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", [1, 4, 20])
+def test_two_sites_that_one_pair_of_nodes_connects_say_nothing_false(seed: int) -> None:
+    assert prove(seed, "", fault="two-sites").outcome == RIGHT
 
 
 @pytest.mark.full

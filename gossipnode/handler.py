@@ -74,9 +74,10 @@ def http_router() -> Application:
 
     async def choose(scope: Scope, receive: Receive, send: Send) -> None:
         path = _path_info(scope)
-        # The short path refuses other machines before it reads their bodies.
-        refused = is_refused_as_remote(scope) and path.removesuffix("/") not in PROBES
-        is_short = refused or (may_skip and short.serves(path))
+        is_short = (may_skip and short.serves(path)) or (
+            # The short path refuses other machines before it reads their bodies.
+            is_refused_as_remote(scope) and path.removesuffix("/") not in PROBES
+        )
         await (short if is_short else long)(scope, receive, send)
 
     return choose

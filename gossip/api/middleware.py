@@ -73,15 +73,18 @@ class LocalCheck(_Middleware):
 class HostCheck(_Middleware):
     """Refuses a `Host` that is not ours, because DNS rebinding makes a browser a local client."""
 
+    def __init__(self, get_response: GetResponse) -> None:
+        super().__init__(get_response)
+        self._forwards = settings.USE_X_FORWARDED_HOST and not settings.GOSSIP.embedded
+
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         host, node = request.headers.get("Host"), settings.GOSSIP
         # A page can set this header too, so the `Host` that its browser sent must still be ours.
-        forwards = settings.USE_X_FORWARDED_HOST and not node.embedded
-        if forwards and is_allowed_host(host, node, also="*"):
+        if self._forwards and is_allowed_host(host, node, proxied=True):
             host = request.headers.get("X-Forwarded-Host", host)
         if is_allowed_host(host, node) or _accepts_any_host(request):
             return await self.get_response(request)
-        setting = "GOSSIP_ALLOWED_HOSTS" if "*" in _listed_hosts() else "ALLOWED_HOSTS"
+        setting = "GOSSIP_ALLOWED_HOSTS" if "*" in _listed_hosts(node) else "ALLOWED_HOSTS"
         return failure(400, f"Host '{host}' is not ours: name it in {setting}")
 
 
@@ -122,22 +125,22 @@ def is_local(request: HttpRequest) -> bool:
     return is_loopback_address(address) and not is_forwarded(request.headers)
 
 
-def is_allowed_host(host: str | None, node: NodeSettings, also: str = "") -> bool:
-    """Whether the node accepts this `Host`. `also` counts as part of `ALLOWED_HOSTS`."""
+def is_allowed_host(host: str | None, node: NodeSettings, *, proxied: bool = False) -> bool:
+    """Whether the node accepts this `Host`. `proxied`: a proxy may use any of the node's own."""
     if host is None:
         # Probes that speak HTTP/1.0 may send none; every browser does.
         return True
     if (named := _match_host(host)) is None:
         return False
-    listed = {*_listed_hosts(), also}
-    if "*" in listed and node.answers_to(named[1]):
+    listed = _listed_hosts(node)
+    if (proxied or "*" in listed) and node.answers_to(named[1]):
         return True
-    return validate_host(named[1].lower().removesuffix("."), listed - {"*"})
+    return validate_host(named[1].lower().removesuffix("."), set(listed) - {"*"})
 
 
-def _listed_hosts() -> Sequence[str]:
+def _listed_hosts(node: NodeSettings) -> Sequence[str]:
     """Return the project's `ALLOWED_HOSTS`, in which `*` stands for the hosts of the node."""
-    if settings.GOSSIP.embedded:
+    if node.embedded:
         return ["*"]
     # Django has the same default.
     return settings.ALLOWED_HOSTS or (

@@ -19,6 +19,8 @@ RELEASE_0_4 = "1c074e5d"
 """Version 0.4.0, which does not store the name of its cluster."""
 RELEASE_0_5 = "e87d26e2"
 """Version 0.5.0, which cannot choose the links for forwarded entries."""
+RELEASE_0_6 = "ac0d5f89"
+"""Version 0.6.0, whose bootstrap peers send no node on to other members."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:

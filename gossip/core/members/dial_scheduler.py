@@ -31,7 +31,7 @@ from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.wire import addresses
 
 MAX_BACKOFF = 300.0
-"""The most seconds between two dials of one address, however large the cluster."""
+"""The most seconds between two dials of an address that fails, however large the cluster."""
 _MAX_CAUSES = 8
 """Causes of failures remembered for one URL, so that each is reported only once."""
 _STORED_TRIES = 5
@@ -274,8 +274,13 @@ class DialScheduler:
             return
         target.node_id, target.failures, target.causes = node_id, 0, []
         wait = backoff(self._config.dial_backoff_max, target.visits, MAX_BACKOFF)
+        wait *= self._context.rng.uniform(0.5, 1.0)
+        if self._table.sparse:
+            # All nodes share the visits, or a bootstrap peer would have a link to each of them.
+            shared = self._config.dial_backoff_max * len(self._table.native())
+            wait += self._context.rng.uniform(0, 2 * shared)
         target.visits += 1
-        target.due = self._context.now.monotonic + self._context.rng.uniform(0.5, 1.0) * wait
+        target.due = self._context.now.monotonic + wait
 
     def redial_bootstrap(self) -> None:
         """Dial the bootstrap URLs again at which a node joined: other nodes may be behind them."""

@@ -3,6 +3,10 @@
 Theory of operation. The end that dialed sends `join`, and the other one responds with its own. A
 native node sends its member row and the roots of both sets in it, so that differences are repaired
 at once. A legacy node only says who it is (`gossip.core.legacy.membership`).
+
+A bootstrap peer that a crowd dials would send each node the whole table, at a cost that grows with
+the square of their number. So a *crowded* node sends a dozen rows after its `join`, and closes. The
+dialer gets the rest from those members.
 """
 
 from collections.abc import Callable
@@ -15,8 +19,10 @@ from gossip.core.members.eager_links import choose_eager_links
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
 from gossip.core.members.record import MESH, PeerRecord
+from gossip.core.members.sizes import CROWDED_DEGREE, SPARSE_DEGREE
 from gossip.core.replica.anti_entropy import AntiEntropy
 from gossip.core.replica.digests import Root, Stage
+from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import Envelope, Join, Roots
 
 _UNKNOWN_ROOT = Root(0, "0", stage=Stage.FETCHING)
@@ -120,7 +126,26 @@ class JoinHandler:
         if link.dialed is None:
             self.introduce(link)
         self.introduced(link, join.record, new)
+        if link.dialed is None and self._is_crowded(link):
+            self._refer(link)
         self._finish(link, node_id, join.roots)
+
+    def _is_crowded(self, link: Link) -> bool:
+        """Whether we have too many links besides this one, to peers that could dial each other."""
+        links = self._context.links.native()
+        # Our root tells the dialer that the state exists, so that it never founds a cluster.
+        if len(links) <= CROWDED_DEGREE or self._data.broadcaster.state.stage is not Stage.COMPLETE:
+            return False
+        peers = (self._table.get(each.peer or "") for each in links if each is not link)
+        return sum(peer is not None and peer.url is not None for peer in peers) >= CROWDED_DEGREE
+
+    def _refer(self, link: Link) -> None:
+        """Send the dialer on to a dozen random members."""
+        context, rows = self._context, self._table.broadcaster
+        ids = [it.record.node_id for it in self._table.native() if it.url]
+        chosen = map(rows.state.get, context.rng.sample(ids, min(SPARSE_DEGREE, len(ids))))
+        rows.send([link], map(encode_entry, filter(None, chosen)), 0)
+        context.close(link, CloseCode.ENOUGH, "crowded")
 
     def _finish(self, link: Link, node_id: str, theirs: Roots) -> None:
         if link.closing:

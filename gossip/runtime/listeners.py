@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from gossip.core import user_messages
-from gossip.core.user_messages.items import Position
+from gossip.core.user_messages.items import REPLIES, Position
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import Subscription, WatchEnded, WatchRefused
 from gossip.runtime.watchers import ReaderKind, WatchCounts, Watchers
@@ -23,8 +23,6 @@ QUEUED: Final = 16 * 1_048_576
 """Bytes that may wait for one listener: a burst of 10,000 messages of a kilobyte."""
 RECORD: Final = 300
 """Bytes that a message takes beside the content of its fields, roughly."""
-REPLIES: Final = "_reply/"
-"""The prefix of the topics of replies, which only the asker gets."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
 """A listener counts as twice the file descriptors of a watcher. If they are scarce, a quarter of
 them then stays free."""

@@ -15,8 +15,9 @@ from msgspec.structs import replace
 
 from gossip.core import user_messages
 from gossip.core.errors import EntryFault, WriteUnanswered
+from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import listeners
-from gossip.runtime.listeners import REPLIES, Gap, Listener, Message, Topics
+from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.watch import Subscription, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services import dispatch

@@ -12,8 +12,9 @@ from gossip.core import user_messages
 from gossip.core.members.member import Status
 from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
+from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import registry
-from gossip.runtime.listeners import REPLIES, Message
+from gossip.runtime.listeners import Message
 from gossip.runtime.timers import instant
 from gossip.services.validation import checked_topic, value_text
 from gossip.testing.isolation import ISOLATION, ScopedEngine

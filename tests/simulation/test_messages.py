@@ -9,7 +9,7 @@ import pytest
 from gossip.core.config import Config
 from gossip.core.members.record import NATIVE
 from gossip.core.node import Node
-from gossip.core.user_messages import DeliveredMessage, DeliveryGap
+from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
@@ -239,3 +239,29 @@ def test_no_member_speaks_as_another_under_require() -> None:
     [message] = [each for each in talk.heard("n003") if each != DeliveryGap("n001")]
     assert isinstance(message, DeliveredMessage)
     assert talk.judge() == 0
+
+
+@pytest.mark.parametrize(("topics", "trailers"), [(["_reply/1"], 0), (["t", "_reply/1"], 3)])
+def test_only_a_stream_that_somebody_listens_to_has_trailers(topics, trailers) -> None:
+    cluster, posts = formed(2), []
+    cluster.world.network.arrived = lambda _end, frame: posts.append(b'"x":"post"' in frame)
+    for topic in topics:
+        cluster.send("n000", Outgoing(topic=topic, value=b"1", to="n001"))
+    cluster.run(20)
+    assert sum(posts) == len(topics) + trailers
+
+
+def test_the_way_to_an_addressee_is_told_on_few_links() -> None:
+    cluster, posts = crowd(), []
+    to = next(name for name in list(cluster.hosts)[6:] if ("n005", name) not in cluster.links())
+    cluster.world.network.arrived = lambda _end, frame: (
+        b'"x":"post"' in frame and posts.append(frame)
+    )
+    cluster.send("n005", Outgoing(topic="t", value=b"1", to=to))
+    cluster.run(0.5)
+    flooded = sum(b'"flood":true' in frame for frame in posts)
+    assert len(cluster.hosts) <= len(posts) - flooded < flooded
+    posts.clear()
+    cluster.send("n005", Outgoing(topic="t", value=b"2", to=to))
+    cluster.run(0.2)
+    assert 0 < len(posts) < 8

@@ -4,6 +4,8 @@ import msgspec
 
 CAPABILITY = "post1"
 """In the record of a node that receives and forwards messages."""
+REPLIES = "_reply/"
+"""The prefix of the topics of replies, which only the asker gets."""
 
 Position = tuple[int, int, int]
 """The run of the sender, the number of its frame, and the index in that: equal at every node."""

@@ -6,7 +6,8 @@ Otherwise it adds its id, the time and its signature, and others forward the fra
 A *trailer* is a frame without messages that repeats the number of a stream's last frame, so that a
 receiver can detect a loss at the end. A few trailers follow the last frame. A partition that
 outlasts them makes one side suspect the other. So the trailers start again when a member returns
-that may have missed them, or when we refute a suspicion.
+that may have missed them, or when we refute a suspicion. A stream of nothing but replies has no
+trailers, because an asker gets no gaps.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -28,7 +29,13 @@ from gossip.core.members.record import NodeKey, is_signed
 from gossip.core.replica import canonical_json
 from gossip.core.user_messages.deadlines import Deadlines
 from gossip.core.user_messages.inbound import FRESH, InboundStreams, is_borrowed
-from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, Outgoing, Position
+from gossip.core.user_messages.items import (
+    CAPABILITY,
+    REPLIES,
+    DeliveredMessage,
+    Outgoing,
+    Position,
+)
 from gossip.core.user_messages.router import MessageRouter
 from gossip.core.wire import fields
 from gossip.core.wire.ciphers import TAG_SIZE
@@ -62,6 +69,7 @@ class OutboundStream(msgspec.Struct):
     sent_at: float = 0.0
     trailers_from: float = 0.0
     """When the present series of trailers began."""
+    only_replies: bool = True
 
 
 class OutboundStreams:
@@ -86,11 +94,13 @@ class OutboundStreams:
         """The stream to this destination, if we have used it."""
         return self._streams.get(to)
 
-    def advance(self, to: str) -> OutboundStream:
+    def advance(self, to: str, *, only_replies: bool) -> OutboundStream:
         """Count a frame. Returns the stream as it was before."""
         now = self._context.now.monotonic
         before = self._streams.pop(to, self._forgotten)
-        self._streams[to] = OutboundStream(before.last + 1, now, now)
+        self._streams[to] = OutboundStream(
+            before.last + 1, now, now, only_replies and before.only_replies
+        )
         self._trailing[to] = 0
         if len(self._streams) > self._context.config.limits.members:
             oldest = next(iter(self._streams))
@@ -112,7 +122,7 @@ class OutboundStreams:
             if (trailers := self._trailing.pop(to) + 1) < len(TRAILERS):
                 self._trailing[to] = trailers
         # A trailer for a silent member would flood the cluster in vain.
-        return [to for to in due[:_AT_ONCE] if to not in self._silent]
+        return [to for to in due[:_AT_ONCE] if not (to in self._silent or streams[to].only_replies)]
 
     def _detect_returns(self) -> None:
         for node_id in self._changed:
@@ -202,7 +212,11 @@ class UserMessages:
                 sent = self._deadlines.stamp() if each.timeout else 0
                 item = PostItem(each.topic, Raw(each.value), each.reply, sent, each.timeout)
                 by_destination.setdefault(each.to, []).append(to_json(item))
-        positions = {to: self._send_items(to, items) for to, items in by_destination.items()}
+        listened = {it.to for it in outgoing if not (it.to and it.topic.startswith(REPLIES))}
+        positions = {
+            to: self._send_items(to, items, only_replies=to not in listened)
+            for to, items in by_destination.items()
+        }
         of_all = iter(positions.get("", ()))
         self._inbound.deliver(
             self._own(each, None if each.to else next(of_all, None))
@@ -216,11 +230,12 @@ class UserMessages:
             self._me, sent.topic, sent.value, sent.to, sent.reply, position, deadline
         )
 
-    def _send_items(self, to: str, items: list[bytes]) -> list[Position]:
+    def _send_items(self, to: str, items: list[bytes], *, only_replies: bool) -> list[Position]:
         positions: list[Position] = []
         for start in range(0, len(items), MOST_POSTED):
             for page in pages(items[start : start + MOST_POSTED], self._limits.frame_sent - _NAMES):
-                post = self._post(to, self._outbound.advance(to), map(Raw, page))
+                stream = self._outbound.advance(to, only_replies=only_replies)
+                post = self._post(to, stream, map(Raw, page))
                 positions += ((post.run, post.n, index) for index in range(len(post.items)))
                 self._route(post)
         return positions
@@ -319,19 +334,22 @@ class UserMessages:
         if hops >= 0 and post.to != self._me:
             onward = replace(post, hops=hops)
             self._context.stats.posts_forwarded += self._router.spread(
-                onward, link, eager_only=self._is_early_trailer(post)
+                onward, link, eager_only=self._needs_few_links(post)
             )
         if post.to in ("", self._me):
             self._take(member, post, messages, age)
         if post.flood and post.to == self._me:
             self._advertise_route()
 
-    def _is_early_trailer(self, post: Post) -> bool:
-        """Whether a few links suffice for this frame, because a later trailer takes all of them."""
+    def _needs_few_links(self, post: Post) -> bool:
+        """Whether a few links suffice for this frame.
+
+        They do if a later trailer takes all links, or if it only advertises a route.
+        """
         # The reverse paths of a few links are longer, and might exceed the operator's hop limit.
         if post.items or post.to or self._context.config.max_ttl_is_set:
             return False
-        return TRAILERS[0] <= post.idle / 1000 < TRAILERS[-1]
+        return not post.n or TRAILERS[0] <= post.idle / 1000 < TRAILERS[-1]
 
     def _advertise_route(self) -> None:
         """Send a trailer to all, so that further frames for us have a route and need no flood."""

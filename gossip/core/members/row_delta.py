@@ -1,8 +1,9 @@
 """Delta encoding of rows: omits the record, which the other members already have.
 
 A suspicion repeats the record of a member, and a refutation changes only the incarnation in it. So
-a suspicion is sent with an empty value, and a refutation with its new signature alone. A member
-that lacks the record drops such a row, and gets the whole one by anti-entropy.
+both are sent with the signature alone, from which even a member that has missed a refutation can
+restore the row. A member that lacks the record drops it, and gets the whole one by anti-entropy.
+Releases up to 0.6 send a suspicion with an empty value.
 """
 
 import re
@@ -39,8 +40,6 @@ def to_delta(row: Entry, before: Entry | None) -> bytes | None:
     if before is None:
         return None
     sealed, known = _sealed(row), _sealed(before)
-    if sealed == known:
-        return encode_entry(msgspec.structs.replace(row, value=b'""'))
     if _renewed(known, row) != sealed[SIGNATURE:]:
         return None
     # The receiver of a verdict needs its time, to see whether it is late.

@@ -6,10 +6,10 @@ import pytest
 
 from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
-from gossip.core.members.record import unseal
+from gossip.core.members.record import SIGNATURE, unseal
 from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, dials, forgotten, notices
-from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row
+from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row, wire
 from tests.support.members import (
     DAY,
     DEAD,
@@ -98,18 +98,29 @@ def test_of_a_linked_member_only_the_refutation_is_forwarded(said: Entry) -> Non
     assert verdict(pushed_rows(effects, 3)["x"]) == (WALL + 1, 0)
 
 
-def test_a_suspicion_is_forwarded_without_the_record_that_the_others_have() -> None:
+@pytest.mark.parametrize(
+    "known", [row("x"), row(later("x"))], ids=["missed a refutation", "current"]
+)
+def test_a_suspicion_is_forwarded_without_the_record_that_the_others_have(known) -> None:
     subject = listening()
     subject.joined(2, "b")
-    deliver_rows(subject, row("x"))
+    deliver_rows(subject, row(later("x")))
     subject.wait(1.0)
-    effects = deliver_rows(subject, suspicion("x"), hops=3) + subject.wait(0.1)
+    effects = deliver_rows(subject, suspicion(later("x")), hops=3) + subject.wait(0.1)
     short = pushed_rows(effects, 2)["x"]
-    assert short["value"] == ""
+    assert len(short["value"]) == SIGNATURE
     other = listening(node_id="other")
-    deliver_rows(other, row("x"))
+    deliver_rows(other, known)
     other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
     assert other.statuses()["x"] == "suspected"
+
+
+def test_a_suspicion_of_an_earlier_release_has_no_value() -> None:
+    subject = listening()
+    deliver_rows(subject, row("x"))
+    short = wire(suspicion("x")) | {"value": ""}
+    subject.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
+    assert subject.statuses()["x"] == "suspected"
 
 
 def test_a_refutation_ends_a_suspicion() -> None:

@@ -14,6 +14,7 @@ from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
+from gossip.runtime.history import Record
 from gossip.runtime.ports import EpochOver
 from gossip.stores import journal as module
 from gossip.stores import transactions
@@ -380,3 +381,26 @@ async def test_a_dropped_tombstone_does_not_beat_an_older_entry_that_is_imported
         journal.commit(RequestId(1), imported)
         await answers.wait(1)
     assert (answers.committed, await stored(alias)) == ([1], {"k": imported})
+
+
+async def test_changes_of_known_members_and_the_history_share_a_later_transaction(
+    alias: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, "BOOKKEEPING", 3_600)
+    async with running(alias) as (journal, _):
+        for at, urgent in enumerate(
+            (
+                lambda: journal.store_peer(PeerRecord(node_id="new")),
+                lambda: journal.forget_peer("new"),
+                lambda: journal.store_entry(Entry("learned", 1, b"1")),
+            )
+        ):
+            journal.store_peer(PeerRecord(node_id="known"))
+            if not at:
+                await until(lambda: journal.backlog == 0)
+                journal.store_peer(PeerRecord(node_id="known", region="moved"))
+            journal.store_record(Record(at + 1, 0, "peer_suspected"))
+            await asyncio.sleep(4 * module.GATHER)
+            assert journal.backlog == 2
+            urgent()
+            await until(lambda: journal.backlog == 0)

@@ -120,7 +120,7 @@ prove-crash: venv-dev ## Kill nodes at random instants
 prove-replacement: venv-dev ## Replace five real nodes with 100,000 keys one by one, under writes
 	@$(CLEAN) $(BIN)/python -m tests.replacement.prove_replacement $(ARGS)
 
-prove-upgrade: venv-dev ## Upgrade forty real nodes of 0.5.0, and of 0.3.0, one by one, under writes
+prove-upgrade: venv-dev ## Upgrade up to eighty real nodes of earlier releases one by one, under writes
 	@$(CLEAN) $(BIN)/python -m tests.interop.prove_upgrade $(ARGS)
 
 prove-detector: venv-dev ## Run hours of loss and stalls, whether anybody is given up

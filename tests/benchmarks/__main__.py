@@ -51,6 +51,7 @@ CASES = {
     "fifty": many.FIFTY,
     "shortage": shortage.CASE,
     "hundred": many.HUNDRED,
+    "most": many.MOST,
     "forwarding": forwarding.CASE,
     "messaging": messaging.CASE,
     "throughput": throughput.CASE,

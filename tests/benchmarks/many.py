@@ -1,7 +1,8 @@
-"""Fifty and a hundred real nodes, judged by what a watcher at each of them hears."""
+"""Fifty to 250 real nodes, judged by what a watcher at each of them hears."""
 
 import asyncio
 import random
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Collection, Iterator
@@ -25,6 +26,8 @@ WRITES = 20
 IN_A_ROW = 500
 VICTIMS = 3
 RESTARTS = 10
+CALM = 300
+"""Seconds for which the largest cluster rests."""
 PAUSE = 0.5
 """Seconds between single writes, so that the copies of one do not delay the next."""
 
@@ -77,14 +80,24 @@ def many(size: int, at_once: int, checkout: Path | None = None) -> Values:
 
 @contextmanager
 def started(
-    size: int, at_once: int, checkout: Path | None = None, *, keyed: bool = False
+    size: int,
+    at_once: int,
+    checkout: Path | None = None,
+    *,
+    keyed: bool = False,
+    warm: bool = False,
 ) -> Iterator[tuple[Cluster, float]]:
-    """Yield nodes that have started through one seed and rested, and the seconds of their start."""
+    """Yield nodes that have started through one seed and rested, and the seconds of their start.
+
+    `warm`: fork them from a process that has done the imports, which are most of a start.
+    """
     with tempfile.TemporaryDirectory() as directory:
         settings = with_key(Path(directory)) if keyed else {}
         nodes = Cluster(Path(directory), size, settings=settings)
         seed, *others = nodes
         for node in nodes:
+            if warm:
+                node.python, node.warm, node.migrates = sys.executable, True, False
             node.prefix = () if checkout is None else ("env", "-C", str(checkout))
             node.settings["GOSSIP_BOOTSTRAP_PEERS"] = "" if node is seed else seed.url
         try:
@@ -157,6 +170,43 @@ async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess]
         victim.kill()
 
 
+def most(size: int, checkout: Path | None = None) -> Values:
+    """Let as many nodes as two cores can carry rest, take a write, and crash."""
+    with started(size, 3, checkout, keyed=True, warm=checkout is None) as (nodes, seconds):
+        return {"start": seconds} | asyncio.run(_rest_and_crash(nodes))
+
+
+async def _rest_and_crash(cluster: Cluster) -> Values:
+    watchers, nodes = Watchers(), cluster.nodes
+    for node in nodes:
+        await watchers.watch(node)
+    before = sum(map(cpu, nodes))
+    await asyncio.sleep(CALM)
+    values = {"idle": (sum(map(cpu, nodes)) - before) * 60 / CALM}
+    values["false"] = watchers.count("peer_suspected")
+    values["write"] = (await write(watchers, nodes, 1)).elapsed
+    crashed = set()
+    for name, count in ("killed", 1), ("tenth", len(nodes) // 10):
+        await asyncio.sleep(10)
+        victims = [nodes.pop() for _ in range(count)]
+        try:
+            crashed |= (ids := {each.client.node_id() for each in victims})
+            for each in ids:
+                watchers.heard.pop(("peer_suspected", each), None)
+            began = time.perf_counter()
+        finally:
+            for each in victims:
+                each.kill()
+        heard = [await watchers.all_heard("peer_suspected", each, nodes) for each in ids]
+        values[name] = max(heard) - began
+    lost = (
+        at
+        for (kind, it), at in watchers.heard.items()
+        if kind == "peer_removed" and it not in crashed
+    )
+    return values | {"lost": sum(map(len, lost))}
+
+
 def _case(size: int, at_once: int, words: str, links: str) -> Case:
     launched = "all others at once" if at_once == size else f"the others, {at_once} at a time,"
     return Case(
@@ -194,3 +244,20 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
 FIFTY = _case(50, 50, "Fifty", "all are linked to all")
 # If a hundred nodes start at once, they overload two cores and suspect each other for minutes.
 HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more")
+MOST = Case(
+    "250 nodes",
+    "They have a cluster key, share the cores, and are forks of a process that has the tools for"
+    " development. Each has a watcher, and a time ends when the last watcher has the event.",
+    partial(most, 250),
+    {
+        "start": Figure(
+            "all start through one bootstrap peer", Unit.SECONDS, "three at a time; once"
+        ),
+        "idle": Figure("processor time in an idle minute", Unit.SECONDS, "of all nodes together"),
+        "false": Figure("false suspicions at rest", Unit.COUNT, f"at all watchers, in {CALM} s"),
+        "write": Figure("a write is on all", Unit.MILLISECONDS, "once"),
+        "killed": Figure("all suspect a crashed node", Unit.SECONDS, "once"),
+        "tenth": Figure("all suspect a tenth that has crashed", Unit.SECONDS, "once"),
+        "lost": Figure("running members listed as lost", Unit.COUNT, "at all watchers"),
+    },
+)

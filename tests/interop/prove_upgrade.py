@@ -1,10 +1,10 @@
-"""Upgrade forty real nodes of an earlier release one by one, under writes.
+"""Upgrade many real nodes of an earlier release one by one, under writes.
 
 python -m tests.interop.prove_upgrade
 
-Seed 1 starts from 0.5.0, with a cluster key. Seed 2 starts from 0.3.0, which closes the links
-beyond eighteen in such a cluster. The upgraded nodes must not dial them again and again, and must
-link all to all once the last one is gone.
+Seed 1 has forty nodes of 0.5.0, with a cluster key. Seed 2 has forty of 0.3.0, which closes the
+links beyond eighteen in such a cluster. The upgraded nodes must not dial them again and again, and
+must link all to all once the last one is gone. Seed 3 has eighty of 0.6.0, beyond the full mesh.
 """
 
 import random
@@ -13,13 +13,15 @@ import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from gossip.core.limits import Limits
 from tests.support import proof
 from tests.support.cluster import Cluster, with_key
-from tests.support.released import RELEASE_0_3, RELEASE_0_5, checkout, run_from
+from tests.support.released import RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, checkout, run_from
 from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
-NODES = 40
+CLUSTERS = (RELEASE_0_5, 40, True), (RELEASE_0_3, 40, False), (RELEASE_0_6, 80, True)
+"""The release and the size of each seed, and whether it has a cluster key."""
 WHOLE = "whole"
 CALM = 20.0
 """Seconds for which the dials of the half-upgraded cluster are counted."""
@@ -38,19 +40,25 @@ class Run(proof.Run, frozen=True, kw_only=True):
 def prove(seed: int, at: str) -> Run:
     """Run one seed."""
     began = time.monotonic()
+    release, size, keyed = CLUSTERS[(seed - 1) % len(CLUSTERS)]
     with TemporaryDirectory() as directory:
-        old = checkout(Path(directory, "code"), RELEASE_0_5 if seed % 2 else RELEASE_0_3)
-        nodes = Cluster(
-            Path(directory), NODES, settings=with_key(Path(directory)) if seed % 2 else {}
-        )
-        for node in nodes:
-            node.settings["GOSSIP_BOOTSTRAP_PEERS"] = nodes.nodes[0].url
-            run_from(node, old)
-        with nodes:
+        old = checkout(Path(directory, "code"), release)
+        nodes = Cluster(Path(directory), size, settings=with_key(Path(directory)) if keyed else {})
+        try:
+            for place, node in enumerate(nodes):
+                node.settings["GOSSIP_BOOTSTRAP_PEERS"] = nodes.nodes[0].url
+                run_from(node, old)
+                node.start()
+                # If all start at once, they overload the cores and suspect each other.
+                nodes.nodes[max(0, place - 2)].wait_ready(PATIENCE)
+            nodes.wait_whole()
             traffic, dials = _upgrade(nodes, random.Random(seed))
             for client in nodes.clients:
                 eventually(lambda: client.data() == traffic.expected, within=PATIENCE)  # noqa: B023
-                eventually(lambda: client.stats()["links"] == NODES - 1, within=PATIENCE)  # noqa: B023
+                if size <= Limits().full_mesh:
+                    eventually(lambda: client.stats()["links"] == size - 1, within=PATIENCE)  # noqa: B023
+        finally:
+            nodes.kill()
     return Run(
         revision=at,
         seed=seed,
@@ -65,17 +73,17 @@ def _upgrade(nodes: Cluster, rng: random.Random) -> tuple[Traffic, float]:
     """Return the writes, and the dials of a node while half of the cluster is upgraded."""
     dials = 0.0
     with Traffic(nodes.clients, pause=0.5) as traffic:
-        for done, node in enumerate(rng.sample(nodes.nodes, NODES), 1):
+        for done, node in enumerate(rng.sample(nodes.nodes, len(nodes)), 1):
             traffic.clients = [each for each in nodes.clients if each is not node.client]
             assert node.stop(PATIENCE) == 0
             run_from(node, None)
             node.bring_up()
             traffic.clients = nodes.clients
-            if done == NODES // 2:
+            if done == len(nodes) // 2:
                 nodes.wait_whole()
                 before = _dials(nodes)
                 time.sleep(CALM)
-                dials = (_dials(nodes) - before) / NODES
+                dials = (_dials(nodes) - before) / len(nodes)
     nodes.wait_whole()
     return traffic, dials
 
@@ -85,4 +93,4 @@ def _dials(nodes: Cluster) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=2).main())
+    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=3).main())

@@ -1,9 +1,9 @@
 """Judge what the nodes of large clusters say of members and health, under each kind of fault.
 
     python -m tests.simulation.prove_members [--seeds 200] [--jobs 2]
-    python -m tests.simulation.prove_members --fault half-for-minutes --nodes 1000 --seed 1
+    python -m tests.simulation.prove_members --fault half-for-minutes --nodes 1000 --no-key --seed 1
 
-The seed chooses the fault and the size, unless the options do. `--seed N` runs one seed again.
+The seed chooses the fault, the size and the key, unless the options do. `--seed N` runs one again.
 """
 
 import argparse
@@ -18,8 +18,10 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
     parser.add_argument("--fault", choices=list(FAULTS))
     parser.add_argument("--nodes", type=int)
+    parser.add_argument("--key", action=argparse.BooleanOptionalAction)
     chosen, rest = parser.parse_known_args()
     # Each choice has a record of its own.
-    name = "-".join(str(each) for each in ("members", chosen.fault, chosen.nodes) if each)
-    run = partial(prove, fault=chosen.fault, nodes=chosen.nodes)
+    key = {True: "key", False: "no-key"}.get(chosen.key)
+    name = "-".join(str(each) for each in ("members", chosen.fault, chosen.nodes, key) if each)
+    run = partial(prove, fault=chosen.fault, nodes=chosen.nodes, keyed=chosen.key)
     sys.exit(Proof(name, run, *PROVED, holds=RIGHT, seeds=200, short=True).main(rest))

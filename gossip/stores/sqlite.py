@@ -56,6 +56,7 @@ class Connection(sqlite3.Connection):
     """
 
     def __init__(self, database: str | Path, *arguments: Any, **options: Any) -> None:
+        self._cursors = WeakSet[sqlite3.Cursor]()
         if not str(database).startswith(("file:", ":memory:")):
             self.file = file = Path(database)
             if is_inherited(file):
@@ -73,6 +74,15 @@ class Connection(sqlite3.Connection):
         self.checkpoint_at(0)
         self._moved = 0
         """Rows that had changed by the last early checkpoint."""
+
+    def cursor(self, *arguments: Any, **options: Any) -> Any:
+        self._cursors.add(made := super().cursor(*arguments, **options))
+        return made
+
+    @property
+    def in_use(self) -> bool:
+        """Whether it has a transaction or a cursor. With a cursor, SQLite would put off a close."""
+        return self.in_transaction or bool(self._cursors)
 
     def close(self) -> None:
         if self not in _inherited:
@@ -109,7 +119,7 @@ def _close_before_fork() -> None:
     """Close what the forking thread has left open, as after a query of our models."""
     # Without a connection, Django may have no settings yet.
     for each in connections.all(initialized_only=True) if _open else ():
-        if each.connection in _open and not each.connection.in_transaction:
+        if each.connection in _open and not each.connection.in_use:
             each.close()
 
 

@@ -105,6 +105,9 @@ def orphan(site, before):
     ("before", "seen"),
     [
         pytest.param("EntryRow.objects.count()", "new", id="a query"),
+        pytest.param(
+            "next(rows := EntryRow.objects.iterator(chunk_size=1))", "was forked", id="an iterator"
+        ),
         pytest.param(IN_A_THREAD, "was forked", id="a query in another thread"),
         pytest.param(WRITE.format("old"), "was forked", id="a development node"),
         pytest.param(

@@ -116,7 +116,7 @@ class JoinHandler:
         try:
             self._table.introduced(link, join.row or b"")
         except EntryFault as fault:
-            context.refuse(fault.reason)
+            context.reject(link, fault.reason, f"the row in its `join`: {fault}")
             context.close(link, CloseCode.FAULTS, "not a valid record")
             return
         self._table.read_clock(link, join.timestamp)

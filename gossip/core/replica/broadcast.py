@@ -201,7 +201,7 @@ class Broadcaster:
         try:
             entry, new, forwarded = self._merge(text, link)
         except EntryFault as fault:
-            if self.name == "data":
+            if self.name == "data" or fault.reason != "record":
                 self._context.reject(link, fault.reason, str(fault), fault.key)
             else:
                 # Nobody is to blame for a row that comes before its record (`row_delta`).

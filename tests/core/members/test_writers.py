@@ -5,6 +5,7 @@ from base64 import b64encode
 import msgspec
 import pytest
 
+from gossip.core.effects import NoticeKind
 from gossip.core.events import RulesChanged
 from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Admission
@@ -12,7 +13,7 @@ from gossip.core.members.record import NodeKey, PeerRecord, bound_id
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support import meeting
-from tests.support.core import Subject, closed, sent
+from tests.support.core import Subject, closed, notices, sent
 from tests.support.frames import MOVED, WALL, join, key_of, record, row, rows, wire
 from tests.support.members import (
     DAY,
@@ -375,3 +376,11 @@ def test_a_chosen_or_unproven_id_is_free_once_its_row_ends(node_id: str, mode: A
     subject.handle(RulesChanged(meeting.rules()))
     subject.receive(1, rows(row(with_key(node_id, OTHER_KEY, by=9), key=OTHER_KEY)))
     assert subject.statuses()[node_id] == "active"
+
+
+def test_the_log_names_the_peer_of_a_row_that_does_not_fit_or_spoils_its_join() -> None:
+    subject = listening(limits=Limits(members=1))
+    assert notices(deliver_rows(subject, row("x"))) == [(NoticeKind.INPUT_REFUSED, "teller")]
+    subject.accept(7)
+    (frame := join("y"))["data"]["row"] = wire(row("z"))
+    assert notices(subject.receive(7, frame)) == [(NoticeKind.INPUT_REFUSED, "y")]

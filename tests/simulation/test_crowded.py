@@ -58,7 +58,7 @@ def test_a_node_that_is_sent_to_members_out_of_its_reach_founds_nothing_and_come
         assert node.get("key") or node.unsure("key")
         return node.ready
 
-    assert cluster.wait_for(has_it, within=60, every=0.1) > 2
+    assert cluster.wait_for(has_it, within=20, every=0.1) > 2
 
 
 def test_three_bootstrap_peers_found_a_cluster_amid_a_crowd():

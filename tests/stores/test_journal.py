@@ -391,6 +391,7 @@ async def test_changes_of_known_members_and_the_history_share_a_later_transactio
         for at, urgent in enumerate(
             (
                 lambda: journal.store_peer(PeerRecord(node_id="new")),
+                lambda: journal.store_peer(PeerRecord(node_id="new", gossip_endpoint="ws://a/ws")),
                 lambda: journal.forget_peer("new"),
                 lambda: journal.store_entry(Entry("learned", 1, b"1")),
             )

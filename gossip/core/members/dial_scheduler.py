@@ -279,7 +279,8 @@ class DialScheduler:
             # All nodes share the visits, or a bootstrap peer would have a link to each of them.
             shared = self._config.dial_backoff_max * len(self._table.native())
             wait += self._context.rng.uniform(0, 2 * shared)
-        target.visits += 1
+        # A node that was sent on may reach nobody else, so it must come back soon.
+        target.visits += self._context.phase.caught_up
         target.due = self._context.now.monotonic + wait
 
     def redial_bootstrap(self) -> None:

@@ -123,7 +123,10 @@ def test_a_node_of_a_large_cluster_founds_without_a_link_to_every_member() -> No
 
 @pytest.mark.parametrize(("links", "recipients"), [(FULL_MESH_DEGREE - 1, 62), (200, 12)])
 def test_a_seed_pushes_the_row_of_a_newcomer_to_few_of_many_links(links, recipients) -> None:
-    subject = linked(links)
+    subject = linked(0)
+    for link in range(1, links + 1):
+        # The seed would send peers with an address on to each other.
+        subject.joined(link, f"p{link}", gossip_endpoint=None, **CURRENT)
     subject.wait(0.5)
     effects = subject.joined(999, "new", **CURRENT) + subject.wait(0.2)
     assert sum("new" in pushed_rows(effects, link) for link in range(1, links + 1)) == recipients

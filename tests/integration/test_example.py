@@ -87,7 +87,8 @@ def test_instances_of_a_site_share_flags_under_every_server(instances: list[Inst
     assert instances[0].client.request("POST", "/flags/sale", b"on=").status == 403
     assert "flags/sale" in browser.get("/admin/gossip/entryrow/")
     assert 'href="/cluster/gossip/data/flags%2Fsale"' in browser.get("/cluster/?prefix=flags/")
-    assert '"status":"healthy"' in browser.get("/cluster/gossip/health")
+    # A `join` that waited for a starting process looks like a slow clock, until the next round.
+    eventually(lambda: '"status":"healthy"' in browser.get("/cluster/gossip/health"))
     browser.close()
 
 

@@ -96,7 +96,12 @@ class Link:
     def is_dialed_by(self, nodes: Collection[Node]) -> bool:
         """Whether one of these nodes dialed the connection."""
         end = sockets().get(self.ports)
-        return any(end in node.open_files() for node in nodes)
+        for node in nodes:
+            # A node may have ended while another still dials.
+            with suppress(FileNotFoundError):
+                if end in node.open_files():
+                    return True
+        return False
 
     async def carry(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
         """Forward data from one end until the end of the stream."""

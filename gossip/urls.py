@@ -34,7 +34,7 @@ def admin_urls(route: str) -> list[URLPattern | URLResolver]:
     if settings.GOSSIP.embedded:
         return []
     return [
-        path(route, RedirectView.as_view(pattern_name="admin:index")),
+        path(route, RedirectView.as_view(pattern_name="admin:index"), name="admin"),
         # `include` returns such a tuple, but would import the module at once.
         path(f"{route}/", ("gossip.admin.urls", "admin", "admin")),
     ]

@@ -153,7 +153,7 @@ class ProjectHandler(ASGIHandler):
         with suppress(Resolver404):
             match = self._short.route(_path_info(scope))
             if (guard := guard_of(match.func)) is None:
-                kind = "admin" if "admin" in match.app_names else "project"
+                kind = "admin" if "admin" in {*match.app_names, match.url_name} else "project"
         scope = {**scope, _KIND: kind}
         with self._upload(scope, receive, guard) as upload:
             if (refused := await upload.read()) is not None:

@@ -13,7 +13,7 @@ from django.http import HttpRequest, HttpResponse
 
 from gossip.api.handler import ApiHandler
 from gossipnode.handler import AT_ONCE, AdminRequest, ProjectHandler
-from tests.support.asgi import ask, scope
+from tests.support.asgi import ask, scope, stays_connected
 
 LOGIN = b"/admin/login/"
 
@@ -24,6 +24,31 @@ async def test_a_body_that_is_too_large_is_refused() -> None:
     assert answer.status == 413
     assert answer.headers["connection"] == "close"
     assert b"larger than 2621440 bytes" in answer.body
+
+
+async def test_a_write_that_the_server_cancels_at_its_end_gets_503(monkeypatch):
+    reached, events = asyncio.Event(), []
+    incoming = [{"type": "http.request", "body": b"{}"}]
+
+    async def hang(*_):
+        reached.set()
+        await asyncio.Future()
+
+    async def receive():
+        return incoming.pop() if incoming else await stays_connected()
+
+    async def send(event):
+        events.append(event)
+
+    monkeypatch.setattr(ASGIHandler, "__call__", hang)
+    handler = ProjectHandler(ApiHandler())
+    request = asyncio.create_task(handler(scope("POST", b"/gossip/data"), receive, send))
+    await asyncio.wait_for(reached.wait(), 10)
+    request.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await request
+    assert events[0]["status"] == 503
+    assert b"the write may still happen" in events[1]["body"]
 
 
 @pytest.mark.parametrize(("destination", "status"), [("script", 403), ("document", 200)])

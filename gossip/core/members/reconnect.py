@@ -27,6 +27,8 @@ _START_POLL_INTERVAL = 0.025
 """Seconds between two checks whether the first dials have finished."""
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
+_SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
+"""Only a node that runs closes with these."""
 _OURSELVES = "this node itself answers there"
 CLOSE_REASONS = {
     None: "the connection broke before a join",
@@ -218,7 +220,7 @@ class Reconnector:
         if code in _REFUSALS:
             self._dials.refused[url] = why
         self._dials.failed(url, why, reported=code in (CloseCode.OWN_ID, CloseCode.ELSEWHERE))
-        if link.closed_with is not None or code not in (CloseCode.TOO_MANY, CloseCode.NOT_ADMITTED):
+        if link.closed_with is not None or code not in _SIGNS_OF_LIFE:
             # A node that stops says goodbye on all links, even before a `join`.
             leaves = code in (CloseCode.GOODBYE, _GOING_AWAY)
             self._suspect_at(url, why, refused=not leaves)

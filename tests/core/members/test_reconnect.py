@@ -110,6 +110,19 @@ def test_a_newcomer_dials_its_only_peer_again_that_soon_made_room_for_others() -
     assert dials(subject.lose(1, CloseCode.ENOUGH) + subject.wait(1.1)) == [endpoint("x")]
 
 
+@pytest.mark.parametrize(
+    ("code", "status"),
+    [(CloseCode.ENOUGH, "active"), (CloseCode.TOO_MANY, "active"), (None, "suspected")],
+)
+def test_a_member_that_says_before_its_join_that_it_is_full_is_alive(code, status):
+    subject = listening()
+    subject.joined(2, "x")
+    assert endpoint("x") in dials(subject.lose(2) + subject.wait(1.0))
+    subject.reach(3, endpoint("x"))
+    subject.lose(3, code)
+    assert subject.statuses()["x"] == status
+
+
 def test_a_silent_member_is_dialed_again_and_again() -> None:
     subject = listening()
     subject.joined(2, "x")

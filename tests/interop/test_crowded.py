@@ -14,14 +14,26 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
+KEEPING = """
+from gossip.core.members import overlay
+from gossipnode.settings import *
+
+overlay.SETTLED = float("inf")
+"""
+
 
 @pytest.mark.parametrize("release", [None, RELEASE_0_6, RELEASE_0_3])
 def test_a_node_that_is_sent_on_founds_no_cluster_and_denies_no_key(tmp_path, release):
     # The crowd answers no probes.
     patient = {"GOSSIP_SUSPICION_TIMEOUT": "300000", "GOSSIP_CLEANUP_TIMEOUT": "300000"}
+    # The peer would close its surplus links after ten seconds, and a slow newcomer meet no crowd.
+    (tmp_path / "keeping.py").write_text(KEEPING)
+    patient |= {"DJANGO_SETTINGS_MODULE": "keeping", "PYTHONPATH": str(tmp_path)}
     with NodeProcess(free_port(), tmp_path / "seed", settings=patient) as seed, ExitStack() as end:
         seed.client.set("key", 1)
         settings = {"GOSSIP_BOOTSTRAP_PEERS": seed.url, "GOSSIP_FOUND_AFTER": "1000"}
+        # The peer may dial any member without a link, and would give the newcomer the state.
+        settings["GOSSIP_PUBLIC_URL"] = f"ws://127.0.0.1:{CLOSED}/new/ws"
         newcomer = NodeProcess(free_port(), tmp_path / "new", settings=settings)
         run_from(newcomer, release and checkout(tmp_path / "code", release))
         newcomer.data_dir.mkdir(mode=0o700)

@@ -42,7 +42,10 @@ NEUTRAL_MIDDLEWARE: Final = frozenset(
         "django.middleware.clickjacking.XFrameOptionsMiddleware",
     }
 )
-"""Middleware that lets every request through to the node's views, while no setting of it is set."""
+"""Middleware that lets every request through to the node's views, while no setting of it is set.
+
+The list repeats `settings.py` on purpose: whatever the owner adds there must not count as neutral.
+"""
 _THEIR_SETTINGS: Final = ("SECURE_", "X_FRAME_", "USE_X_", "PREPEND_WWW", "DISALLOWED_USER_AGENTS")
 """How the names of those settings begin."""
 AT_ONCE: Final = 4

@@ -191,6 +191,17 @@ def test_a_node_gets_no_frame_before_its_remaining_work_is_done() -> None:
     assert b.given[-6:] == expected
 
 
+def test_a_close_does_not_overtake_the_frames_that_wait() -> None:
+    stage = Stage()
+    a, b = stage.connect()
+    b.answers[events.FrameReceived] = [effects.ScheduleResume()]
+    sends = [effects.Send((LinkId(1),), b"%d" % number) for number in range(100)]
+    stage.make_it(a, events.Resumed(), *sends, effects.CloseLink(LinkId(1), 4430, "crowded"))
+    stage.run()
+    assert len(given(b, events.FrameReceived)) == 100
+    assert b.given[-1] == events.LinkClosed(LinkId(1), 4430)
+
+
 def test_frames_and_closes_travel_between_nodes() -> None:
     stage = Stage()
     a, b = stage.connect()

@@ -8,7 +8,6 @@ everywhere.
 from base64 import b64decode, b64encode
 from functools import lru_cache
 from hashlib import sha256
-from urllib.parse import urlsplit
 
 import msgspec
 from cryptography.exceptions import InvalidSignature
@@ -86,7 +85,7 @@ class PeerRecord(
     @property
     def called(self) -> str:
         """How to name the node to people: by its name, else by its host and port."""
-        return self.name or urlsplit(self.gossip_endpoint or "").netloc or self.node_id
+        return self.name or addresses.host_and_port(self.gossip_endpoint or "") or self.node_id
 
 
 def bound_id(public_key: bytes) -> str:

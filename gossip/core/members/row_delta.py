@@ -7,6 +7,7 @@ Releases up to 0.6 send a suspicion with an empty value.
 """
 
 import re
+from functools import lru_cache
 
 import msgspec
 
@@ -24,7 +25,9 @@ _LIMITS = Limits()
 _RECORD = b'{\\"'
 """The beginning of a record within a row."""
 # In a string of the record, the quotes would be escaped.
-_incarnation = re.compile(r'(?<="incarnation":)\d+')
+_incarnation = re.compile(r'"incarnation":\d+')
+_CACHED = 2_048
+"""Deltas that are kept decoded and restored, because each comes from several peers."""
 
 
 def _sealed(row: Entry) -> str:
@@ -50,17 +53,28 @@ def to_delta(row: Entry, before: Entry | None) -> bytes | None:
 
 def _renewed(sealed: str, row: Entry) -> str:
     """The record in this text, with the incarnation of a later row."""
-    return _incarnation.sub(str(incarnation_of(row)), sealed[SIGNATURE:])
+    return _incarnation.sub(f'"incarnation":{incarnation_of(row)}', sealed[SIGNATURE:])
 
 
 def from_delta(text: bytes, rows: StateMap) -> bytes:
     """The text of the same row with its record. Raises `EntryFault` if we lack that."""
     if _RECORD in text:
         return text
-    row = decode_entry(text, _LIMITS)
-    held, signature = rows.get(row.key), _sealed(row)
-    if held is None or not (signature or incarnation_of(held) == incarnation_of(row)):
+    if (held := rows.get(_decode(text).key)) is None:
         raise EntryFault("record")
-    known = _sealed(held)
+    return _restore(text, held)
+
+
+@lru_cache(maxsize=_CACHED)
+def _decode(text: bytes) -> Entry:
+    return decode_entry(text, _LIMITS)
+
+
+@lru_cache(maxsize=_CACHED)
+def _restore(text: bytes, held: Entry) -> bytes:
+    row = _decode(text)
+    signature, known = _sealed(row), _sealed(held)
+    if not signature and incarnation_of(held) != incarnation_of(row):
+        raise EntryFault("record")
     sealed = signature + _renewed(known, row) if signature else known
     return encode_entry(msgspec.structs.replace(row, value=to_json(sealed)))

@@ -97,6 +97,12 @@ def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
 
 
 @lru_cache(maxsize=4_096)
+def host_and_port(url: str) -> str:
+    """Return them as the URL has them. The cache of `urlsplit` is too small for a large cluster."""
+    return urlsplit(url).netloc
+
+
+@lru_cache(maxsize=4_096)
 def names_loopback(url: str) -> bool:
     """Whether the host of this URL is a loopback name or address."""
     host = (urlsplit(url).hostname or "").removesuffix(".")

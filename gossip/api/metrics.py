@@ -14,7 +14,7 @@ from django.conf import settings
 
 from gossip import __version__, services
 from gossip.core.links import Encryption
-from gossip.core.stats import MemberFilter
+from gossip.core.stats import COUNTERS, MemberFilter
 from gossip.services.cluster import find_members
 from gossip.utils.stderr import STDERR
 
@@ -32,32 +32,6 @@ MAX_SILENT_SERIES = 100
 _SILENT = MemberFilter(statuses=("suspected", "lost"), limit=MAX_SILENT_SERIES)
 # The socket of a silent member may stay open for a while.
 _CONNECTED = MemberFilter(statuses=("active",), linked=True)
-
-COUNTERS = {
-    "messages_sent": "Frames sent, one for each link.",
-    "messages_received": "Valid frames received.",
-    "gossip_rounds": "Rounds of repair.",
-    "entries_applied": "Entries from peers that were newer.",
-    "entries_stale": "Entries from peers that were not.",
-    "duplicates": "Messages seen before.",
-    "forwarded": "Updates passed on, one for each link.",
-    "writes": "Local writes acknowledged.",
-    "writes_refused": "Local writes refused.",
-    "pulls": "Repairs with a peer begun, because the states differed.",
-    "pages_served": "Pages of entries sent to peers that repair.",
-    "tombstones_dropped": "Old deletions forgotten, because there were too many.",
-    "refutations": "Suspicions of this node that it refuted.",
-    "probes_failed": "Peers that answered neither this node nor its helpers.",
-    "posts_sent": "Messages that programs sent at this node, queries and replies included.",
-    "posts_delivered": "Such messages of all members that arrived here.",
-    "posts_forwarded": "Frames with such messages that were passed on.",
-    "gaps": "Times that listeners were told that messages of a member may be lost.",
-    "links_opened": "Links opened.",
-    "links_closed": "Links closed.",
-    "dials": "Dials.",
-    "dials_failed": "Dials that led to no link.",
-}
-"""Fields of `gossip.core.stats.Stats`, which become `gossip_…_total`."""
 
 
 async def exposition() -> bytes:
@@ -218,9 +192,9 @@ def _counter_metrics(overview: Overview) -> Iterator[Metric]:
     from prometheus_client.metrics_core import CounterMetricFamily
 
     counted = overview.stats
-    for field, text in COUNTERS.items():
+    for field, label in COUNTERS.items():
         name = field if field.startswith("gossip_") else f"gossip_{field}"
-        yield CounterMetricFamily(name, text, getattr(counted, field))
+        yield CounterMetricFamily(name, f"{label.text}.", getattr(counted, field))
     yield CounterMetricFamily(
         "gossip_heartbeats_sent", "Heartbeats sent.", overview.heartbeats_sent
     )

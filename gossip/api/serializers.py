@@ -22,8 +22,9 @@ from gossip.api.events import HEARTBEAT
 from gossip.api.responses import iso
 from gossip.core.links import Encryption
 from gossip.core.members.member import Status
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import COUNTERS, MemberView, Overview
 from gossip.services import SAMPLE, ChangeKind, Health, PeerCounts, Record, WatchCounts
+from gossip.utils.texts import camel_case
 
 DIGITS: Final = 18
 HISTORY_DEFAULT_LIMIT: Final = 100
@@ -318,26 +319,11 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
     messagesReceived = CountField(source="overview.stats.messages_received")
     gossipRounds = CountField(source="overview.stats.gossip_rounds")
     lastGossipTime = TimeField(source="overview.stats.last_gossip_time", allow_null=True)
-    entriesApplied = CountField(source="overview.stats.entries_applied")
-    entriesStale = CountField(source="overview.stats.entries_stale")
-    duplicates = CountField(source="overview.stats.duplicates")
-    forwarded = CountField(source="overview.stats.forwarded")
-    writes = CountField(source="overview.stats.writes")
-    writesRefused = CountField(source="overview.stats.writes_refused")
-    pulls = CountField(source="overview.stats.pulls")
-    pagesServed = CountField(source="overview.stats.pages_served")
-    tombstonesDropped = CountField(source="overview.stats.tombstones_dropped")
-    refutations = CountField(source="overview.stats.refutations")
-    probesFailed = CountField(source="overview.stats.probes_failed")
     selfDoubt = CountField(source="overview.self_doubt")
     answerTimeout = serializers.SerializerMethodField("answer_timeout", help_text="Milliseconds")
     keys = CountField(source="overview.live")
     setAside = serializers.SerializerMethodField("set_aside", help_text="Always 0")
     links = CountField(source="overview.links")
-    linksOpened = CountField(source="overview.stats.links_opened")
-    linksClosed = CountField(source="overview.stats.links_closed")
-    dials = CountField(source="overview.stats.dials")
-    dialsFailed = CountField(source="overview.stats.dials_failed")
     watchers = CountField(source="watchers.watching")
     watchersRefused = CountField(source="watchers.refused")
     watchersDropped = CountField(source="watchers.dropped")
@@ -346,16 +332,13 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
         source="overview.state_bytes", help_text="Estimated memory, with tombstones"
     )
     maxStateBytes = CountField(source="overview.max_state_bytes", help_text="The quota in force")
-    postsSent = CountField(
-        source="overview.stats.posts_sent", help_text="Messages that programs sent at this node"
-    )
-    postsDelivered = CountField(
-        source="overview.stats.posts_delivered", help_text="Such messages that arrived here"
-    )
-    postsForwarded = CountField(
-        source="overview.stats.posts_forwarded", help_text="Frames with them that were passed on"
-    )
-    gaps = CountField(source="overview.stats.gaps", help_text="Possible losses of such messages")
+
+    def get_fields(self) -> dict[str, Any]:
+        """Add the counters. The three that are declared above keep their places."""
+        return super().get_fields() | {
+            camel_case(name): CountField(source=f"overview.stats.{name}", help_text=label.text)
+            for name, label in COUNTERS.items()
+        }
 
     def answer_timeout(self, counters: StatsSource) -> int:
         return round(counters.overview.answer_timeout * 1000)

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable
+from typing import Annotated, NamedTuple, get_args, get_type_hints
 
 import msgspec
 
@@ -10,51 +11,59 @@ from gossip.core.links import Encryption
 from gossip.core.members.record import PeerRecord
 
 
-class Stats(msgspec.Struct, kw_only=True):
-    """Counters since the start of the process. Only the node adds to them; anybody may read."""
+class Label(NamedTuple):
+    """What the status page, the metrics and the OpenAPI document call a counter."""
 
-    messages_sent: int = 0
-    """Frames sent, counted once for each link."""
-    messages_received: int = 0
-    """Valid frames received."""
-    gossip_rounds: int = 0
+    group: str
+    text: str
+
+
+class Stats(msgspec.Struct, kw_only=True):
+    """Counters since the start of the process. Only the node adds to them; anybody may read.
+
+    A field with a `Label` appears in `/gossip/stats`, in `/metrics` and on the status page.
+    """
+
+    messages_sent: Annotated[int, Label("Gossip", "Frames sent, on all links")] = 0
+    messages_received: Annotated[int, Label("Gossip", "Valid frames received")] = 0
+    gossip_rounds: Annotated[int, Label("Anti-entropy", "Gossip rounds")] = 0
     last_gossip_time: int | None = None
     """Milliseconds of wall time of the last round; None before the first."""
-    entries_applied: int = 0
-    """Entries from peers that were newer than ours."""
-    entries_stale: int = 0
-    """Entries from peers that were not newer than ours."""
-    duplicates: int = 0
-    """Messages seen before."""
-    forwarded: int = 0
-    """Entries forwarded, counted once for each link."""
-    writes: int = 0
-    """Local writes acknowledged."""
-    writes_refused: int = 0
-    pulls: int = 0
-    """Pulls begun because roots differed."""
-    pages_served: int = 0
-    """Pages of entries sent to peers that pull."""
-    tombstones_dropped: int = 0
-    """Old tombstones dropped because there were too many."""
-    refutations: int = 0
-    """Rows about this node that others wrote, and that it replaced: mostly suspicions."""
-    probes_failed: int = 0
-    """Probes that got neither a direct nor an indirect ack."""
-    posts_sent: int = 0
-    """Messages that local clients sent."""
-    posts_delivered: int = 0
-    """Messages for the listeners of this node, its own included."""
-    posts_forwarded: int = 0
-    """Frames with messages of others that were passed on, counted once for each link."""
-    gaps: int = 0
-    """Times that listeners were notified of messages that may be lost."""
-    links_opened: int = 0
-    links_closed: int = 0
-    dials: int = 0
-    dials_failed: int = 0
+    entries_applied: Annotated[int, Label("Data", "New updates from peers")] = 0
+    entries_stale: Annotated[int, Label("Data", "Known or outdated updates from peers")] = 0
+    duplicates: Annotated[int, Label("Gossip", "Duplicate messages")] = 0
+    forwarded: Annotated[int, Label("Gossip", "Updates forwarded, on all links")] = 0
+    writes: Annotated[int, Label("Data", "Local writes acknowledged")] = 0
+    writes_refused: Annotated[int, Label("Data", "Local writes refused")] = 0
+    pulls: Annotated[int, Label("Anti-entropy", "Syncs begun because states differed")] = 0
+    pages_served: Annotated[int, Label("Anti-entropy", "Pages of entries sent to peers")] = 0
+    tombstones_dropped: Annotated[int, Label("Anti-entropy", "Old tombstones dropped")] = 0
+    refutations: Annotated[int, Label("Failure detection", "Suspicions of this node refuted")] = 0
+    """Any other row about this node that it had to replace counts too."""
+    probes_failed: Annotated[int, Label("Failure detection", "Failed probes")] = 0
+    """They got neither a direct nor an indirect ack."""
+    posts_sent: Annotated[int, Label("User messages", "Messages that local clients sent")] = 0
+    """Queries and replies count too."""
+    posts_delivered: Annotated[int, Label("User messages", "Messages delivered here")] = 0
+    """Those of this node count too."""
+    posts_forwarded: Annotated[int, Label("User messages", "Frames of messages forwarded")] = 0
+    """Each counts once for each link."""
+    gaps: Annotated[int, Label("User messages", "Possible losses of messages")] = 0
+    links_opened: Annotated[int, Label("Connections", "Connections opened")] = 0
+    links_closed: Annotated[int, Label("Connections", "Connections closed")] = 0
+    dials: Annotated[int, Label("Connections", "Attempts to connect")] = 0
+    dials_failed: Annotated[int, Label("Connections", "Failed attempts to connect")] = 0
     refused: Counter[str] = msgspec.field(default_factory=Counter)
     """Input refused, by reason: frames, entries, records, names and dials alike."""
+
+
+COUNTERS = {
+    name: label
+    for name, hint in get_type_hints(Stats, include_extras=True).items()
+    for label in get_args(hint)
+    if isinstance(label, Label)
+}
+"""The labels, by the names of their fields."""
 
 
 class MemberView(msgspec.Struct, frozen=True, kw_only=True):

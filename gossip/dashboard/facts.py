@@ -1,13 +1,15 @@
 """What the status page says about this node: its state, its settings and its counters."""
 
+from collections import defaultdict
 from typing import Any, NamedTuple
 
 from django.conf import settings
 
 from gossip.core.health import Problem
-from gossip.core.stats import MemberView, Overview
+from gossip.core.stats import COUNTERS, MemberView, Overview
 from gossip.dashboard import texts
 from gossip.dashboard.rows import duration, size
+from gossip.utils.texts import camel_case
 
 
 class Fact(NamedTuple):
@@ -15,6 +17,14 @@ class Fact(NamedTuple):
     text: str
     setting: str
     """The variable that decides it."""
+
+
+class CounterRow(NamedTuple):
+    name: str
+    """The name in `GET /gossip/stats`."""
+    label: str
+    value: str
+    rate: str = ""
 
 
 def quota(now: Overview) -> dict[str, Any]:
@@ -48,9 +58,11 @@ def configuration() -> list[Fact]:
     node = settings.GOSSIP
     copies = {1: "this node", "all": "all nodes"}.get(node.copies, f"{node.copies} nodes")
     return [
-        Fact("Copies of a write", copies, "GOSSIP_COPIES"),
-        Fact("Founds a cluster", _founding(), "GOSSIP_FOUND_AFTER"),
-        Fact("Admission", texts.ADMISSION[node.admission], "GOSSIP_ADMISSION"),
+        Fact("Gossip interval", f"{node.interval:,} ms", "GOSSIP_INTERVAL"),
+        Fact("Fanout", f"{node.fanout} per round", "GOSSIP_FANOUT"),
+        Fact("Write concern", f"on the disk of {copies}", "GOSSIP_COPIES"),
+        Fact("Bootstrap", _bootstrap(), "GOSSIP_FOUND_AFTER"),
+        Fact("Who may join", texts.ADMISSION[node.admission], "GOSSIP_ADMISSION"),
         Fact(
             "HTTP access", "this machine only" if node.local_http else "open", "GOSSIP_HTTP_ACCESS"
         ),
@@ -59,13 +71,13 @@ def configuration() -> list[Fact]:
     ]
 
 
-def _founding() -> str:
+def _bootstrap() -> str:
     node = settings.GOSSIP
     if not node.bootstrap_peers:
-        return "at once, if new"
+        return "no peers set: may start a new cluster"
     if node.found_after is None:
-        return "only with all bootstrap peers"
-    return f"after {duration(node.found_after // 1000).removesuffix(' 0 s')}, if new"
+        return "waits for its peers without a timeout"
+    return f"waits up to {duration(node.found_after // 1000).removesuffix(' 0 s')} for its peers"
 
 
 def _writing() -> str:
@@ -76,25 +88,22 @@ def _writing() -> str:
     return "this machine only" if local else "off: no token is set"
 
 
-def counters(now: Overview, watching: int) -> list[dict[str, Any]]:
+def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:
+    """Return the rows of each group: first the present values, then the counters."""
+    groups = defaultdict[str, list[CounterRow]](list)
+    for group, name, text, value in (
+        ("Data", "watchers", "Watchers now", watching),
+        ("Connections", "links", "Connections open now", now.links),
+        ("Failure detection", "selfDoubt", "Local health, 0 (good) to 8", now.self_doubt),
+        ("Failure detection", "answerTimeout", "Probe timeout, ms", now.answer_timeout * 1000),
+    ):
+        groups[group].append(CounterRow(name, text, f"{value:,.0f}"))
     seconds = max(1.0, (now.me.last_seen - now.started) / 1000)
-    gauges = {
-        "links": now.links,
-        "selfDoubt": now.self_doubt,
-        "answerTimeout": round(now.answer_timeout * 1000),
-        "watchers": watching,
-    }
-
-    def row(counter: texts.Counter) -> dict[str, Any]:
-        value = gauges[counter.name] if counter.gauge else getattr(now.stats, _snake(counter.name))
-        rate = 0 if counter.gauge else value / seconds
-        shown = f"{rate:,.1f}/s" if rate >= 0.05 else ""
-        return {"counter": counter, "value": f"{value:,}", "rate": shown}
-
-    return [
-        {"title": group.title, "rows": [row(counter) for counter in group.counters]}
-        for group in texts.COUNTERS
-    ]
+    for name, (group, text) in COUNTERS.items():
+        value = getattr(now.stats, name)
+        rate = f"{value / seconds:,.1f}/s" if value / seconds >= 0.05 else ""
+        groups[group].append(CounterRow(camel_case(name), text, f"{value:,}", rate))
+    return dict(groups)
 
 
 def refused(now: Overview) -> list[dict[str, Any]]:
@@ -104,7 +113,3 @@ def refused(now: Overview) -> list[dict[str, Any]]:
         {"reason": reason, "words": texts.REFUSED.get(reason, reason), "count": f"{count:,}"}
         for reason, count in sorted(counted.items(), key=lambda item: (-item[1], item[0]))
     ]
-
-
-def _snake(name: str) -> str:
-    return "".join(f"_{letter.lower()}" if letter.isupper() else letter for letter in name)

@@ -1,4 +1,4 @@
-"""The texts of the status page: explanations of health, and labels of counters and refusals."""
+"""The texts of the status page: explanations of health, and labels of refusals."""
 
 import re
 from typing import NamedTuple
@@ -22,21 +22,6 @@ class Explanation(NamedTuple):
     title: str
     meaning: str
     advice: str = ""
-
-
-class Counter(NamedTuple):
-    """One number of `GET /gossip/stats`."""
-
-    name: str
-    """The name in that response."""
-    label: str
-    gauge: bool = False
-    """Whether it is a current value, which has no rate."""
-
-
-class Group(NamedTuple):
-    title: str
-    counters: tuple[Counter, ...]
 
 
 STATUSES = (
@@ -203,7 +188,7 @@ REASONS = (
         "This node is provisional",
         "This node is new, and a bootstrap peer that may have the data is silent. It serves its"
         " keys and takes plain writes, but a key that is missing here may exist. Conditions,"
-        " exports and /readyz get 503. It founds a cluster after GOSSIP_FOUND_AFTER.",
+        " exports and /readyz get 503. It starts a new cluster after GOSSIP_FOUND_AFTER.",
         "Start the named nodes. To begin a new cluster here, start this node without"
         " GOSSIP_BOOTSTRAP_PEERS.",
     ),
@@ -221,7 +206,7 @@ REASONS = (
         "refused",
         "This node cannot join its cluster",
         "This node is new, and it and a bootstrap peer refuse each other. A cluster is there, so"
-        " this node founds none and is not ready.",
+        " this node starts no new one and is not ready.",
         "Give it the keys and the name of that cluster, and an id of its own. The logs of both"
         " nodes name the cause.",
     ),
@@ -242,7 +227,7 @@ REASONS = (
     Explanation(
         "starting",
         "The node is starting",
-        "It dials the members that it knows, for two seconds at most.",
+        "It connects to the members that it knows, for two seconds at most.",
         "Wait.",
     ),
     Explanation(
@@ -297,51 +282,6 @@ ADMISSION = {
     "accept": "any node, with or without a key",
     "require": "members only",
 }
-
-COUNTERS = (
-    Group(
-        "Data",
-        (
-            Counter("writes", "Writes accepted here"),
-            Counter("writesRefused", "Writes refused here"),
-            Counter("entriesApplied", "Updates from peers"),
-            Counter("entriesStale", "Updates already known"),
-        ),
-    ),
-    Group(
-        "Messages",
-        (
-            Counter("messagesSent", "Sent"),
-            Counter("messagesReceived", "Received"),
-            Counter("forwarded", "Updates forwarded"),
-            Counter("duplicates", "Duplicates"),
-        ),
-    ),
-    Group(
-        "Repair",
-        (
-            Counter("gossipRounds", "Repair rounds"),
-            Counter("pulls", "Repairs begun"),
-            Counter("pagesServed", "Pages served to others"),
-            Counter("tombstonesDropped", "Tombstones dropped"),
-        ),
-    ),
-    Group(
-        "Connections",
-        (
-            Counter("links", "Sockets open now", gauge=True),
-            Counter("linksOpened", "Opened"),
-            Counter("linksClosed", "Closed"),
-            Counter("dials", "Dials"),
-            Counter("dialsFailed", "Failed dials"),
-            Counter("probesFailed", "Failed probes"),
-            Counter("refutations", "Suspicions refuted"),
-            Counter("selfDoubt", "Local health, 0 (good) to 8", gauge=True),
-            Counter("answerTimeout", "Probe timeout, ms", gauge=True),
-            Counter("watchers", "Watchers of events now", gauge=True),
-        ),
-    ),
-)
 
 REFUSED = {
     "admission": "Connections of nodes that did not prove membership",

@@ -95,3 +95,9 @@ def _charset(declared: str) -> str:
     except LookupError:
         return "utf-8"
     return name if name in _DECLARABLE else "utf-8"
+
+
+def camel_case(name: str) -> str:
+    """Return the name that a field has in JSON."""
+    first, *others = name.split("_")
+    return first + "".join(map(str.capitalize, others))

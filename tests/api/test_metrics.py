@@ -11,8 +11,7 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from gossip.api.metrics import COUNTERS
-from gossip.core.stats import Stats
+from gossip.core.stats import COUNTERS, Stats
 from gossip.runtime.instruments import Histogram, LayerCounts
 from tests.support.fake_port import FakePort
 from tests.support.process import ROOT

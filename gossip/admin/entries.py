@@ -25,7 +25,7 @@ from gossip.admin.changelist import MAX_ROWS, IndexedChangeList, LargeTableAdmin
 from gossip.admin.entry_form import EntryForm
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.dashboard.rows import moment, preview, short_id
+from gossip.dashboard.rows import display_name, moment, preview, short_id
 from gossip.models import EntryRow
 from gossip.services import dispatch
 from gossip.stores.damage import damaged_keys
@@ -160,8 +160,9 @@ class EntryAdmin(LargeTableAdmin):
         """Return the list, with the checked columns of the rows on its page."""
         page = super().get_changelist_instance(request)
         intact = _intact_entries([literal(row.key) for row in page.result_list])
+        names = _names_of_members()
         for row in page.result_list:
-            row.entry = intact.get(literal(row.key))
+            row.entry, row.names = intact.get(literal(row.key)), names
         return page
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
@@ -228,10 +229,11 @@ class EntryAdmin(LargeTableAdmin):
 
     @admin.display(description="writer")
     def writer(self, row: EntryRow) -> str:
-        """Return the writer's id, shortened; the form of the entry has all of it."""
+        """Return the writer's name, or else its shortened id; the form has the whole id."""
         entry = _listed(row)
         origin = "" if entry is None else entry.origin or ""
-        return format_html('<span title="{}">{}</span>', visible(origin), short_id(origin))
+        name = row.names.get(origin) or short_id(origin)  # type: ignore[attr-defined]  # added for the list
+        return format_html('<span title="{}">{}</span>', visible(origin), name)
 
     @admin.display(description="writer")
     def whole_writer(self, row: EntryRow) -> str:
@@ -320,7 +322,9 @@ class EntryAdmin(LargeTableAdmin):
 
 
 def _time(millis: int) -> str:
-    return format_html('<span class="nowrap">{}</span>', moment(millis))
+    """A line may break after the day, so that all columns fit on the screen of a laptop."""
+    parts = moment(millis).split(" ", 1)
+    return format_html('<span class="nowrap">{}</span> <span class="nowrap">{}</span>', *parts)
 
 
 def _listed(row: EntryRow) -> Entry | None:
@@ -335,6 +339,15 @@ def _intact_entries(keys: list[str]) -> dict[str, Entry]:
         with suppress(RowDamaged):
             intact[row[0]] = entry_from_row(row)
     return intact
+
+
+def _names_of_members() -> dict[str, str]:
+    """Return the names on the page of members, by id. The list must also work without a node."""
+    try:
+        records = [services.overview().me, *(view.record for view in services.members("all"))]
+    except (services.NoEngine, services.Unavailable):
+        return {}
+    return {record.node_id: display_name(record) for record in records}
 
 
 def _has_caught_up() -> bool:

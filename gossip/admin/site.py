@@ -4,12 +4,14 @@ from http import HTTPStatus
 from math import ceil
 from typing import Any
 
+from django.conf import settings
 from django.contrib.admin import AdminSite, autodiscover
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, URLResolver
 
 from gossip.admin import pages, tables
 from gossip.admin.auth import PROXY_ATTEMPTS, FailedLogins
+from gossip.core.wire.addresses import host_and_port
 from gossip.models import PeerRow
 from gossip.utils.log import get_logger
 
@@ -30,6 +32,15 @@ class NodeAdminSite(AdminSite):
         super().__init__(name)
         self.failed_logins = FailedLogins()
         self.failed_by_proxy = FailedLogins(attempts=PROXY_ATTEMPTS)
+
+    def each_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Name this node in the header and the title, because the admins of all look alike."""
+        context, node = super().each_context(request), settings.GOSSIP
+        if context["has_permission"]:
+            name = node.node_name or host_and_port(node.gossip_public_url or node.public_url)
+            context["site_header"] = f"{self.site_header} · {name}"
+            context["site_title"] = f"{self.site_title} · {name}"
+        return context
 
     def login(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None

@@ -2,6 +2,7 @@
 
 import re
 import time
+from dataclasses import replace
 from types import SimpleNamespace
 from urllib.parse import quote
 
@@ -12,6 +13,7 @@ from django.contrib.auth.models import Permission, User
 from django.db import ProgrammingError, connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
+from django.utils.html import strip_tags
 from pytest_django import Settings
 
 from gossip import services
@@ -164,8 +166,41 @@ def test_filters_choose_entries_by_state_age_and_writer(client: Client) -> None:
     assert client.get(f"{LIST}?state=other").status_code == 302
     assert "?key__gt=key%2F00999&amp;state=live" in listed(client, "?state=live&p=10&key__gt=g")[0]
     for path in ("?q=f/", "f_2Fending/change/"):
-        page = client.get(LIST + path).content.decode()
+        page = strip_tags(client.get(LIST + path).content.decode())
         assert ("2100-01-01 00:00:00 UTC" in page, "4102444800000" in page) == (True, False)
+
+
+def writers(client: Client) -> list[str]:
+    origins = "0xme", "0xnamed", "0x" + "f" * 64
+    upsert_entries(
+        "default", [Entry(f"w/{at}", 1, b"1", origin=it) for at, it in enumerate(origins)]
+    )
+    return re.findall(r'"field-writer"><span title="\w+">([^<]*)', listed(client, "?q=w/")[0])
+
+
+def test_a_list_names_its_writers_as_the_page_of_members_does(client, port):
+    port.know("0xnamed", "lost", name="<b>web-2")
+    assert writers(client) == ["localhost:3001", "&lt;b&gt;web-2", "0xffffffff…ffffff"]
+
+
+def test_without_a_node_a_list_shows_the_ids_of_its_writers(client):
+    assert writers(client) == ["0xme", "0xnamed", "0xffffffff…ffffff"]
+
+
+def test_a_list_shows_the_ids_of_its_writers_if_the_node_does_not_respond(client, port):
+    async def silent():
+        raise services.Unavailable("no worker")
+
+    port.overview = silent
+    assert writers(client)[0] == "0xme"
+
+
+@pytest.mark.parametrize(("name", "shown"), [("", "localhost:3001"), ("<b>web", "&lt;b&gt;web")])
+def test_the_header_names_the_node_after_the_login(client, settings, name, shown):
+    settings.GOSSIP = replace(settings.GOSSIP, node_name=name)
+    assert f">gossipnode · {shown}</a>" in listed(client)[0]
+    client.logout()
+    assert shown not in client.get("/admin/login/").content.decode()
 
 
 def test_a_list_shows_only_the_beginning_of_a_value(client: Client) -> None:

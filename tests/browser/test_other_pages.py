@@ -40,6 +40,7 @@ def test_the_api_page_lists_every_request_and_can_send_one(visit: Visit, node: N
         if not path[method].get("deprecated")
     )
     expect(page.locator(".opblock")).to_have_count(operations)
+    expect(page.get_by_role("button", name="Schemas")).to_have_attribute("aria-expanded", "false")
     health = page.locator("#operations-cluster-get_gossip_health")
     health.locator(".opblock-summary-control").click()
     health.get_by_role("button", name="Try it out").click()
@@ -69,6 +70,14 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
     expect(page.get_by_role("cell", name="this node")).to_be_visible()
     page.get_by_role("link", name="Stored members").click()
     expect(page.get_by_text("0 stored members")).to_be_visible()
+
+
+def test_all_columns_of_the_entries_fit_on_a_laptop(visit: Visit, node: NodeProcess) -> None:
+    node.client.request("PUT", "/gossip/data/services/billing/address?ttl=600", b'"10.0.0.7:8080"')
+    visit.page.set_viewport_size({"width": 1366, "height": 768})
+    page = logged_in(visit, "admin/gossip/entryrow/")
+    expect(page.locator("td.field-writer").first).to_have_text(f"localhost:{node.port}")
+    assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
 @pytest.mark.parametrize("path", ["now/members/", "now/history/"])

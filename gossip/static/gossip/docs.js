@@ -4,6 +4,8 @@ window.addEventListener("load", () => {
     url: document.getElementById("interface").dataset.schema,
     dom_id: "#interface",
     deepLinking: true,
+    // The list of schemas is three times as long as that of the requests, so it starts folded.
+    defaultModelsExpandDepth: 0,
     validatorUrl: null,
     persistAuthorization: false,
   });

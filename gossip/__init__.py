@@ -50,7 +50,7 @@ def embed(application: "A") -> "A":
 
 
 def start_signals(**_: object) -> None:
-    """Send `gossip.signals` in this process from now on, such as a worker of a task queue.
+    """Send `gossip.signals` in this process from now on, such as one that runs queued tasks.
 
         task_prerun.connect(gossip.start_signals)
 

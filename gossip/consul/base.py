@@ -125,7 +125,7 @@ class QueryView(ConsulView):
         if index:
             if not hasattr(request, "scope"):
                 raise UnsupportedFeature(
-                    "blocking queries under WSGI, where each would hold a worker"
+                    "blocking queries under WSGI, where each would hold a thread"
                 )
             async with self.watch() as watch:
                 result, index = await query.wait(request, watch, index, wait)

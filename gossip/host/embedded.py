@@ -158,7 +158,7 @@ async def _end_streams_at_stop(listener: process.Listener) -> None:
     """End streams and the links of peers once the server begins to wait for its connections."""
     found = await listener.end_streams_once_closed()
     if not found and not settings.GOSSIP.drain_time:
-        # Fall back to the stop signal, which misses only a worker that its server recycles. With a
+        # Fall back to the stop signal, which misses only a process that its server recycles. With a
         # drain time, the drain ends the streams.
         process.chain_stop_handler(STREAMS.end)
 

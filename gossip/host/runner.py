@@ -1,6 +1,7 @@
 """How a node starts and stops, under every server.
 
-The process that wins the election runs the engine; every other process is its client.
+The process that wins the election is the *worker*: it runs the engine, and the others are its
+clients. A process with the role WORKER serves no HTTP, so it is either the worker or a standby.
 
     process                       role      starts by          stops by            see
     manage.py rungossip           SERVER    the command        a signal            `run_command`
@@ -19,23 +20,23 @@ The process that wins the election runs the engine; every other process is its c
 A standalone node stops before its server, so that peers get its `leave`. An embedded node stops
 after the last request of its site, and dials a peer to send `leave`.
 
-Without Redis, all of these processes stand for election. With Redis, only workers do, and the
+Without Redis, all of these processes stand for election. With Redis, only WORKERs do, and the
 others stay clients. Outside development, shells, commands and WSGI processes run no `Runner`: they
 are always clients (`gossip.host.workers.connect`).
 
 A start takes the steps below. A stop may come at any step. It first keeps serving for
-`GOSSIP_DRAIN_TIME`, unless this is a worker, and then undoes the steps in reverse order. A process
+`GOSSIP_DRAIN_TIME`, unless this is a WORKER, and then undoes the steps in reverse order. A process
 that its server recycles first waits until another one holds the node's run-time tags
 (`gossip.runtime.shared_tags`).
 
-    1. Stand for election. If it loses, a worker stands by, and any other process serves as a
+    1. Stand for election. If it loses, a WORKER stands by, and any other process serves as a
        client; both stand again, and carry the tags of the node meanwhile.
     2. Take the node over and load its state. Nothing is served from a half-loaded state.
     3. Serve the other processes (`gossip.rpc`).
     4. Open the port of `rungossip`. Daphne listens from its start, and its requests wait.
     5. Dial the peers. At a stop the node hands its last writes over and sends `leave`; no `leave`
        if a standby with Redis goes on with the node.
-    6. Run the jobs of a site (`gossip.background`); clients run them too, workers do not.
+    6. Run the jobs of a site (`gossip.background`); clients run them too, WORKERs do not.
        Publish changes on the channel layer (`gossip.layer`): beside the engine if the layer is
        shared, beside the jobs if it is in memory.
 
@@ -132,7 +133,7 @@ class Runner:
         """Make `run` end. `drain`: first serve for `GOSSIP_DRAIN_TIME`, as after a signal."""
         self.signalled |= drain
         self.note_stop_signal()
-        # No load balancer polls a worker.
+        # No load balancer polls a process without a port.
         if drain and self.started.is_set() and self._role is not Role.WORKER:
             self._drain_for = self._settings.drain_time / 1000
         self._stop_requested.set()
@@ -195,7 +196,7 @@ class Runner:
         try:
             await self._run_once()
         except PortServed as served:
-            detail = f"{served}, so this one is the node's worker, as with `rungossip --no-web`"
+            detail = f"{served}, so this one is a standby worker, as with `rungossip --no-web`"
             _log.info("running_as_worker", detail=detail)
             self._role, self._server = Role.WORKER, nullcontext()
             await self._run_once()
@@ -227,7 +228,7 @@ class Runner:
         self._tags = tag_follower = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             if settings.redis_url is not None and self._role is not Role.WORKER:
-                # With Redis, only workers stand for election.
+                # With Redis, only processes without a port stand for election.
                 await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(asyncio.Event().wait())
             # First, so that a standby with wrong settings fails now, and not when it is needed.

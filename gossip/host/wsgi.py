@@ -1,4 +1,4 @@
-"""Signals in processes without an event loop: the workers of a WSGI server or of a task queue.
+"""Signals in processes without an event loop: those of a WSGI server or of a task queue.
 
 Such a process runs no node and no jobs. It is a client of `manage.py rungossip`, and sends the
 signals in a thread. That thread starts with the first request, because an application cannot know
@@ -84,7 +84,7 @@ class _Sender:
                 target=asyncio.run, args=[self._send()], name="gossip signals", daemon=True
             ).start()
         else:
-            detail = "they need a thread: not under gevent, and under uWSGI only in a worker"
+            detail = "they need a thread: not under gevent, and not in the master of uWSGI"
             _log.error("signals_unsupported", detail=detail)
             self._admitted.set()
 

@@ -20,7 +20,7 @@ import msgspec
 from gossip.core.errors import ConfigurationError
 
 NO_PORT = 0
-"""What a worker writes into the lock file instead of a port, since it has none."""
+"""What `rungossip --no-web` writes into the lock file instead of a port, since it has none."""
 
 
 class LockHolder(msgspec.Struct, frozen=True):

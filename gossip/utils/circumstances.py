@@ -83,7 +83,7 @@ def _is_green() -> bool:
     """Whether gevent or eventlet has patched this process.
 
     An event loop in a green thread seems to run in all others too, and Django refuses their
-    queries. One in a real thread hangs in gevent's selector, or crashes the workers of gunicorn.
+    queries. One in a real thread hangs in gevent's selector, or crashes gunicorn's processes.
     """
     gevent = sys.modules.get("gevent.monkey")
     if gevent and any(map(gevent.is_module_patched, ("threading", "selectors"))):
@@ -93,16 +93,16 @@ def _is_green() -> bool:
 
 
 def _uwsgi_will_fork() -> bool:
-    """Whether uWSGI forks its workers from this process.
+    """Whether uWSGI forks its web processes from this one.
 
-    It forks in C. If another thread holds the interpreter's lock just then, the worker hangs.
+    It forks in C. If another thread holds the interpreter's lock just then, the child hangs.
     """
     uwsgi = sys.modules.get("uwsgi")
     if uwsgi is None or not hasattr(uwsgi, "masterpid"):
         return False
     if master := uwsgi.masterpid():
         return bool(master == os.getpid())
-    # Without a master, the process that has loaded the site forks, and then is the first worker.
+    # Without a master, the process that has loaded the site forks, and then serves too.
     return bool(uwsgi.worker_id() == 0 and uwsgi.numproc > 1)
 
 

@@ -1,4 +1,4 @@
-"""`GossipCache` beside Django's Redis cache, in a worker of gunicorn beside `rungossip`."""
+"""`GossipCache` beside Django's Redis cache, in a process of gunicorn beside `rungossip`."""
 
 import statistics
 import sys
@@ -68,8 +68,8 @@ _APPLICATION = "django.core.wsgi:get_wsgi_application()"
 _HITS = f"mean of {CALLS:,} hits, the first after a write"
 _MISSES = f"mean of {CALLS:,} misses"
 CASE = Case(
-    "Django's cache, in a worker of gunicorn",
-    f"As above, in a synchronous worker beside `rungossip`. Medians of {ROUNDS} requests.",
+    "Django's cache, in a process of gunicorn",
+    f"As above, in a WSGI process beside `rungossip`. Medians of {ROUNDS} requests.",
     wsgi_reads,
     {
         "gossip_get": Figure("`get` of `GossipCache`", Unit.MICROSECONDS, _HITS),

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from tests.benchmarks import (
     caches,
+    cold_start,
     copies,
     cost,
     crowd,
@@ -53,6 +54,7 @@ CASES = {
     "hundred": many.HUNDRED,
     "most": many.MOST,
     "forwarding": forwarding.CASE,
+    "cold_start": cold_start.CASE,
     "messaging": messaging.CASE,
     "throughput": throughput.CASE,
     "flooding": flooding.CASE,

@@ -4,12 +4,13 @@ Three nodes of each run at the same time and get the loads of `three_nodes` in t
 machine slows both alike. Each line gives this checkout's cost as a share of the other's, from the
 medians of the rounds. This interpreter must have the requirements of both checkouts.
 
-With `--nodes`, so many nodes of each get the writes of `many` instead.
+With `--nodes`, so many nodes of each rest, change their tags, take writes and crash instead.
 """
 
 import argparse
 import asyncio
 import signal
+import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import count, pairwise
@@ -18,10 +19,13 @@ from statistics import median
 
 from tests.benchmarks import many, three_nodes
 from tests.benchmarks.case import Unit
-from tests.benchmarks.nodes import cluster
+from tests.benchmarks.nodes import cluster, cpu
 from tests.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster
 from tests.support.process import ROOT
+
+SECONDS = 20
+"""For how long nodes rest, or change a tag each second: several periods of their bookkeeping."""
 
 Pair = tuple[Cluster, Cluster]
 """The nodes of the other checkout, and ours."""
@@ -56,13 +60,15 @@ def compare(other: Path, keys: int, rounds: int) -> None:
 
 
 def compare_spreading(other: Path, size: int, rounds: int) -> None:
-    """Measure what writes cost a cluster of each checkout."""
+    """Measure what members and writes cost a cluster of each checkout."""
     with (
         many.started(size, 10, other) as (theirs, _),
         many.started(size, 10, ROOT) as (ours, _),
         asyncio.Runner() as runner,
     ):
         pair, turns = (theirs, ours), count()
+        _header(other)
+        _compare_members(pair)
         watchers = {nodes: many.Watchers() for nodes in pair}
         for nodes in pair:
             for node in nodes:
@@ -71,12 +77,37 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
         def write(nodes: Cluster, writes: int = 1) -> Cost:
             return runner.run(many.write(watchers[nodes], nodes.nodes, next(turns), writes))
 
-        _header(other)
         _row("a write is on all", Unit.MILLISECONDS, pair, write, 10 * rounds)
         in_a_row = partial(write, writes=many.IN_A_ROW)
         _row(f"{many.IN_A_ROW} writes in a row", Unit.SECONDS, pair, in_a_row, rounds)
         lost = " → ".join(str(watchers[nodes].count("peer_removed")) for nodes in pair)
         print(f"| running members listed as lost | {lost} | |")
+
+        def crash(nodes: Cluster) -> Cost:
+            time.sleep(3)
+            return runner.run(many.crash(watchers[nodes], nodes.nodes, max(1, size // 10)))
+
+        _row("all suspect a crashed tenth", Unit.MILLISECONDS, pair, crash, min(3, size - 1))
+
+
+def _compare_members(pair: Pair) -> None:
+    """Measure what a node spends in an idle second, and on a change of a member beyond that."""
+
+    def spent(*, changing: bool) -> list[float]:
+        before, began = [sum(map(cpu, nodes)) for nodes in pair], time.monotonic()
+        for turn in range(2 * SECONDS):
+            if changing:
+                clients = pair[turn % 2].clients
+                client = clients[turn // 2 % len(clients)]
+                assert client.request("PUT", "/gossip/tags/turn", b'"%d"' % turn).status < 300
+            time.sleep(max(0, began + (turn + 1) / 2 - time.monotonic()))
+        used = zip(pair, before, strict=True)
+        return [(sum(map(cpu, nodes)) - then) / len(nodes) / SECONDS for nodes, then in used]
+
+    idle = spent(changing=False)
+    change = [both - rest for both, rest in zip(spent(changing=True), idle, strict=True)]
+    for what, costs in ("an idle second", idle), ("a change of a member", change):
+        print(f"| {what}, at each node | | {_share(Unit.MILLISECONDS, costs)} |", flush=True)
 
 
 def _header(other: Path) -> None:
@@ -105,7 +136,7 @@ def main() -> None:
     parser.add_argument("checkout", type=Path)
     size = parser.add_mutually_exclusive_group()
     size.add_argument("--keys", type=int, default=three_nodes.KEYS)
-    size.add_argument("--nodes", type=int, help="compare only how writes spread among so many")
+    size.add_argument("--nodes", type=int, help="compare clusters of so many nodes instead")
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
     if not (options.checkout / "manage.py").is_file():

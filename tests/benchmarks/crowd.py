@@ -11,13 +11,10 @@ from statistics import median
 import msgspec
 from websockets.exceptions import ConnectionClosed
 
-from gossip.core.effects import Effect, Send
-from gossip.core.events import Event
 from gossip.core.replica.entries import Entry
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.nodes import PATIENCE, cpu, settle, single
 from tests.support.client import Client, Peer, dialed
-from tests.support.core import Subject
 from tests.support.frames import WALL, exchange, record, row, rows
 from tests.support.members import death, deliver_rows, listening
 from tests.support.process import NodeProcess
@@ -30,7 +27,6 @@ IDLE_SECONDS = 10
 """The period of the slowest regular work of a node: the snapshot for its other processes."""
 LOST = 6_000
 TICKS = 20
-JOINS, JOINS_A_SECOND = 1_000, 50
 PAGE = 100
 """Rows in one frame."""
 
@@ -44,7 +40,7 @@ def crowd() -> Values:
         change = _tag_change(node, peer)
         _list(node, peer, range(WATCHED, MANY))
         many = _idle(node)
-    return {"change": change, "few": few, "many": many, "tick": _tick(), "seed": _seed()}
+    return {"change": change, "few": few, "many": many, "tick": _tick()}
 
 
 @contextmanager
@@ -138,29 +134,10 @@ def _tick() -> float:
     return median(costs)
 
 
-class _Seed(Subject):
-    """Counts the bytes that it sends."""
-
-    sent = 0
-
-    def step(self, event: Event) -> list[Effect]:
-        effects = super().step(event)
-        self.sent += sum(len(it.frame) * len(it.links) for it in effects if isinstance(it, Send))
-        return effects
-
-
-def _seed() -> float:
-    seed = _Seed()
-    for number in range(1, JOINS + 1):
-        seed.joined(number, f"m{number}")
-        seed.wait(1 / JOINS_A_SECOND)
-    return seed.sent
-
-
 CASE = Case(
     "Thousands of members",
-    "One node learns of the members from its only peer, and dials none of them. The last two"
-    " figures are of the core alone, without sockets.",
+    "One node learns of the members from its only peer, and dials none of them. The last"
+    " figure is of the core alone, without sockets.",
     crowd,
     {
         "change": Figure(
@@ -181,11 +158,6 @@ CASE = Case(
             f"a tick with {LOST:,} lost members",
             Unit.MILLISECONDS,
             f"all timers of one second; median of {TICKS}",
-        ),
-        "seed": Figure(
-            f"what a bootstrap peer sends for {JOINS:,} joins",
-            Unit.MEGABYTES,
-            f"{JOINS_A_SECOND} join in a second; without the pages that they then request",
         ),
     },
 )

@@ -1,7 +1,9 @@
 """Fifty to 250 real nodes, judged by what a watcher at each of them hears."""
 
 import asyncio
+import os
 import random
+import signal
 import sys
 import tempfile
 import time
@@ -170,9 +172,26 @@ async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess]
         victim.kill()
 
 
-def most(size: int, checkout: Path | None = None) -> Values:
+async def crash(watchers: Watchers, nodes: list[NodeProcess], count: int) -> Cost:
+    """Kill and remove so many nodes at once; measure until all watchers suspect them all."""
+    ids = [each.client.node_id() for each in nodes[-count:]]
+    for each in ids:
+        watchers.heard.pop(("peer_suspected", each), None)
+    victims = [nodes.pop() for _ in ids]
+    before, began = sum(map(cpu, nodes)), time.perf_counter()
+    # `kill` waits for the end of its process, which takes long on full cores.
+    for each in victims:
+        os.kill(each.pid, signal.SIGKILL)
+    heard = [await watchers.all_heard("peer_suspected", each, nodes) for each in ids]
+    for each in victims:
+        each.wait_ended()
+    return Cost(max(heard) - began, sum(map(cpu, nodes)) - before)
+
+
+def most(size: int) -> Values:
     """Let as many nodes as two cores can carry rest, take a write, and crash."""
-    with started(size, 3, checkout, keyed=True, warm=checkout is None) as (nodes, seconds):
+    # Each start costs all nodes, and the last ones find the cores nearly full.
+    with started(size, 1, keyed=True, warm=True) as (nodes, seconds):
         return {"start": seconds} | asyncio.run(_rest_and_crash(nodes))
 
 
@@ -188,17 +207,8 @@ async def _rest_and_crash(cluster: Cluster) -> Values:
     crashed = set()
     for name, count in ("killed", 1), ("tenth", len(nodes) // 10):
         await asyncio.sleep(10)
-        victims = [nodes.pop() for _ in range(count)]
-        try:
-            crashed |= (ids := {each.client.node_id() for each in victims})
-            for each in ids:
-                watchers.heard.pop(("peer_suspected", each), None)
-            began = time.perf_counter()
-        finally:
-            for each in victims:
-                each.kill()
-        heard = [await watchers.all_heard("peer_suspected", each, nodes) for each in ids]
-        values[name] = max(heard) - began
+        crashed |= {each.client.node_id() for each in nodes[-count:]}
+        values[name] = (await crash(watchers, nodes, count)).elapsed
     lost = (
         at
         for (kind, it), at in watchers.heard.items()
@@ -251,7 +261,7 @@ MOST = Case(
     partial(most, 250),
     {
         "start": Figure(
-            "all start through one bootstrap peer", Unit.SECONDS, "three at a time; once"
+            "all start through one bootstrap peer", Unit.SECONDS, "one after another; once"
         ),
         "idle": Figure("processor time in an idle minute", Unit.SECONDS, "of all nodes together"),
         "false": Figure("false suspicions at rest", Unit.COUNT, f"at all watchers, in {CALM} s"),

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from http.client import HTTPResponse
 from pathlib import Path
-from statistics import median
 
 import pytest
 
@@ -156,17 +155,6 @@ def test_a_head_over_the_limit_is_refused(node: NodeProcess, request_: bytes, st
 
 def test_a_head_within_the_limits_is_accepted(node: NodeProcess) -> None:
     assert ask(node.port, get(b"/healthz", b"C: " + b"a" * 13_000, *[b"A: b"] * 498)).status == 200
-
-
-def test_answers_on_a_kept_connection_do_not_wait_for_a_delayed_ack(node: NodeProcess) -> None:
-    took = []
-    with opened(node.port) as sock, sock.makefile("rb") as reading:
-        for _ in range(31):
-            began = time.monotonic()
-            sock.sendall(get(b"/healthz"))
-            read_answer(reading)
-            took.append(time.monotonic() - began)
-    assert median(took) < 0.035
 
 
 # Clients that send too much, or read too little

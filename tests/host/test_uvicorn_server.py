@@ -23,6 +23,7 @@ from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.certificate import certified
 from tests.support.ports import free_port
+from tests.support.process import sockets
 from tests.support.serving import DEADLINE, HANDSHAKE, get, header_of_frame
 
 SHORT = 0.3
@@ -405,3 +406,17 @@ async def test_a_connection_that_ends_with_a_reset_is_freed(
     client.writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, at_once)
     client.writer.transport.abort()
     await until(is_freed)
+
+
+def own_socket(name: str) -> socket.socket:
+    [descriptor] = [it for it in Path("/proc/self/fd").iterdir() if it.resolve().name == name]
+    return socket.fromfd(int(descriptor.name), socket.AF_INET, socket.SOCK_STREAM)
+
+
+async def test_answers_do_not_wait_for_a_delayed_ack(served: Served) -> None:
+    await served.start()
+    client = await served.connect()
+    assert await client.ask()
+    accepted = sockets()[served.port, client.writer.get_extra_info("sockname")[1]]
+    with own_socket(accepted) as end:
+        assert end.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)

@@ -108,9 +108,11 @@ def test_a_backup_that_is_told_to_end_leaves_nothing_behind(
         # The backup waits for this lock.
         other.executescript("PRAGMA journal_mode=DELETE; BEGIN EXCLUSIVE")
         with subprocess.Popen(command, cwd=ROOT, env=node.environment()) as process:
-            eventually(lambda: any(backups.glob(".one.*/gossip.sqlite3")), within=30)
-            process.terminate()
-            other.rollback()
+            try:
+                eventually(lambda: any(backups.glob(".one.*/gossip.sqlite3")), within=30)
+            finally:
+                process.terminate()
+                other.rollback()
     assert (process.returncode, list(backups.iterdir())) == (128 + signal.SIGTERM, [])
 
 

@@ -38,40 +38,38 @@ cluster: venv-cluster ## Run three nodes here, one of them in several processes;
 WORKERS ?= 4
 PYTEST = $(CLEAN) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 
+SUBJECTS := $(shell grep -s ^tests/ tests/quick.txt)
+
 # The path of a Unix socket has about 100 bytes at most. Through /proc, that of the temporary
 # directory is short however deep the checkout lies.
-test: venv-dev ## Run the tests that need Python alone; ARGS are passed to pytest
+test: venv-dev ## Run the quick tests, which need Python alone; ARGS are passed to pytest
 	@mkdir -p $(TEMPORARY)
-	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" $(ARGS)
+	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" -o testpaths="$(SUBJECTS)" $(ARGS)
 
 test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests; as root, install the Debian packages that they need
 	@$(PYTEST) $(ARGS)
 
 test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## As test-full, but only the tests that make test leaves out
-	@$(PYTEST) -m full $(ARGS)
+	@$(PYTEST) -m "not quick" $(ARGS)
 
-QUICK := tests/core tests/api tests/dashboard tests/admin tests/transport \
-	tests/stores/test_tombstone_hashes.py \
-	$(patsubst %,tests/simulation/test_%.py,bootstrap catch_up quota resurrection)
-test-quick: ## Run the part of make test that needs no real cluster, in a minute
-	@$(MAKE) --no-print-directory test ARGS='-q $(QUICK) $(ARGS)'
+test-quick: test ## The same as make test
 
 # With another Python: make test PYTHON=python3.13 VENV=.venv-3.13
 OLD := .venv-lowest
 RANGES := requirements.txt requirements-postgres.txt requirements-valkey.txt
 # Our lower ends are pinned first, and the other packages must fit them. In one step, the newest
 # pyOpenSSL would raise cryptography, and a lower end that cannot be installed would go unnoticed.
-test-lowest: venv-uv ## Run make test with the lowest versions that the requirements admit
+test-lowest: venv-uv ## Run all tests that need Python alone, with the lowest versions that we admit
 	@$(OLD)/bin/python -c "" 2> /dev/null || $(PYTHON) -m venv --clear $(OLD)
 	@$(COMPILE) --python $(OLD)/bin/python --upgrade --no-deps --resolution lowest \
 		--output-file $(OLD)/direct.txt $(RANGES)
 	@$(COMPILE) --python $(OLD)/bin/python --upgrade --constraints $(OLD)/direct.txt \
 		--output-file $(OLD)/lowest.txt $(RANGES)
-	@$(MAKE) test VENV=$(OLD) CONSTRAINTS=$(OLD)/lowest.txt
+	@$(MAKE) test SUBJECTS=tests VENV=$(OLD) CONSTRAINTS=$(OLD)/lowest.txt
 
 NEWEST_PYTHON ?= python3.15
-test-newest: ## Run make test with the newest Python and Django that we support
-	@$(MAKE) test PYTHON=$(NEWEST_PYTHON) VENV=.venv-newest
+test-newest: ## Run the same with the newest Python and Django that we support
+	@$(MAKE) test SUBJECTS=tests PYTHON=$(NEWEST_PYTHON) VENV=.venv-newest
 
 # One file serves every Python: where their versions differ, a line names its Python.
 constraints: venv-uv ## Fit constraints.txt to the requirements; ARGS=--upgrade takes the newest versions

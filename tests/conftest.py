@@ -6,6 +6,8 @@ import resource
 import signal
 import sys
 from collections.abc import AsyncIterator, Generator, Iterator
+from functools import cache
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -16,6 +18,7 @@ from gossip.host.workers.redis_client import open_redis
 from gossip.lookup import Lookup
 from gossip.runtime import registry
 from tests.support import system
+from tests.support.marks import quick_subjects
 from tests.support.postgres import Postgres, postgres
 from tests.support.process import NodeProcess
 from tests.support.valkey import Valkey, valkey
@@ -46,6 +49,17 @@ resource.setrlimit(resource.RLIMIT_NOFILE, (min(_MOST_FILES, 65_536), _MOST_FILE
 # nohup and background jobs of scripts ignore these signals, and child processes inherit that.
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the tests of `make test`, so that `make test-rest` runs all others."""
+    if _is_quick(item.path) and item.get_closest_marker("full") is None:
+        item.add_marker("quick")
+
+
+@cache
+def _is_quick(file: Path) -> bool:
+    return any(map(file.is_relative_to, quick_subjects()))
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

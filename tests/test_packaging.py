@@ -7,6 +7,8 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tests.support.marks import quick_subjects
+
 ROOT = Path(__file__).parent.parent
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 CLASSIFIERS = PYPROJECT["project"]["classifiers"]
@@ -62,3 +64,8 @@ def test_the_package_contains_every_file_that_is_no_module(package: str) -> None
     contained = {file for pattern in patterns for file in top.glob(pattern)}
     files = {file for file in top.rglob("[!.]*") if file.is_file()}
     assert {file for file in files - contained if file.suffix not in {".py", ".pyc"}} == set()
+
+
+def test_all_subjects_of_the_quick_tests_exist() -> None:
+    """A missing one would be left out in silence."""
+    assert [subject for subject in quick_subjects() if not subject.exists()] == []

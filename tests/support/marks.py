@@ -1,8 +1,19 @@
-"""Divides the cases of one test between `make test` and `make test-full`."""
+"""Divides the tests between `make test` and `make test-full`."""
 
 from collections.abc import Iterable
+from functools import cache
+from pathlib import Path
 
 import pytest
+
+from tests.support.revision import ROOT
+
+
+@cache
+def quick_subjects() -> list[Path]:
+    """The files and directories of `make test`."""
+    lines = (ROOT / "tests/quick.txt").read_text().splitlines()
+    return [ROOT / line for line in lines if line.startswith("tests/")]
 
 
 def mostly_full(cases: Iterable[object], quick: int = 1) -> list[object]:

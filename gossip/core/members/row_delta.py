@@ -26,8 +26,9 @@ _RECORD = b'{\\"'
 """The beginning of a record within a row."""
 # In a string of the record, the quotes would be escaped.
 _incarnation = re.compile(r'"incarnation":\d+')
-_CACHED = 2_048
-"""Deltas that are kept decoded and restored, because each comes from several peers."""
+_CACHED = 256
+"""Deltas that are kept decoded and restored, because each comes from several peers. They are few,
+because nobody has checked their signatures yet."""
 
 
 def _sealed(row: Entry) -> str:

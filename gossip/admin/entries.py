@@ -160,7 +160,7 @@ class EntryAdmin(LargeTableAdmin):
         """Return the list, with the checked columns of the rows on its page."""
         page = super().get_changelist_instance(request)
         intact = _intact_entries([literal(row.key) for row in page.result_list])
-        names = _names_of_members()
+        names = _names_of_members() if intact else {}
         for row in page.result_list:
             row.entry, row.names = intact.get(literal(row.key)), names
         return page
@@ -342,9 +342,10 @@ def _intact_entries(keys: list[str]) -> dict[str, Entry]:
 
 
 def _names_of_members() -> dict[str, str]:
-    """Return the names on the page of members, by id. The list must also work without a node."""
+    """Return the names of the members, by id. The list must also work without a node."""
     try:
-        records = [services.overview().me, *(view.record for view in services.members("all"))]
+        views = *services.members("absent"), *services.members("all")
+        records = [services.overview().me, *(view.record for view in views)]
     except (services.NoEngine, services.Unavailable):
         return {}
     return {record.node_id: display_name(record) for record in records}

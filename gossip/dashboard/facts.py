@@ -61,7 +61,7 @@ def configuration() -> list[Fact]:
         Fact("Gossip interval", f"{node.interval:,} ms", "GOSSIP_INTERVAL"),
         Fact("Fanout", f"{node.fanout} per round", "GOSSIP_FANOUT"),
         Fact("Write concern", f"on the disk of {copies}", "GOSSIP_COPIES"),
-        Fact("Bootstrap", _bootstrap(), "GOSSIP_FOUND_AFTER"),
+        Fact("First start", _first_start(), "GOSSIP_FOUND_AFTER"),
         Fact("Who may join", texts.ADMISSION[node.admission], "GOSSIP_ADMISSION"),
         Fact(
             "HTTP access", "this machine only" if node.local_http else "open", "GOSSIP_HTTP_ACCESS"
@@ -71,13 +71,14 @@ def configuration() -> list[Fact]:
     ]
 
 
-def _bootstrap() -> str:
+def _first_start() -> str:
     node = settings.GOSSIP
     if not node.bootstrap_peers:
-        return "no peers set: may start a new cluster"
+        return "bootstraps a new cluster"
     if node.found_after is None:
-        return "waits for its peers without a timeout"
-    return f"waits up to {duration(node.found_after // 1000).removesuffix(' 0 s')} for its peers"
+        return "waits for its bootstrap peers"
+    timeout = duration(node.found_after // 1000).removesuffix(" 0 s")
+    return f"joins, or bootstraps after {timeout}"
 
 
 def _writing() -> str:

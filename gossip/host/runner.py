@@ -1,7 +1,7 @@
 """How a node starts and stops, under every server.
 
 The process that wins the election is the *worker*: it runs the engine, and the others are its
-clients. A process with the role WORKER serves no HTTP, so it is either the worker or a standby.
+clients. `rungossip --no-web` serves no HTTP, so it is either the worker or a standby.
 
     process                       role      starts by          stops by            see
     manage.py rungossip           SERVER    the command        a signal            `run_command`
@@ -20,23 +20,23 @@ clients. A process with the role WORKER serves no HTTP, so it is either the work
 A standalone node stops before its server, so that peers get its `leave`. An embedded node stops
 after the last request of its site, and dials a peer to send `leave`.
 
-Without Redis, all of these processes stand for election. With Redis, only WORKERs do, and the
+Without Redis, all of these processes stand for election. With Redis, only `--no-web` does, and the
 others stay clients. Outside development, shells, commands and WSGI processes run no `Runner`: they
 are always clients (`gossip.host.workers.connect`).
 
 A start takes the steps below. A stop may come at any step. It first keeps serving for
-`GOSSIP_DRAIN_TIME`, unless this is a WORKER, and then undoes the steps in reverse order. A process
+`GOSSIP_DRAIN_TIME`, except with `--no-web`, and then undoes the steps in reverse order. A process
 that its server recycles first waits until another one holds the node's run-time tags
 (`gossip.runtime.shared_tags`).
 
-    1. Stand for election. If it loses, a WORKER stands by, and any other process serves as a
+    1. Stand for election. If it loses, `--no-web` stands by, and any other process serves as a
        client; both stand again, and carry the tags of the node meanwhile.
     2. Take the node over and load its state. Nothing is served from a half-loaded state.
     3. Serve the other processes (`gossip.rpc`).
     4. Open the port of `rungossip`. Daphne listens from its start, and its requests wait.
     5. Dial the peers. At a stop the node hands its last writes over and sends `leave`; no `leave`
        if a standby with Redis goes on with the node.
-    6. Run the jobs of a site (`gossip.background`); clients run them too, WORKERs do not.
+    6. Run the jobs of a site (`gossip.background`); clients run them too, `--no-web` does not.
        Publish changes on the channel layer (`gossip.layer`): beside the engine if the layer is
        shared, beside the jobs if it is in memory.
 

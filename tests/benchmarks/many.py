@@ -1,4 +1,4 @@
-"""Fifty to 250 real nodes, judged by what a watcher at each of them hears."""
+"""Fifty to 220 real nodes, judged by what a watcher at each of them hears."""
 
 import asyncio
 import os
@@ -40,6 +40,8 @@ class Watchers:
     def __init__(self) -> None:
         self.heard: dict[tuple[str, str], dict[int, float]] = {}
         """By the kind of the event and its key or member: the time at each port."""
+        self.crashed: set[str] = set()
+        """The ids of the nodes that `crash` has killed."""
         self._news = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -68,7 +70,7 @@ class Watchers:
         """Wait until the event has come at all these nodes; return the time of the last."""
         times = self.heard.setdefault((kind, subject), {})
         async with asyncio.timeout(PATIENCE):
-            while len(times) < len(nodes):
+            while len(times) < len(nodes) or any(node.port not in times for node in nodes):
                 await self._news.wait()
                 self._news.clear()
         return max(times.values())
@@ -175,6 +177,7 @@ async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess]
 async def crash(watchers: Watchers, nodes: list[NodeProcess], count: int) -> Cost:
     """Kill and remove so many nodes at once; measure until all watchers suspect them all."""
     ids = [each.client.node_id() for each in nodes[-count:]]
+    watchers.crashed.update(ids)
     for each in ids:
         watchers.heard.pop(("peer_suspected", each), None)
     victims = [nodes.pop() for _ in ids]
@@ -190,8 +193,7 @@ async def crash(watchers: Watchers, nodes: list[NodeProcess], count: int) -> Cos
 
 def most(size: int) -> Values:
     """Let as many nodes as two cores can carry rest, take a write, and crash."""
-    # Each start costs all nodes, and the last ones find the cores nearly full.
-    with started(size, 1, keyed=True, warm=True) as (nodes, seconds):
+    with started(size, 3, keyed=True, warm=True) as (nodes, seconds):
         return {"start": seconds} | asyncio.run(_rest_and_crash(nodes))
 
 
@@ -204,15 +206,13 @@ async def _rest_and_crash(cluster: Cluster) -> Values:
     values = {"idle": (sum(map(cpu, nodes)) - before) * 60 / CALM}
     values["false"] = watchers.count("peer_suspected")
     values["write"] = (await write(watchers, nodes, 1)).elapsed
-    crashed = set()
     for name, count in ("killed", 1), ("tenth", len(nodes) // 10):
         await asyncio.sleep(10)
-        crashed |= {each.client.node_id() for each in nodes[-count:]}
         values[name] = (await crash(watchers, nodes, count)).elapsed
     lost = (
         at
         for (kind, it), at in watchers.heard.items()
-        if kind == "peer_removed" and it not in crashed
+        if kind == "peer_removed" and it not in watchers.crashed
     )
     return values | {"lost": sum(map(len, lost))}
 
@@ -254,14 +254,15 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
 FIFTY = _case(50, 50, "Fifty", "all are linked to all")
 # If a hundred nodes start at once, they overload two cores and suspect each other for minutes.
 HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more")
+# On two slow cores, 250 nodes can start and rest, but have no time left for a crash.
 MOST = Case(
-    "250 nodes",
+    "220 nodes",
     "They have a cluster key, share the cores, and are forks of a process that has the tools for"
     " development. Each has a watcher, and a time ends when the last watcher has the event.",
-    partial(most, 250),
+    partial(most, 220),
     {
         "start": Figure(
-            "all start through one bootstrap peer", Unit.SECONDS, "one after another; once"
+            "all start through one bootstrap peer", Unit.SECONDS, "three at a time; once"
         ),
         "idle": Figure("processor time in an idle minute", Unit.SECONDS, "of all nodes together"),
         "false": Figure("false suspicions at rest", Unit.COUNT, f"at all watchers, in {CALM} s"),

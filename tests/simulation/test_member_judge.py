@@ -153,6 +153,11 @@ def test_a_member_that_returns_while_a_dial_to_it_times_out_is_not_called_unreac
 
 
 @pytest.mark.full
+def test_a_former_peer_behind_nat_gets_time_to_refute_when_its_witness_starves() -> None:
+    assert prove(168, "", fault="one-starved-under-writes").outcome == RIGHT
+
+
+@pytest.mark.full
 def test_a_node_whose_peers_are_all_on_the_other_side_finds_its_own() -> None:
     trial = Trial(1, 72)
     trial.form()

@@ -291,6 +291,9 @@ class MemberTable(MemberList):
 
     def _is_hearsay(self, member: Member) -> bool:
         """Whether we may never get a link to it. In a sparse cluster we may just not have tried."""
+        if not member.url and member.unwitnessed >= _MOST_UNWITNESSED:
+            # That holds even if it brought us its latest record itself, on a link that has closed.
+            return True
         return bool(member.heard_through) and not (self.sparse and member.url)
 
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:

@@ -322,7 +322,7 @@ class EntryAdmin(LargeTableAdmin):
 
 
 def _time(millis: int) -> str:
-    """A line may break after the day, so that all columns fit on the screen of a laptop."""
+    """Return a time that may break after its day, so that all columns fit on a laptop."""
     parts = moment(millis).split(" ", 1)
     return format_html('<span class="nowrap">{}</span> <span class="nowrap">{}</span>', *parts)
 

@@ -34,7 +34,7 @@ class NodeAdminSite(AdminSite):
         self.failed_by_proxy = FailedLogins(attempts=PROXY_ATTEMPTS)
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
-        """Name this node in the header and the title, because the admins of all look alike."""
+        """Name this node in the header and the title, because each node's admin looks the same."""
         context, node = super().each_context(request), settings.GOSSIP
         if context["has_permission"]:
             name = node.node_name or host_and_port(node.gossip_public_url or node.public_url)

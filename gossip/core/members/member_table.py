@@ -292,7 +292,7 @@ class MemberTable(MemberList):
     def _is_hearsay(self, member: Member) -> bool:
         """Whether we may never get a link to it. In a sparse cluster we may just not have tried."""
         if not member.url and member.unwitnessed >= _MOST_UNWITNESSED:
-            # That holds even if it brought us its latest record itself, on a link that has closed.
+            # A former peer behind NAT has no `heard_through`, because it sent its record itself.
             return True
         return bool(member.heard_through) and not (self.sparse and member.url)
 

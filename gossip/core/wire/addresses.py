@@ -98,7 +98,7 @@ def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
 
 @lru_cache(maxsize=4_096)
 def host_and_port(url: str) -> str:
-    """Return them as the URL has them. The cache of `urlsplit` is too small for a large cluster."""
+    """Return a URL's `host:port`. The cache of `urlsplit` is too small for a large cluster."""
     return urlsplit(url).netloc
 
 

@@ -291,10 +291,12 @@ class MemberTable(MemberList):
 
     def _is_hearsay(self, member: Member) -> bool:
         """Whether we may never get a link to it. In a sparse cluster we may just not have tried."""
-        if not member.url and member.unwitnessed >= _MOST_UNWITNESSED:
-            # A former peer behind NAT has no `heard_through`, because it sent its record itself.
-            return True
-        return bool(member.heard_through) and not (self.sparse and member.url)
+        if member.heard_through:
+            return not (self.sparse and member.url)
+        # A former peer behind NAT sent its record itself, but only its witness hears it now. If the
+        # operator has set a timeout, it has had that time to name another, and gets no more.
+        unwitnessed = not member.url and member.unwitnessed >= _MOST_UNWITNESSED
+        return unwitnessed and not self._config.suspicion_timeout_is_set
 
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
         """`wait`: give it as much time to refute the verdict as the other nodes will."""

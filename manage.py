@@ -4,8 +4,13 @@
 import os
 import sys
 
-from gossip.management.running import run
-
 if __name__ == "__main__":
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
+    try:
+        from gossip.management.running import run
+    except ModuleNotFoundError as error:
+        sys.exit(
+            f"{error}. Run `make run` once, and then `. .venv/bin/activate`; or run"
+            " `pip install -r requirements.txt` in a virtual environment of your own."
+        )
     run(sys.argv)

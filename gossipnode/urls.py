@@ -5,7 +5,8 @@ from django.urls import include, path
 from gossip.urls import admin_urls
 
 urlpatterns = [
-    # The first pattern that matches wins, and the node's include `/` and all below `/v1/`.
+    # The first pattern that matches wins. The node's patterns include `/`, its API below
+    # `/gossip/`, and Consul's API, which takes all below `/v1/`.
     path("", include("gossip.urls")),
     # Like `path("admin/", admin.site.urls)`, but the admin is loaded only when it is needed.
     *admin_urls("admin"),

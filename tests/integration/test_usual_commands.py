@@ -328,3 +328,13 @@ def test_pytest_without_the_packages_of_the_suite_says_what_to_install():
     [line] = (ended.stdout + ended.stderr).splitlines()
     assert ended.returncode == 1
     assert "pip install -r requirements-dev.txt" in line
+
+
+def test_manage_py_without_the_requirements_says_how_to_install_them():
+    # With -S, Python finds no installed package.
+    command = [sys.executable, "-S", ROOT / "manage.py", "--help"]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert ended.returncode == 1
+    (line,) = ended.stderr.splitlines()
+    assert line.startswith("No module named 'django'.")
+    assert "pip install -r requirements.txt" in line

@@ -1,4 +1,7 @@
-"""The URLs of this project. Add your own views: the node's tokens do not guard them."""
+"""The URLs of this project. Add your own views: the node's tokens do not guard them.
+
+A view reads and writes the replicated state with `get_value` and `set` of `gossip.services`.
+"""
 
 from django.urls import include, path
 

@@ -31,6 +31,8 @@ class Command(BaseCommand):
 
     help = (
         "Run the node as `rungossip` does, but on port 8000 by default, and reload after an edit."
+        " A port as an argument creates no new node: it serves the data of the other commands. For"
+        " a second node, set the variable: `PORT=8001 manage.py runserver`."
     )
 
     def add_arguments(self, parser: CommandParser) -> None:

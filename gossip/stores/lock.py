@@ -148,6 +148,7 @@ class EngineLock:
         return DirectoryTaken(
             f"{directory} is in use: process {holder.pid} runs this node on port {holder.port} "
             f"since {holder.since}; use http://localhost:{holder.port}, "
-            "add a worker with `rungossip --no-web`, or set another GOSSIP_DATA_DIR (and PORT)",
+            "or add a worker with `rungossip --no-web`. For a second node, set the variable PORT "
+            "to a free port; it uses data/<PORT>, unless you set another GOSSIP_DATA_DIR",
             holder,
         )

@@ -338,3 +338,12 @@ def test_manage_py_without_the_requirements_says_how_to_install_them():
     (line,) = ended.stderr.splitlines()
     assert line.startswith("No module named 'django'.")
     assert "pip install -r requirements.txt" in line
+
+
+def test_a_second_runserver_is_told_how_to_become_a_second_node(clone):
+    first, second = free_port(), free_port()
+    clone.start(f"{RUNSERVER} {first}")
+    refusal = clone.run(f"{RUNSERVER} {second}", status=1)
+    assert "For a second node, set the variable PORT" in refusal
+    clone.start(f"PORT={second} {RUNSERVER} {second}")
+    assert Client(first).node_id() != Client(second).node_id()

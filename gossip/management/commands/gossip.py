@@ -50,7 +50,7 @@ class Command(BaseCommand):
     help = (
         "Back up, export or import the state of a node, and manage its cluster keys and tokens. To"
         " read or write a value, use the admin, or gossip.services in `manage.py shell`."
-        " In a checkout with several nodes, the variable PORT selects one."
+        " To select one of several nodes, set PORT or GOSSIP_DATA_DIR as you did to start it."
     )
     requires_system_checks = ()
 

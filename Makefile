@@ -27,7 +27,7 @@ CLEAN := env $(addprefix -u ,$(NODE_VARIABLES))
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
 
-run: venv-runtime ## Run a node here; it reads PORT, GOSSIP_BOOTSTRAP_PEERS and others. To reload on edits, use manage.py runserver
+run: venv-runtime ## Run a node here; it reads PORT, GOSSIP_BOOTSTRAP_PEERS and others. `PORT=… manage.py runserver` also reloads on edits
 	@exec $(BIN)/python manage.py rungossip
 
 cluster: venv-cluster ## Run three nodes here, one of them in several processes; PORT is their first

@@ -137,6 +137,8 @@ def test_other_layers_give_no_warning(settings: Settings, backend: str) -> None:
 
 
 @pytest.mark.full
+# channels-redis 4.2.1 calls this method of Channels.
+@pytest.mark.filterwarnings("ignore:valid_channel_name is deprecated:DeprecationWarning")
 async def test_just_the_layers_with_a_warning_fail_in_silence(settings: Settings) -> None:
     async def fails(host: object) -> bool:
         layer = RedisChannelLayer([host])
@@ -145,6 +147,7 @@ async def test_just_the_layers_with_a_warning_fail_in_silence(settings: Settings
         receiving.cancel()
         [outcome] = await asyncio.gather(receiving, return_exceptions=True)
         await layer.close_pools()
+        assert isinstance(outcome, redis.TimeoutError | asyncio.CancelledError), outcome
         return isinstance(outcome, redis.TimeoutError)
 
     def is_warned_of(host: object) -> bool:

@@ -1,4 +1,4 @@
-"""Fifty to 220 real nodes, judged by what a watcher at each of them hears."""
+"""Fifty to 150 real nodes, judged by what a watcher at each of them hears."""
 
 import asyncio
 import os
@@ -254,12 +254,12 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
 FIFTY = _case(50, 50, "Fifty", "all are linked to all")
 # If a hundred nodes start at once, they overload two cores and suspect each other for minutes.
 HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more")
-# On two slow cores, 250 nodes can start and rest, but have no time left for a crash.
+# Two cores of a shared host carry 220 nodes only until that host gets busy.
 MOST = Case(
-    "220 nodes",
+    "150 nodes",
     "They have a cluster key, share the cores, and are forks of a process that has the tools for"
     " development. Each has a watcher, and a time ends when the last watcher has the event.",
-    partial(most, 220),
+    partial(most, 150),
     {
         "start": Figure(
             "all start through one bootstrap peer", Unit.SECONDS, "three at a time; once"

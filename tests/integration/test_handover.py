@@ -7,6 +7,7 @@ import pytest
 
 from tests.integration.conftest import SETTINGS
 from tests.support.cluster import Cluster
+from tests.support.waiting import eventually
 
 
 @pytest.mark.parametrize("full", [False, True], ids=["room", "full"])
@@ -17,6 +18,9 @@ def test_a_stop_warns_unless_the_peer_has_the_writes_on_its_disk(
     with Cluster(tmp_path, 2, settings=SETTINGS) as cluster:
         stays, leaves = cluster.nodes
         if full:
+            # A founder is ready before its disk says that it has the state. Without that mark,
+            # it would restart as a new node, and wait for its peer.
+            eventually(lambda: b"gossip_journal_backlog 0.0" in stays.client.get("/metrics").body)
             _, hard = resource.prlimit(stays.pid, resource.RLIMIT_FSIZE)
             resource.prlimit(stays.pid, resource.RLIMIT_FSIZE, (1, hard))
         for key, value in written.items():

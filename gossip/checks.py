@@ -18,6 +18,7 @@
 | `gossip.W008` | consumers on `RedisChannelLayer` fail after some quiet seconds |
 | `gossip.W009` | django-cachalot or django-dbbackup takes the node's database for the site's |
 | `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
+| `gossip.W011` | the tables of a standalone project are in the node's database |
 """
 
 import re
@@ -32,7 +33,7 @@ from django.apps import apps
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Info, Tags, register
 from django.core.checks import Warning as CheckWarning
-from django.db import connections
+from django.db import connections, router
 from django.urls import Resolver404, URLResolver, get_resolver, resolve
 from django.utils.module_loading import import_string
 
@@ -41,7 +42,7 @@ from gossip.conf import NodeSettings
 from gossip.conf.backends import NODE_CACHE, node_cache_of
 from gossip.conf.databases import settings_of
 from gossip.host import runserver_command
-from gossip.stores.location import unsupported
+from gossip.stores.location import MOVE_GUIDE, SHIPPED_APPS, same_place, unsupported
 from gossip.utils.circumstances import is_tested
 
 HOST_CHECK = "gossip.api.middleware.HostCheck"
@@ -54,7 +55,6 @@ _CACHED_PAGES = (
     "django.middleware.cache.UpdateCacheMiddleware",
     "django.middleware.cache.FetchFromCacheMiddleware",
 )
-_LOCATION = {"ENGINE", "NAME", "HOST", "PORT"}
 _LOGIN_REQUIRED = "django.contrib.auth.middleware.LoginRequiredMiddleware"
 _MODEL_PERMISSIONS = "rest_framework.permissions.DjangoModelPermissions"
 _SET_REDIS = "Set GOSSIP_REDIS_URL instead: it configures the layer and the node's cache."
@@ -95,23 +95,11 @@ def host_header(**_: Any) -> list[CheckMessage]:
 
 def project_settings(**_: Any) -> list[CheckMessage]:
     """Return W010 for each edit of a standalone project's settings that the node cannot follow."""
-    # A test runner has replaced the database.
     edits = () if settings.GOSSIP.embedded or is_tested() else _futile_edits(settings.GOSSIP)
     return [CheckWarning(text, hint=hint, id="gossip.W010") for text, hint in edits]
 
 
 def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
-    database, ours = settings.DATABASES["default"], settings_of(node.database, node.data_dir)
-    if any(str(database.get(name)) != str(ours[name]) for name in ours.keys() & _LOCATION):
-        yield (
-            'Backups and later starts will not find the state of the node in DATABASES["default"].',
-            "Set DATABASE_URL or GOSSIP_DATA_DIR instead, or give your database another alias.",
-        )
-    if database.get("ATOMIC_REQUESTS") and database["ENGINE"].endswith("sqlite3"):
-        yield (
-            "With ATOMIC_REQUESTS, each of your views locks SQLite, so the node can store nothing.",
-            "Use `transaction.atomic` in the views that need it, or set DATABASE_URL.",
-        )
     if settings.CACHES.get(NODE_CACHE, cache := node_cache_of(node)) != cache:
         yield f'The node does not use CACHES["{NODE_CACHE}"] as you set it.', _SET_REDIS
     layer = getattr(settings, "CHANNEL_LAYERS", {}).get("default", {})
@@ -144,6 +132,38 @@ def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
             with suppress(Resolver404):
                 if resolve(f"/{route}").func is resolve(f"/{route}", "gossip.urls").func:
                     yield route
+
+
+def shared_database(**_: Any) -> list[CheckMessage]:
+    """Return W011 if a standalone project uses the node's database for more than the admin."""
+    node = settings.GOSSIP
+    # A test runner has replaced the database.
+    if node.embedded or is_tested() or not _shares_database(node):
+        return []
+    text = (
+        "Your tables are in the node's database. They are lost when you replace that, `loaddata`"
+        " and `flush` change the node's keys, your transactions and the node's hinder each other,"
+        " and no second node can use that database."
+    )
+    hint = (
+        f"Move the data as {MOVE_GUIDE} says, with `GOSSIP, DATABASES = separate(GOSSIP, DATABASES,"
+        ' BASE_DIR / "db.sqlite3")` from gossip.conf.backends in the settings. A node on several'
+        " machines must stay on PostgreSQL: add `node_url=` with a database of its own."
+    )
+    return [CheckWarning(text, hint=hint, id="gossip.W011")]
+
+
+def _shares_database(node: NodeSettings) -> bool:
+    default = settings.DATABASES["default"]
+    if node.database_alias != "default":
+        return same_place(default, settings.DATABASES[node.database_alias])
+    added = (app for app in apps.get_app_configs() if app.label not in SHIPPED_APPS)
+    models = (model for app in added for model in app.get_models())
+    return (
+        any(router.allow_migrate_model("default", model) for model in models)
+        or not same_place(default, settings_of(node.database, node.data_dir))
+        or bool(default.get("ATOMIC_REQUESTS"))
+    )
 
 
 def supported_database(**_: Any) -> list[CheckMessage]:
@@ -362,6 +382,7 @@ def register_all() -> None:
     register(ignored_variables, "gossip", deploy=True)
     register(host_header, "gossip", Tags.security)
     register(project_settings, "gossip", "gossip_project")
+    register(shared_database, "gossip", "gossip_project")
     register(supported_database, "gossip")
     register(durable_sqlite, "gossip")
     register(sound_sqlite, "gossip")

@@ -21,7 +21,8 @@ BASE_DIR = Path(__file__).resolve().parent.parent
 
 try:
     GOSSIP = load(os.environ, Path.cwd())
-    # SQLite in the data directory, or DATABASE_URL. It has the node's state beside your tables.
+    # SQLite in the data directory, or DATABASE_URL. It has the node's state, so give your own
+    # models another database first: see docs/django/extend.md.
     DATABASES = {"default": settings_of(GOSSIP.database, GOSSIP.data_dir)}
 except ConfigurationError as error:
     # manage.py, daphne and uvicorn all end with this line and exit code 1, without a traceback.

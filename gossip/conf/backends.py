@@ -1,14 +1,20 @@
-"""`CACHES` and `CHANNEL_LAYERS` for the settings of a node: in memory, or in its Redis.
+"""`DATABASES`, `CACHES` and `CHANNEL_LAYERS` for the settings of a standalone project.
 
 Plain data: a node without Redis does not import its client. Passwords are under keys that
 Django's error reports hide, and in no address.
 """
 
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
 
+from gossip.conf.databases import postgres, settings_of, sqlite_in, usual_options
+from gossip.conf.parsers import InvalidValue
 from gossip.conf.redis_url import RedisUrl, parse_redis_url
-from gossip.conf.settings import NodeSettings
+from gossip.conf.settings import ALIAS, NodeSettings
+from gossip.core.errors import ConfigurationError
 
 NODE_CACHE: Final = "node"
 """The alias of the cache that holds the worker's snapshot of the cluster."""
@@ -19,6 +25,35 @@ SENTINEL_TIMEOUT: Final = 0.4
 them within one call."""
 
 _IN_MEMORY: Final = "django.core.cache.backends.locmem.LocMemCache"
+
+
+def separate(
+    node: NodeSettings,
+    databases: Mapping[str, dict[str, Any]],
+    file: Path | str,
+    *,
+    node_url: str | None = None,
+) -> tuple[NodeSettings, dict[str, dict[str, Any]]]:
+    """Return `GOSSIP` and `DATABASES` in which the node has the database `gossip`, as in a site.
+
+    `default` stays where it is, unless that is the node's SQLite file: then it becomes `file`.
+    `node_url` names a PostgreSQL database for the node. Raises `ConfigurationError`.
+    """
+    ours = sqlite_in(node.data_dir)
+    default = databases["default"] | {"OPTIONS": usual_options(databases["default"])}
+    if str(default.get("NAME")) == str(ours["NAME"]):
+        default["NAME"] = file
+    separated = {**databases, "default": default}
+    separated.setdefault(ALIAS, ours)
+    if node_url is not None:
+        parser = postgres()
+        try:
+            separated[ALIAS] = settings_of(parser.parse(node_url), node.data_dir)
+        except InvalidValue:
+            # The text has a password.
+            raise ConfigurationError(f"`node_url` must be {parser.allowed}") from None
+    # The choice is not in `DATABASES`, where a later edit could undo it unnoticed.
+    return replace(node, database_alias=ALIAS), separated
 
 
 def caches_of(settings: NodeSettings) -> dict[str, dict[str, Any]]:

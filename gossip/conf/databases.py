@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from gossip.conf.parsers import InvalidValue, Parser
 from gossip.core.errors import ConfigurationError
-from gossip.stores.location import ELSEWHERE_FILE, SQLITE_FILE, external_database
+from gossip.stores.location import SQLITE_FILE
 from gossip.stores.sqlite import Connection
 
 SCHEMES: Final = ("postgres", "postgresql")
@@ -31,6 +31,8 @@ SESSION: Final = " ".join(
     }.items()
 )
 CONNECTION: Final = {
+    "application_name": "gossipnode",
+    "options": SESSION,
     # A prepared statement is sent once, then only its values, which speeds up a group of
     # writes. Poolers that switch connections between transactions do not support this.
     "server_side_binding": True,
@@ -106,23 +108,17 @@ def settings_of(
     """
     if database is not None:
         return _postgres(database)
-    _refuse_lost_url(data_dir, environ)
+    _refuse_lost_url(environ)
     return sqlite_in(data_dir)
 
 
-def _refuse_lost_url(data_dir: Path, environ: Mapping[str, str]) -> None:
+def _refuse_lost_url(environ: Mapping[str, str]) -> None:
     """Refuse SQLite if the state is on a server: the local one would be empty or outdated."""
     # Without quotes, DATABASE_URL=…?a=b&c=d makes a shell set `c`, but not `DATABASE_URL`.
     if rest := next((name for name in OPTIONS if name != "host" and name in environ), None):
         raise ConfigurationError(
             f"DATABASE_URL is not set, and {rest} is, as where a shell read a URL with `&`: write"
             f" DATABASE_URL='…' in single quotes, or unset {rest}"
-        )
-    if server := external_database(data_dir):
-        raise ConfigurationError(
-            f"the state of this node is in {server}, and DATABASE_URL is not set: set it, in single"
-            f" quotes where a shell reads it; or remove {data_dir / ELSEWHERE_FILE} to go back to"
-            " SQLite"
         )
 
 
@@ -154,10 +150,25 @@ def _postgres(database: Database) -> dict[str, Any]:
         "PASSWORD": database.password,
         "HOST": database.host,
         "PORT": "" if database.port is None else str(database.port),
-        "OPTIONS": CONNECTION
-        | {"application_name": "gossipnode", "options": SESSION}
-        | dict(database.options),
+        "OPTIONS": CONNECTION | dict(database.options),
     }
+
+
+def usual_options(database: Mapping[str, Any]) -> dict[str, Any]:
+    """Return `OPTIONS` of an item of `DATABASES`, without those that `settings_of` has added.
+
+    They suit the node's few, short statements, and would fail the queries of other apps.
+    """
+    options = dict(database.get("OPTIONS", {}))
+    if options.get("factory") is Connection:
+        ours = sqlite_in(Path())["OPTIONS"]
+    elif SESSION in options.get("options", ""):
+        # The project may have appended settings of its own, such as `search_path`.
+        options["options"] = options["options"].replace(SESSION, "")
+        ours = CONNECTION | {"options": ""}
+    else:
+        return options
+    return {name: value for name, value in options.items() if (name, value) not in ours.items()}
 
 
 def _require_driver() -> None:

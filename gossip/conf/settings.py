@@ -28,7 +28,7 @@ from gossip.utils.loopback import is_loopback
 from gossip.version import __version__
 
 ALIAS: Final = "gossip"
-"""The alias of the node's database in a host project."""
+"""The alias of the node's database where `default` is the project's."""
 DEFAULT_PORT: Final = 3001
 """The port of a standalone node, and so the name of the data directory that `manage.py` uses."""
 
@@ -300,7 +300,8 @@ class NodeSettings:
     database: Database | None = variable(
         "DATABASE_URL",
         parsers.optional(postgres()),
-        "PostgreSQL database of this node alone: `postgres://user:password@host/name`.",
+        "PostgreSQL database of this node alone, or after `separate` that of your own tables:"
+        " `postgres://user:password@host/name`.",
         unset="SQLite in `GOSSIP_DATA_DIR`",
         secret=True,
     )
@@ -443,6 +444,8 @@ class NodeSettings:
     """In offline mode (no peers, no writes), the data directory whose copy is served."""
     embedded: bool = False
     """Whether the node runs within a host project: see `gossip.host.django_project`."""
+    database_alias: str = "default"
+    """The database that has the node's tables: `ALIAS` in a host project, and after `separate`."""
     beside_site: bool = False
     """Whether this is the `rungossip` of a host project, which serves only the node's pages."""
     ignored: tuple[str, ...] = ()
@@ -451,11 +454,6 @@ class NodeSettings:
     """False under a server that takes its address from its own options instead of `HOST`."""
     warnings: tuple[str, ...] = ()
     """Settings that work, but probably not as intended. One line each."""
-
-    @property
-    def database_alias(self) -> str:
-        """The alias of the database that has the node's tables."""
-        return ALIAS if self.embedded else "default"
 
     @property
     def allows_development(self) -> bool:

@@ -157,7 +157,8 @@ REASONS = (
         "identity",
         "Another node has this id",
         "Another node claims to be this one, perhaps from a copied data directory.",
-        "Stop one of the two, and give it a data directory and a NODE_ID of its own.",
+        "Stop one of the two, and give it a data directory and a NODE_ID of its own. Keep the old"
+        " directory: it may have the admin's users and your own tables.",
     ),
     Explanation(
         "journal",

@@ -7,6 +7,7 @@ from random import SystemRandom
 from time import monotonic
 from typing import Final
 
+from django.core.exceptions import ImproperlyConfigured
 from django.db import Error as DatabaseFailure
 from django.db import connections
 
@@ -24,13 +25,13 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.history import Record
 from gossip.runtime.ports import Committed, Failed
-from gossip.stores.errors import database_error
 from gossip.stores.files import keep_private
 from gossip.stores.identity import resolve
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import (
     Epoch,
     begin_epoch,
+    lacks_file,
     load_damaged,
     load_history,
     load_peers,
@@ -45,7 +46,8 @@ from gossip.stores.location import (
     keep_location,
     unused_state,
 )
-from gossip.stores.migrating import prepare_database
+from gossip.stores.migrating import Pending, prepare_database, warn_of_unapplied
+from gossip.stores.project_tables import refuse_writes, rows_left_behind, state_left_behind
 from gossip.stores.sqlite import files_of
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
@@ -56,6 +58,8 @@ from gossip.utils.log import get_logger
 TAKEOVER_TIMEOUT: Final = 60.0
 """Seconds that a worker waits at a takeover for a database that another worker has locked."""
 _RETRY_INTERVAL: Final = 0.25
+PROJECT_TIMEOUT: Final = 3.0
+"""Seconds that a start waits for the project's own database. The node needs nothing from it."""
 
 _log = get_logger()
 
@@ -111,15 +115,65 @@ def prepare_tables(settings: NodeSettings) -> None:
     alias = settings.database_alias
     _log.info("database", name=database_name(alias), data_dir=str(settings.data_dir))
     _keep_files_private(settings)
+    if alias != "default" and not settings.embedded:
+        # First, because commands would read new tables as an empty state.
+        _wait_for_project_database(settings)
     prepare_database(alias=alias)
     keep_location(settings.data_dir, alias=alias)
     if unused := unused_state(settings.data_dir, alias=alias):
         _log.warning("state_unused", detail=unused)
+    if alias == "default":
+        _make_first_user(settings)
+    if settings.offline:
+        refuse_writes(alias)
+
+
+def _wait_for_project_database(settings: NodeSettings) -> None:
+    """Look at `default`, but start without it if it fails or hangs. Raises `ConfigurationError`."""
+    refusals: list[ConfigurationError] = []
+
+    def look() -> None:
+        try:
+            _look_at_project_database(settings)
+        except ConfigurationError as error:
+            # The start may have gone on by now.
+            _log.error("tables_left_behind", detail=str(error))
+            refusals.append(error)
+        except (DatabaseFailure, ImproperlyConfigured) as error:
+            _log.warning("project_database_unchecked", detail=str(error))
+        finally:
+            connections.close_all()
+
+    # Python would wait for the thread of an executor when the process exits.
+    thread = threading.Thread(target=look, name="project database", daemon=True)
+    thread.start()
+    thread.join(PROJECT_TIMEOUT)
+    if refusals:
+        raise refusals[0]
+    if thread.is_alive():
+        _log.warning("project_database_unchecked", detail="it is slow, so the node starts first")
+
+
+def _look_at_project_database(settings: NodeSettings) -> None:
+    for find in (state_left_behind, rows_left_behind):
+        if left := find(settings.database_alias):
+            _log.warning("tables_left_behind", detail=left)
+    if lacks_file("default"):
+        detail = f"`python manage.py migrate` creates {database_name()}"
+        _log.warning("migrations_unapplied", detail=detail)
+        return
+    _make_first_user(settings)
+    pending = Pending(connections["default"])
+    warn_of_unapplied(pending.ours + pending.others)
+
+
+def _make_first_user(settings: NodeSettings) -> None:
     if settings.superuser is not None:
         try:
             make_first_user(*settings.superuser)
         except DatabaseFailure as error:
-            raise database_error(alias, error) from error
+            # The owner may have yet to migrate the users' table.
+            _log.warning("administrator_not_made", detail=str(error))
 
 
 def _keep_files_private(settings: NodeSettings) -> None:

@@ -2,7 +2,8 @@
 
 The project has `"gossip"` in `INSTALLED_APPS`. A dict `GOSSIP` in its settings may set variables
 of `docs/reference/settings.md`; the others come from the environment. The node's tables are in a
-separate database: a file in its data directory, or the one called `gossip` in `DATABASES`.
+separate database: a file in its data directory, or the one called `gossip` in `DATABASES`. A
+standalone project gets the same layout by `gossip.conf.backends.separate`.
 """
 
 import os
@@ -25,7 +26,7 @@ from gossip.conf.databases import sqlite_in
 from gossip.conf.variables import VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, runserver_command
-from gossip.stores.location import unsupported
+from gossip.stores.location import outdated_sqlite, unsupported
 
 T = TypeVar("T")
 
@@ -38,26 +39,33 @@ STANDALONE_ONLY: Final = frozenset(
 """Variables that only a standalone node reads; in a host project they mean something else."""
 PORT: Final = "8000"
 """The default port of the servers for Django projects."""
+_ROUTER: Final = "gossip.host.django_project.OwnDatabase"
 
 
 def configure(settings: Any) -> None:
-    """Add what the node needs to the settings of a host project; skip those of a standalone node.
+    """Add what the node needs to the settings of a project.
 
-    Raises `ImproperlyConfigured`.
+    Raises `ImproperlyConfigured`, or ends a standalone process as its settings would.
     """
-    if isinstance(getattr(settings, "GOSSIP", None), NodeSettings):
-        return
-    settings.GOSSIP = node = _node_settings(settings)
+    if not isinstance(getattr(settings, "GOSSIP", None), NodeSettings):
+        settings.GOSSIP = _node_settings(settings)
+        setting_changed.connect(_apply_override)
+    node = settings.GOSSIP
+    if node.database_alias == ALIAS:
+        _add_database(settings, node)
+    if not node.embedded and (why := outdated_sqlite(node.data_dir, node.database_alias)):
+        raise SystemExit(f"gossipnode: {why}")
+
+
+def _add_database(settings: Any, node: NodeSettings) -> None:
     settings.DATABASES.setdefault("default", {})
     settings.DATABASES.setdefault(ALIAS, sqlite_in(node.data_dir))
     # Django may have read `DATABASES` already.
     connections.configure_settings(settings.DATABASES)
-    # First, because another router may send all reads to a replica.
-    settings.DATABASE_ROUTERS = [
-        "gossip.host.django_project.OwnDatabase",
-        *settings.DATABASE_ROUTERS,
-    ]
-    setting_changed.connect(_apply_override)
+    # A test may load the apps again.
+    if _ROUTER not in settings.DATABASE_ROUTERS[:1]:
+        # First, because another router may send all reads to a replica.
+        settings.DATABASE_ROUTERS = [_ROUTER, *settings.DATABASE_ROUTERS]
 
 
 def register() -> None:
@@ -141,7 +149,14 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
         if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
     )
     warnings = (*node.warnings, *misplaced)
-    return replace(node, embedded=True, ignored=ignored, binds_itself=ours, warnings=warnings)
+    return replace(
+        node,
+        embedded=True,
+        database_alias=ALIAS,
+        ignored=ignored,
+        binds_itself=ours,
+        warnings=warnings,
+    )
 
 
 def _foreign(environ: Mapping[str, str]) -> Iterator[str]:

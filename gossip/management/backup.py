@@ -67,6 +67,15 @@ def back_up(directory: str) -> str:
     return copied
 
 
+def left_out() -> str:
+    """Return what a backup lacks."""
+    others = [alias for alias in settings.DATABASES if alias != settings.GOSSIP.database_alias]
+    text = "a backup leaves out your settings, cluster keys and uploaded files"
+    if others:
+        text += f", and your tables and users in these databases: {', '.join(others)}"
+    return text
+
+
 def go_offline() -> None:
     """Make the node of this process show a copy of its directory, and contact no peer.
 

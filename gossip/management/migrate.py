@@ -3,25 +3,51 @@
 It is not in `commands/`, where it would replace the command of a host project too.
 """
 
+from contextlib import suppress
 from typing import Any
 
 from django.conf import settings
 from django.core.management.commands import migrate
+from django.db import Error as DatabaseFailure
+from django.db import connections
+from django.db.migrations.loader import MigrationLoader
 
+from gossip.conf import ALIAS
+from gossip.conf.databases import usual_options
 from gossip.stores.files import prepare_directory
-from gossip.stores.migrating import atomic_migrations
+from gossip.stores.location import SHIPPED_APPS
+from gossip.stores.migrating import Pending, atomic_migrations
+from gossip.stores.project_tables import rows_left_behind
 
 
 class Command(migrate.Command):
-    """Django's command, in one transaction."""
+    """Django's command, with one transaction around the migrations of the node."""
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Migrate the node's database as a start does."""
-        only_reads = options["plan"] or options["check_unapplied"]
-        if only_reads or options["database"] != settings.GOSSIP.database_alias:
+        """Apply our migrations as a start does, and the owner's as Django does."""
+        alias = settings.GOSSIP.database_alias
+        if alias == ALIAS:
+            # Whoever migrates the project may have no access to the node's database.
+            with suppress(DatabaseFailure):
+                if left := rows_left_behind(alias):
+                    self.stderr.write(f"gossipnode: {left}")
+        if options["plan"] or options["check_unapplied"] or options["database"] != alias:
             super().handle(*args, **options)
             return
-        if settings.GOSSIP.database is None:
+        connection = connections[alias]
+        if connection.vendor == "sqlite":
             prepare_directory(settings.GOSSIP.data_dir)
-        with atomic_migrations(options["database"]):
-            super().handle(*args, **options | {"fake_initial": True})
+        if alias == ALIAS or MigrationLoader(None).migrated_apps <= SHIPPED_APPS:
+            with atomic_migrations(alias):
+                super().handle(*args, **options | {"fake_initial": True})
+            return
+        if not (options["migration_name"] or options["fake"] or options["prune"]):
+            pending = Pending(connection, options["app_label"])
+            pending.apply_ours()
+            if pending.ours and options["verbosity"]:
+                self.stdout.write(f"Applied {len(pending.ours)} migrations of the node's apps.")
+        if connection.vendor == "postgresql":
+            # The node's time-outs would end a slow migration.
+            connection.close()
+            connection.settings_dict["OPTIONS"] = usual_options(connection.settings_dict)
+        super().handle(*args, **options)

@@ -1,7 +1,7 @@
 """`manage.py`: Django's commands, with messages for the operator of a node.
 
-A command names its database on standard error as soon as it connects. An error of the database is
-one line; `--traceback` shows the traceback instead.
+While the node shares `default` with the project, a command names that database on standard error as
+soon as it connects. An error of it is one line; `--traceback` shows the traceback instead.
 """
 
 import gc
@@ -26,13 +26,21 @@ SILENT: Final = {"makemigrations", "rungossip", "runserver"}
 """`makemigrations` writes source files; a node checks its database itself, and logs it."""
 USER_COMMANDS: Final = {"changepassword", "createsuperuser"}
 """Without tables, these commands would first print advice on migrations."""
+HARMS: Final = {
+    "flush": "`flush` deletes the node's keys and members, with the users and all other rows",
+    "loaddata": "rows of the app `gossip` in a fixture replace the node's keys, also at its peers:"
+    " `--exclude gossip` skips them",
+}
+"""What Django's commands do to a node that shares their database."""
 
 
 class _Commands(ManagementUtility):
     """Django's commands, with our `migrate` and `runserver`."""
 
     def fetch_command(self, subcommand: str) -> BaseCommand:
-        if subcommand == "makemigrations":
+        if subcommand in HARMS and _shares_database():
+            _print_stderr(HARMS[subcommand])
+        if subcommand == "makemigrations" and _shares_database():
             # It opens the database, and warns if SQLite cannot create the file.
             with suppress(GossipError):
                 prepare_directory(settings.GOSSIP.data_dir)
@@ -48,7 +56,7 @@ def run(arguments: list[str]) -> None:
     name = arguments[1] if len(arguments) > 1 else ""
 
     def on_connection(connection: BaseDatabaseWrapper, **_: Any) -> None:
-        if connection.alias == "default":
+        if connection.alias == "default" and _shares_database():
             connection_created.disconnect(on_connection)
             _report_database(needs_tables=name in USER_COMMANDS)
 
@@ -62,7 +70,8 @@ def run(arguments: list[str]) -> None:
             runserver_command.settle_address(os.environ, arguments)
         _Commands(arguments).execute()
     except (DatabaseFailure, GossipError) as error:
-        if "--traceback" in arguments:
+        is_ours = isinstance(error, GossipError) or _shares_database()
+        if "--traceback" in arguments or not is_ours:
             raise
         sys.exit(for_stream(f"gossipnode: {_explained(error)}", sys.stderr))
     except SystemExit as exit_error:
@@ -72,6 +81,10 @@ def run(arguments: list[str]) -> None:
         raise
     finally:
         gc.enable()
+
+
+def _shares_database() -> bool:
+    return getattr(settings.GOSSIP, "database_alias", None) == "default"
 
 
 def _report_database(*, needs_tables: bool) -> None:

@@ -6,9 +6,10 @@ node whose state is on a server says so in a file in its directory.
 """
 
 import sqlite3
+from collections.abc import Mapping
 from contextlib import closing
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from django.db import connections
 
@@ -19,6 +20,9 @@ KEY_FILE: Final = "identity.pem"
 """In the data directory: the node's private key, PKCS #8 in PEM, mode 0600."""
 ELSEWHERE_FILE: Final = "database"
 """In the data directory: names the server's database that has the state. Missing for SQLite."""
+SHIPPED_APPS: Final = frozenset({"admin", "auth", "contenttypes", "gossip"})
+"""The apps with tables in an unchanged project. The tables of any other app are its owner's."""
+MOVE_GUIDE: Final = "docs/django/databases.md"
 
 
 def database_name(alias: str = "default") -> str:
@@ -31,6 +35,12 @@ def database_name(alias: str = "default") -> str:
         return f"postgres:///{database['NAME']}?host={host}"
     host = f"[{host}]" if ":" in host else host
     return f"postgres://{host}{port and f':{port}'}/{database['NAME']}"
+
+
+def same_place(one: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
+    """Whether two items of `DATABASES` name the same database in the same words."""
+    parts = ("NAME", "HOST", "PORT")
+    return all(str(one.get(part, "")) == str(other.get(part, "")) for part in parts)
 
 
 def unsupported(alias: str) -> str | None:
@@ -53,6 +63,23 @@ def external_database(data_dir: Path) -> str | None:
         return None
 
 
+def outdated_sqlite(data_dir: Path, alias: str) -> str | None:
+    """Return a refusal if the node would use SQLite, although its state is on a server."""
+    if not (server := external_database(data_dir)) or connections[alias].vendor != "sqlite":
+        return None
+    if alias == "default":
+        return (
+            f"the state of this node is in {server}, and DATABASE_URL is not set: set it, in single"
+            f" quotes where a shell reads it; or remove {data_dir / ELSEWHERE_FILE} to go back to"
+            " SQLite, which lacks the keys, the users and all other rows of that server"
+        )
+    return (
+        f"the state of this node is in gossip_entry and the other tables gossip_* of {server}, and"
+        f" DATABASES[{alias!r}] is SQLite: move the state as {MOVE_GUIDE} says; a node on several"
+        " machines stays on PostgreSQL, by `node_url`"
+    )
+
+
 def keep_location(data_dir: Path, *, alias: str = "default") -> None:
     """Write down where the state is, if it is on a server. Raises `ConfigurationError`."""
     if connections[alias].vendor == "sqlite":
@@ -66,14 +93,24 @@ def keep_location(data_dir: Path, *, alias: str = "default") -> None:
 
 
 def unused_state(data_dir: Path, *, alias: str = "default") -> str | None:
-    """Return a warning if the directory's SQLite database has a state although a server is used."""
+    """Return a warning if the directory's SQLite file has a state, and the node uses another."""
     file = data_dir / SQLITE_FILE
-    if connections[alias].vendor == "sqlite" or not _has_entries(file):
+    if _may_be(file, alias) or not _has_entries(file):
         return None
     return (
-        f"{file} holds a state that is not used, because DATABASE_URL is set: move the file to"
-        " another directory, from where `gossip export` reads it"
+        f"{file} holds a state that is not used, because the node's database is"
+        f" {database_name(alias)}: move the file to another directory, from where `gossip export`"
+        " reads it, and keep it for the users and other tables in it"
     )
+
+
+def _may_be(file: Path, alias: str) -> bool:
+    connection = connections[alias]
+    try:
+        return connection.vendor == "sqlite" and file.samefile(connection.settings_dict["NAME"])
+    except OSError:
+        # The database of a test is in memory.
+        return True
 
 
 def _has_entries(file: Path) -> bool:

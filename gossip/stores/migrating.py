@@ -2,20 +2,25 @@
 
 The order at a start: `files.prepare_directory`, then `EngineLock.acquire`, so that no second
 process migrates at the same time, then `prepare_database`.
+
+The node applies only the migrations of `SHIPPED_APPS` to a database that is in use. Any other
+migration on the disk may be a draft that drops the owner's data.
 """
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from django.core.management import call_command
 from django.db import DEFAULT_DB_ALIAS, connections, router, transaction
 from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.migrations import Migration
 from django.db.migrations.executor import MigrationExecutor
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.errors import database_error
-from gossip.stores.location import unsupported
+from gossip.stores.location import SHIPPED_APPS, unsupported
 from gossip.utils.log import get_logger
 
 log = get_logger()
@@ -85,23 +90,53 @@ def _check_server(connection: BaseDatabaseWrapper) -> None:
 
 
 def _migrate(connection: BaseDatabaseWrapper) -> None:
-    executor = MigrationExecutor(connection)
-    latest = executor.loader.graph.leaf_nodes()
-    # In a host project, this database has only the tables of the node.
-    kept_here = [node for node in latest if router.allow_migrate(connection.alias, node[0])]
-    if not executor.migration_plan(kept_here):
-        return
-    if connection.vendor != "sqlite":
+    alias, pending = connection.alias, Pending(connection)
+    is_new = not connection.introspection.table_names()
+    if pending.ours and connection.vendor != "sqlite":
         command = "python manage.py migrate"
-        if connection.alias != DEFAULT_DB_ALIAS:
-            command += f" --database {connection.alias}"
-        raise database_error(connection.alias, f"run `{command}` first: it lacks migrations")
-    alias = connection.alias
-    with atomic_migrations(alias):
-        if kept_here == latest:
-            call_command(
-                "migrate", database=alias, fake_initial=True, interactive=False, verbosity=0
+        if alias != DEFAULT_DB_ALIAS:
+            command += f" --database {alias}"
+        raise database_error(alias, f"run `{command}` first: it lacks migrations")
+    migrate = partial(call_command, "migrate", database=alias, interactive=False, verbosity=0)
+    if pending.ours and not pending.others and router.allow_migrate(alias, "auth"):
+        # The command also creates the permissions.
+        with atomic_migrations(alias):
+            migrate(fake_initial=True)
+        return
+    pending.apply_ours()
+    if pending.others and is_new:
+        migrate()
+    else:
+        warn_of_unapplied(pending.others)
+
+
+class Pending:
+    """The migrations that a database lacks: all, or those that one app needs."""
+
+    def __init__(self, connection: BaseDatabaseWrapper, app: str | None = None) -> None:
+        self._executor = executor = MigrationExecutor(connection)
+        self.ours: list[Migration] = []
+        self.others: list[Migration] = []
+        """Those of the owner, and ours that need one of them: the admin's need the user model."""
+        latest = executor.loader.graph.leaf_nodes(app)
+        kept_here = [key for key in latest if router.allow_migrate(connection.alias, key[0])]
+        for step, _ in executor.migration_plan(kept_here):
+            is_ours = step.app_label in SHIPPED_APPS and all(
+                needed.app_label in SHIPPED_APPS
+                for needed, _ in executor.migration_plan([(step.app_label, step.name)])
             )
-        else:
-            # The command `migrate` would send `post_migrate` to every app.
-            executor.migrate(kept_here)
+            (self.ours if is_ours else self.others).append(step)
+
+    def apply_ours(self) -> None:
+        """Apply all or none. Sends no `post_migrate`, whose receivers may need the others."""
+        if self.ours:
+            with atomic_migrations(self._executor.connection.alias):
+                plan = [(step, False) for step in self.ours]
+                self._executor.migrate([], plan=plan, fake_initial=True)
+
+
+def warn_of_unapplied(migrations: list[Migration]) -> None:
+    """Name the migrations that the node leaves to the owner, if there are any."""
+    if migrations:
+        names = ", ".join(map(str, migrations))
+        log.warning("migrations_unapplied", detail=f"`python manage.py migrate` applies {names}")

@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from gossip.conf import load
+from gossip.conf.backends import separate
 from gossip.conf.databases import Database, settings_of
 from gossip.core.errors import ConfigurationError
 
@@ -67,11 +69,26 @@ def test_a_url_that_the_shell_has_cut_is_noticed() -> None:
         settings_of(None, Path("/data"), {"sslrootcert": "/etc/ssl/db.pem"})
 
 
-def test_sqlite_is_refused_where_the_state_is_on_a_server(tmp_path: Path) -> None:
-    (tmp_path / "database").write_text("postgres://db.example/node\n")
-    with pytest.raises(ConfigurationError) as refusal:
-        settings_of(None, tmp_path, {})
-    line = str(refusal.value)
-    assert line.startswith("the state of this node is in postgres://db.example/node, and ")
-    assert f"remove {tmp_path}/database" in line
-    assert settings_of(Database(name="g"), tmp_path, {})["NAME"] == "g"
+def separated(default, **options):
+    node = load({"GOSSIP_DATA_DIR": "/data"}, Path())
+    return separate(node, {"default": default, "other": {}}, "/mine.db", **options)[1]
+
+
+def test_a_separation_keeps_what_the_owner_has_set() -> None:
+    ours = settings_of(None, Path("/data"), {})
+    edited = ours | {"OPTIONS": ours["OPTIONS"] | {"timeout": 20}}
+    mine = ours | {"NAME": "/mine.db", "OPTIONS": {"timeout": 20}}
+    assert separated(edited) == {"default": mine, "gossip": ours, "other": {}}
+    by_hand = {"NAME": "/elsewhere.db", "OPTIONS": {"transaction_mode": "IMMEDIATE"}}
+    assert separated(by_hand)["default"] == by_hand
+    server = settings_of(Database(name="g", options=(("sslmode", "require"),)), Path(), {})
+    assert separated(server)["default"]["OPTIONS"] == {"sslmode": "require"}
+    server["OPTIONS"]["options"] += " -c search_path=shop"
+    assert separated(server)["default"]["OPTIONS"]["options"] == " -c search_path=shop"
+
+
+@pytest.mark.parametrize("url", ["", "mysql://me:secret@localhost/node"])
+def test_a_wrong_url_of_the_node_is_refused_without_its_password(url) -> None:
+    with pytest.raises(ConfigurationError, match="`node_url` must be postgres://") as refusal:
+        separated({}, node_url=url)
+    assert "secret" not in str(refusal.value)

@@ -18,7 +18,6 @@ from gossip.conf import NodeSettings, load
 from gossip.conf.admission_files import member_line
 from gossip.core.errors import ConfigurationError, WriteRefused
 from gossip.host import runner as running_nodes
-from gossip.host.builder import prepare_tables
 from gossip.host.embedded import EmbeddedApplication
 from gossip.host.runner import NodeFailed, Runner
 from gossip.host.workers import connect
@@ -30,7 +29,6 @@ from gossip.runtime.ports import EpochOver, NodePort
 from gossip.runtime.registry import running
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
-from tests.stores.databases import locked
 from tests.support.runtime import until
 
 
@@ -213,21 +211,6 @@ async def test_a_damaged_database_stops_the_start_with_one_line(settings: NodeSe
         await start(settings)
     assert "\n" not in str(refusal.value)
     assert lock_is_free(settings)
-
-
-def test_a_locked_database_stops_the_creation_of_the_first_user(
-    settings: NodeSettings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    settings.data_dir.mkdir()
-    prepare_tables(settings)
-    monkeypatch.setitem(connections.databases["default"]["OPTIONS"], "timeout", 0.05)
-    environ = {"DJANGO_SUPERUSER_USERNAME": "ada", "DJANGO_SUPERUSER_PASSWORD": "long enough"}
-    named = load(environ | {"GOSSIP_DATA_DIR": "data"}, tmp_path)
-    with (
-        locked(settings.data_dir / "gossip.sqlite3"),
-        pytest.raises(ConfigurationError, match=r"gossip\.sqlite3 cannot be used: .*try again"),
-    ):
-        prepare_tables(named)
 
 
 async def test_a_stop_during_the_load_frees_the_lock_and_serves_nothing(

@@ -59,3 +59,12 @@ def node(tmp_path: Path) -> Iterator[NodeProcess]:
     node = NodeProcess(free_port(), tmp_path / "node", settings=SETTINGS)
     yield node
     node.kill()
+
+
+@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.full)])
+def database(request):
+    """The variables for a new database of each kind."""
+    if request.param == "sqlite":
+        return {}
+    server = request.getfixturevalue("postgres_server")
+    return {"DATABASE_URL": server.url(server.new_database())}

@@ -350,9 +350,6 @@ LOGGING = {
     ("edit", "advice"),
     [
         ("", None),
-        ("DATABASES['mine'] = DATABASES['default'] | {'NAME': 'mine.db'}", None),
-        ("DATABASES['default']['NAME'] = 'mine.db'", "DATABASE_URL or GOSSIP_DATA_DIR"),
-        ("DATABASES['default']['ATOMIC_REQUESTS'] = True", "transaction.atomic"),
         ("CACHES = {'default': CACHES['default']}", None),
         ("CACHES['node'] = CACHES['default']", "GOSSIP_REDIS_URL"),
         (

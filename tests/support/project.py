@@ -68,13 +68,13 @@ class Project(NodeProcess):
 class Checkout(NodeProcess):
     """The node of a copy of this project, which its owner edits."""
 
-    def __init__(self, directory, edits=None, *, launch=Launch.RUNGOSSIP, **variables):
-        settings = {"PYTHONPATH": str(ROOT), **variables}
+    def __init__(self, directory, edits=None, *, launch=Launch.RUNGOSSIP, source=ROOT, **variables):
+        settings = {"PYTHONPATH": str(source), **variables}
         super().__init__(free_port(), directory / "node", launch=launch, settings=settings)
         self.cwd = directory
         unused = shutil.ignore_patterns("__pycache__", "cli", "client")
-        shutil.copytree(ROOT / "gossipnode", directory / "gossipnode", ignore=unused)
-        shutil.copy(ROOT / "manage.py", directory)
+        shutil.copytree(source / "gossipnode", directory / "gossipnode", ignore=unused)
+        shutil.copy(source / "manage.py", directory)
         self.add(edits or {})
 
     def add(self, edits):

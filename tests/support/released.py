@@ -21,6 +21,8 @@ RELEASE_0_5 = "e87d26e2"
 """Version 0.5.0, which cannot choose the links for forwarded entries."""
 RELEASE_0_6 = "ac0d5f89"
 """Version 0.6.0, whose bootstrap peers send no node on to other members."""
+RELEASE_0_7 = "3c807c46"
+"""Version 0.7.0, which keeps the tables of its owner in the node's database."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:

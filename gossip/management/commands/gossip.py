@@ -10,7 +10,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from gossip.conf.cluster_key import new_key, write_key
 from gossip.core.errors import GossipError
 from gossip.management.archiving import export_state, import_state
-from gossip.management.backup import back_up
+from gossip.management.backup import back_up, left_out
 from gossip.management.cluster_keys import holders
 from gossip.management.tokens import new_token, token_name
 from gossip.management.transfer.options import (
@@ -25,8 +25,8 @@ from gossip.utils.escaping import for_stream
 
 BACKUP = (
     "Back up the data directory of this node, which may keep running. The copy has the state, the"
-    " node's key and the users of the admin, so only its owner may read it. To look into it, use"
-    " `rungossip --offline`."
+    " node's key and all other tables of the node's database, so only its owner may read it. It has"
+    " no other database. To look into it, use `rungossip --offline`."
 )
 KEY = "Print a new cluster key, as a line for the file that GOSSIP_CLUSTER_KEYS_FILE names."
 TOKEN = (
@@ -73,7 +73,7 @@ class Command(BaseCommand):
         try:
             match verb:
                 case "backup":
-                    self._print_stderr(back_up(file))
+                    self._print_stderr(f"{left_out()}\n{back_up(file)}")
                 case "export":
                     self._warn_if_url_is_set()
                     self._print_stderr(export_state(file, options["prefix"]))

@@ -1,0 +1,92 @@
+"""The project's tables beside the node's: rows in the wrong database, and writes to a copy."""
+
+from typing import Final
+
+from django.apps import apps
+from django.db import connections, router
+from django.db.models import Model, QuerySet
+
+from gossip.core.errors import ConfigurationError
+from gossip.stores.loading import contents, lacks_file
+from gossip.stores.location import MOVE_GUIDE, database_name, same_place
+
+# ruff: noqa: SLF001  # `_meta` is documented
+
+_MADE_BY_DJANGO: Final = frozenset({"auth_permission", "django_content_type", "django_session"})
+"""Nobody misses the rows of these tables: `migrate` or a login makes them again."""
+_SET_BY_LOGIN: Final = frozenset({"last_login", "password"})
+"""A login saves each of these columns alone; the second if its hash is of an older kind."""
+_DISCARDED: Final = "rungossip --offline serves a temporary copy, and takes no writes"
+
+
+def rows_left_behind(alias: str) -> str | None:
+    """Return a warning if tables of the project have rows only in the node's database."""
+    left = _filled(alias, belonging_in="default")
+    if not left or not (left := left - _filled("default", belonging_in="default")):
+        return None
+    return (
+        f"{_names(left)} have rows in the node's database {database_name(alias)}, and none in"
+        f" yours: move them as {MOVE_GUIDE} says"
+    )
+
+
+def state_left_behind(alias: str) -> str | None:
+    """Return a warning if `default` still has the node's tables.
+
+    Raises `ConfigurationError` if the keys are there alone.
+    """
+    if same_place(connections[alias].settings_dict, connections["default"].settings_dict):
+        return None
+    if not (left := _filled("default", belonging_in=alias)):
+        return None
+    found = f"your database still has the node's rows in {_names(left)}"
+    if contents().entries and (lacks_file(alias) or not contents(alias=alias).entries):
+        raise ConfigurationError(
+            f"{database_name(alias)} has no keys, and {found}: move them, or drop those tables if"
+            f" you have moved them before, as {MOVE_GUIDE} says"
+        )
+    return f"{found}: end the move as {MOVE_GUIDE} says"
+
+
+def _filled(alias: str, *, belonging_in: str) -> set[type[Model]]:
+    # A connection would create the file.
+    if lacks_file(alias):
+        return set()
+    tables = set(connections[alias].introspection.table_names()) - _MADE_BY_DJANGO
+    return {
+        model
+        for model in apps.get_models()
+        if model._meta.db_table in tables
+        and not model._meta.proxy
+        and router.allow_migrate_model(belonging_in, model)
+        and QuerySet(model, using=alias).exists()
+    }
+
+
+def _names(models: set[type[Model]]) -> str:
+    return ", ".join(sorted(f"{each._meta.db_table} ({each._meta.label})" for each in models))
+
+
+def refuse_writes(alias: str) -> None:
+    """Make the project's tables read-only, except for logins. For a temporary SQLite copy only."""
+    connection = connections[alias]
+    quoted = connection.ops.quote_name
+    ours = {model._meta.db_table for model in apps.get_app_config("gossip").get_models()}
+    with connection.cursor() as cursor:
+        # A virtual table has no page and takes no trigger, but the tables behind it do.
+        cursor.execute(
+            "SELECT name FROM sqlite_master"
+            " WHERE type = 'table' AND rootpage > 0 AND name NOT GLOB 'sqlite_*'"
+        )
+        for table in {name for [name] in cursor.fetchall()} - ours - _MADE_BY_DJANGO:
+            cursor.execute("SELECT name FROM pragma_table_info(%s)", [table])
+            columns = {name for [name] in cursor.fetchall()}
+            if columns > _SET_BY_LOGIN:
+                columns -= _SET_BY_LOGIN
+            update = f"UPDATE OF {', '.join(map(quoted, columns))}"
+            for number, change in enumerate(("INSERT", "DELETE", update)):
+                cursor.execute(
+                    f"CREATE TRIGGER {quoted(f'offline_{number}_{table}')} BEFORE {change}"
+                    f" ON {quoted(table)} BEGIN SELECT RAISE(ABORT, '{_DISCARDED}'); END"
+                )
+    connection.close()

@@ -1,4 +1,4 @@
-"""Names of version 0.1 that only older programs use. Each use gives a `DeprecationWarning`.
+"""Former names that only older programs use. Each use gives a `DeprecationWarning`.
 
 Importing this module, as `gossip.services` does, adds the attributes to their classes. So the
 classes stay free of them, and a type checker reports a program that still uses one.
@@ -17,6 +17,8 @@ from gossip.runtime.instruments import Distribution
 MOVED: Final = {
     "gossip.runtime.server_flow": ("gossip.host.uvicorn_server", ["STALLED"]),
     "gossip.runtime.server_websocket": ("gossip.host.daphne_server", ["READ_SIZE"]),
+    "gossipnode.handler": ("gossip.project.routers", ["http_router", "websocket_router"]),
+    "gossipnode.prefix": ("gossip.project.prefix", ["Prefixed"]),
     "gossipnode.static_files": ("gossip.host.static_files", ["AT_ONCE", "MAX_AGE", "StaticFiles"]),
 }
 """For each former module: the module that has its names now, and those names."""

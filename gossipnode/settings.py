@@ -1,5 +1,6 @@
 """Django's settings for this project. Edit them as in any other: see docs/django/extend.md.
 
+docs/reference/project.md has the reason for each difference from Django's template.
 The node's own settings are environment variables, which `gossip.conf` reads here once.
 """
 
@@ -21,8 +22,7 @@ BASE_DIR = Path(__file__).resolve().parent.parent
 
 try:
     GOSSIP = load(os.environ, Path.cwd())
-    # SQLite in the data directory, or DATABASE_URL. It has the node's state, so give your own
-    # models another database first: see docs/django/extend.md.
+    # SQLite in the data directory, or DATABASE_URL. It has the node's state and the admin's users.
     DATABASES = {"default": settings_of(GOSSIP.database, GOSSIP.data_dir)}
 except ConfigurationError as error:
     # manage.py, daphne and uvicorn all end with this line and exit code 1, without a traceback.
@@ -38,9 +38,11 @@ DEBUG = False
 # `rungossip --offline` has a directory of its own.
 SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
 # Here "*" stands only for the node's own hosts: IP addresses, the hosts of its public URLs, and
-# GOSSIP_ALLOWED_HOSTS. Add names, or replace it by them.
+# GOSSIP_ALLOWED_HOSTS. Other packages take it for every host.
 ALLOWED_HOSTS = ["*"]
 
+# Before you add an app, copy the first block of docs/django/extend.md to the end of this file. It
+# gives you a database of your own, sessions that clients cannot read, and a list of hosts.
 INSTALLED_APPS = [
     "gossip.admin.apps.NodeAdminConfig",
     "django.contrib.auth",
@@ -68,7 +70,8 @@ MIDDLEWARE = [
 ]
 
 # The classes for authentication, permissions and throttles that you name here also guard the node's
-# views, on top of its tokens. They do not guard /ws either.
+# views, on top of its tokens. They do not guard /ws either. With the authentication class
+# "gossip.api.authentication.NodeToken", a token counts as a user there, but not at your views.
 REST_FRAMEWORK: dict[str, Any] = {}
 
 ROOT_URLCONF = "gossipnode.urls"
@@ -103,15 +106,15 @@ SESSION_COOKIE_AGE = 12 * 3600
 SESSION_COOKIE_PATH = f"{GOSSIP.path_prefix}/"
 CSRF_COOKIE_NAME = f"gossip_csrf_{_PUBLIC_PORT}"
 CSRF_COOKIE_PATH = SESSION_COOKIE_PATH
-CSRF_COOKIE_HTTPONLY = True
 CSRF_TRUSTED_ORIGINS = [GOSSIP.public_origin]
 CSRF_FAILURE_VIEW = "gossip.admin.auth.form_refused"
 # Behind a proxy with TLS, browsers must not send the cookies without TLS.
 SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = GOSSIP.public_url.startswith("https:")
-MESSAGE_STORAGE = "django.contrib.messages.storage.cookie.CookieStorage"
 AUTH_PASSWORD_VALIDATORS = [
-    {"NAME": f"django.contrib.auth.password_validation.{name}"}
-    for name in ("MinimumLengthValidator", "CommonPasswordValidator", "NumericPasswordValidator")
+    {"NAME": "django.contrib.auth.password_validation.UserAttributeSimilarityValidator"},
+    {"NAME": "django.contrib.auth.password_validation.MinimumLengthValidator"},
+    {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
+    {"NAME": "django.contrib.auth.password_validation.NumericPasswordValidator"},
 ]
 LOGIN_URL = "admin:login"
 

@@ -15,6 +15,7 @@ urlpatterns = [
     *admin_urls("admin"),
 ]
 
+# These answer in JSON, as the node's clients expect, or with your `404.html` and its kin.
 handler400 = "gossip.api.exceptions.bad_request"
 handler404 = "gossip.api.exceptions.not_found"
 handler500 = "gossip.api.exceptions.server_error"

@@ -49,6 +49,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
         *("layer", "signals", "templatetags", "transport", "utils"),
     },
+    "project": {"api", "core", "host", "routing", "runtime", "utils"},
     "checks": {"cache", "conf", "host", "stores", "utils"},
     "lookup": {"conf", "core", "host", "rpc", "runtime", "stores", "testing", "utils"},
     "apps": {"checks", "host", "lookup", "runtime", "utils"},

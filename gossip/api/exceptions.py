@@ -3,6 +3,9 @@
 from typing import Any, ClassVar, cast
 
 from django.http import HttpRequest, HttpResponse
+from django.template import TemplateDoesNotExist
+from django.template.loader import get_template
+from django.views import defaults
 from rest_framework.exceptions import (
     APIException,
     PermissionDenied,
@@ -11,6 +14,7 @@ from rest_framework.exceptions import (
 )
 
 from gossip.api import warnings
+from gossip.api.requests import ApiRequest
 from gossip.api.responses import failure
 from gossip.core.errors import (
     EntryFault,
@@ -126,16 +130,37 @@ def _has_precondition(request: HttpRequest) -> bool:
     return "If-Match" in request.headers or "If-None-Match" in request.headers
 
 
-def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:  # noqa: ARG001
+def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
     """`handler400` of a URL configuration."""
-    return failure(400, str(exception) or "Bad request")
+    if _has_page(request, "400.html"):
+        return defaults.bad_request(request, exception)
+    # The errors of other views may name files of the server.
+    return failure(400, (_is_for_node(request) and str(exception)) or "Bad request")
 
 
-def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:  # noqa: ARG001
+def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
     """`handler404` of a URL configuration."""
+    if _has_page(request, "404.html"):
+        return defaults.page_not_found(request, exception)
     return failure(404, f"Cannot {request.method} {request.path}")
 
 
-def server_error(request: HttpRequest) -> HttpResponse:  # noqa: ARG001
+def server_error(request: HttpRequest) -> HttpResponse:
     """`handler500` of a URL configuration. The log has the rest."""
+    if _has_page(request, "500.html"):
+        return defaults.server_error(request)
     return failure(500, "Internal error: it is in the log of this node")
+
+
+def _has_page(request: HttpRequest, template: str) -> bool:
+    """Whether the project has this template for the request. Clients of the node rely on JSON."""
+    try:
+        return not _is_for_node(request) and bool(get_template(template))
+    except TemplateDoesNotExist:
+        return False
+
+
+def _is_for_node(request: HttpRequest) -> bool:
+    if request.resolver_match is not None:
+        return hasattr(request.resolver_match.func, "guard")
+    return isinstance(request, ApiRequest) or request.path_info.startswith("/gossip/")

@@ -6,11 +6,11 @@ database. The two signals would cost more than all the rest of a request, and 1,
 waiting writes would hold 1,000 threads.
 
 This handler has its own middlewares, all coroutines, and skips the setting `MIDDLEWARE`. So a
-standalone node uses it only where that changes nothing: see `gossipnode.handler`.
+standalone node uses it only where that changes nothing: see `gossip.project.routers`.
 """
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sequence
 from contextlib import suppress
 from functools import cached_property, lru_cache, partial
 from typing import Any, Final, cast
@@ -22,6 +22,7 @@ from django.core.handlers.exception import convert_exception_to_response
 from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 from django.urls import Resolver404, ResolverMatch, resolve, set_script_prefix, set_urlconf
+from django.utils.module_loading import import_string
 
 from gossip.api.batches import MAX_BATCH
 from gossip.api.exceptions import RETRY_AFTER
@@ -51,8 +52,9 @@ cancels no view then, so a long poll must watch it."""
 class ApiHandler(ASGIHandler):
     """An ASGI application for HTTP, whose views are coroutines. Create it once Django is set up."""
 
-    def __init__(self, urlconf: str | None = None) -> None:
-        """`urlconf` replaces `ROOT_URLCONF`."""
+    def __init__(self, urlconf: str | None = None, inline: Sequence[str] = ()) -> None:
+        """`urlconf` replaces `ROOT_URLCONF`. `inline` names middleware whose hooks do no I/O."""
+        self._inline = inline
         super().__init__()
         self._urlconf = urlconf
         self.budget = UploadBudget(BODIES)
@@ -62,7 +64,10 @@ class ApiHandler(ASGIHandler):
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
         """Put `MIDDLEWARE` of this module around the views."""
-        self._chain = with_middleware(self._call_view)
+        respond: GetResponse = self._call_view
+        for name in reversed(self._inline):
+            respond = _without_thread(name, convert_exception_to_response(respond))
+        self._chain = with_middleware(respond)
 
     # Django's stubs have a type for each scope and message; ours are plain mappings.
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
@@ -116,12 +121,17 @@ class ApiHandler(ASGIHandler):
 
     def serves(self, path: str) -> bool:
         """Whether the path leads to one of the node's own views, with nothing around it."""
-        try:
-            view = self.route(path).func
-        except Resolver404:
+        if (match := self.find(path)) is None:
             return False
         # A decorator of the project copies the attributes of the view that it wraps.
-        return (guard := guard_of(view)) is not None and guard.view is view
+        return (guard := guard_of(match.func)) is not None and guard.view is match.func
+
+    def find(self, path: str) -> ResolverMatch | None:
+        """Like `route`, but return None for an unknown path."""
+        try:
+            return self.route(path)
+        except Resolver404:
+            return None
 
     def route(self, path: str) -> ResolverMatch:
         """Return the route of a path. To resolve each path anew costs a tenth of a read."""
@@ -147,11 +157,26 @@ def with_middleware(respond: GetResponse) -> GetResponse:
     return cast("GetResponse", chain)
 
 
+def _without_thread(name: str, respond: Any) -> GetResponse:
+    """Do what `MiddlewareMixin` does, which would call each hook in a thread."""
+    middleware = import_string(name)(respond)
+    before = getattr(middleware, "process_request", lambda _: None)
+
+    async def call(request: HttpRequest) -> Any:
+        return middleware.process_response(request, before(request) or await respond(request))
+
+    return call
+
+
 def stopping(scope: Scope) -> HttpResponseBase:
     """Return the response to a request that an ending server cancels. Its own would be a 500."""
+    doubt = "" if scope["method"] in {"GET", "HEAD"} else ": the write may still happen"
+    return unavailable(scope, f"The node is stopping{doubt}")
+
+
+def unavailable(scope: Scope, message: str) -> HttpResponseBase:
+    """Return a response that makes the client try again."""
     request = bare_request(scope)
-    reads = request.method in {"GET", "HEAD"}
-    message = "The node is stopping" + ("" if reads else ": the write may still happen")
     response = retry_response(request, message) or failure(503, message, headers=RETRY_AFTER)
     return add_cors_headers(request, response)
 

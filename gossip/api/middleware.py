@@ -5,7 +5,7 @@ All are coroutines, so that no request needs a thread for them.
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TypeAlias
 
 from asgiref.sync import markcoroutinefunction
@@ -73,15 +73,8 @@ class LocalCheck(_Middleware):
 class HostCheck(_Middleware):
     """Refuses a `Host` that is not ours, because DNS rebinding makes a browser a local client."""
 
-    def __init__(self, get_response: GetResponse) -> None:
-        super().__init__(get_response)
-        self._forwards = settings.USE_X_FORWARDED_HOST and not settings.GOSSIP.embedded
-
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
-        host, node = request.headers.get("Host"), settings.GOSSIP
-        # A page can set this header too, so the `Host` that its browser sent must still be ours.
-        if self._forwards and is_allowed_host(host, node, proxied=True):
-            host = request.headers.get("X-Forwarded-Host", host)
+        host = asked_host(request.headers, node := settings.GOSSIP)
         if is_allowed_host(host, node) or _accepts_any_host(request):
             return await self.get_response(request)
         setting = "GOSSIP_ALLOWED_HOSTS" if "*" in _listed_hosts(node) else "ALLOWED_HOSTS"
@@ -123,6 +116,15 @@ def is_local(request: HttpRequest) -> bool:
     """Whether the client is a process of this machine, and no proxy."""
     address = request.META.get("REMOTE_ADDR", "")
     return is_loopback_address(address) and not is_forwarded(request.headers)
+
+
+def asked_host(headers: Mapping[str, str], node: NodeSettings) -> str | None:
+    """Return `Host`, or the one that a proxy has forwarded if the project believes that."""
+    host, forwarded = headers.get("Host"), headers.get("X-Forwarded-Host")
+    if forwarded is None or node.embedded or not settings.USE_X_FORWARDED_HOST:
+        return host
+    # A page can set this header too, so the `Host` that its browser sent must still be ours.
+    return forwarded if is_allowed_host(host, node, proxied=True) else host
 
 
 def is_allowed_host(host: str | None, node: NodeSettings, *, proxied: bool = False) -> bool:

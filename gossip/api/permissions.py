@@ -25,7 +25,7 @@ import hmac
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager
 from enum import StrEnum, auto
-from functools import wraps
+from functools import partial, wraps
 from typing import Any, Final, TypeAlias, TypeVar
 
 from asgiref.sync import sync_to_async
@@ -57,6 +57,8 @@ ISOLATION: Final = {"Cross-Origin-Resource-Policy": "same-origin", "X-Frame-Opti
 images, the second frames and objects. Neither applies to a link or to a request with CORS."""
 
 REVOKED: Final = "the token was removed, or its rights have changed"
+AROUND_VIEW: Final = "gossip.around_view"
+"""The key in the scope of a function through which a handler wants the view to be called."""
 
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 T = TypeVar("T", bound=Change | Message | Gap)
@@ -102,7 +104,7 @@ class RouteGuard:
     def __init__(self, needs: Mapping[str, AccessLevel], headers: Mapping[str, str]) -> None:
         """`needs` by method; `HEAD` needs what `GET` does. `headers` are for refusals."""
         self._needs = {**needs, "HEAD": needs["GET"]} if "GET" in needs else needs
-        self._headers = {"Cache-Control": "no-cache", **headers}
+        self._headers = headers
         self._allow = {"Allow": ", ".join(sorted(self._needs, key=_METHOD_ORDER.index))}
         self.view: View | None = None
         """The view that `guarded` has made with this guard."""
@@ -123,7 +125,8 @@ class RouteGuard:
         """Return the refusal by the project's policies, with their headers but in our format."""
         if self._needs[request.method or ""] in _OPEN:
             return None
-        if (theirs := await sync_to_async(policies.refusal)(request, arguments)) is None:
+        token = _valid_token(request, settings.GOSSIP)
+        if (theirs := await sync_to_async(policies.refusal)(request, arguments, token)) is None:
             return None
         headers = {name: value for name, value in theirs.items() if name != "Content-Type"}
         data = getattr(theirs, "data", None)
@@ -163,6 +166,7 @@ class RouteGuard:
         self, request: HttpRequest, status: int, why: str, headers: Mapping[str, str] | None = None
     ) -> HttpResponse:
         refused = failure(status, why, headers={**self._headers, **(headers or {})})
+        _keep_from_caches(refused)
         return empty(status, refused.headers) if request.method == "HEAD" else refused
 
 
@@ -182,7 +186,10 @@ def guarded(
             refused = await guard.project_refusal(request, arguments)
         if refused is not None:
             return refused
-        response: HttpResponseBase = await view(request, **arguments)
+        call = partial(view, request, **arguments)
+        around = getattr(request, "scope", {}).get(AROUND_VIEW)
+        response: HttpResponseBase = await (around(call) if around else call())
+        _keep_from_caches(response)
         guard.isolate(request, response)
         return response
 
@@ -190,6 +197,12 @@ def guarded(
     vars(checked).update(guard=guard, csrf_exempt=True)
     guard.view = checked
     return checked
+
+
+def _keep_from_caches(response: HttpResponseBase) -> None:
+    # Otherwise caches may keep any response for as long as they like, even a 404. The page cache of
+    # some releases of Django heeds only `private`, and would serve a client that has no token.
+    response["Cache-Control"] = f"{response.get('Cache-Control', 'no-cache')}, private"
 
 
 def guard_of(view: Callable[..., Any]) -> RouteGuard | None:
@@ -319,6 +332,16 @@ def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
     if is_forwarded(request.headers):
         raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
+
+
+def _valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | None:
+    """Return the node's token in `Authorization` of a request that the guard has let through."""
+    if not (token := _bearer(request) or _password(request)):
+        return None
+    is_unscoped = _is_one_of(token, node.api_tokens | node.read_tokens)
+    if (rights := UNLIMITED if is_unscoped else _scoped_rights(token, node)) is None:
+        return None
+    return policies.Token(rights.name, is_enforced=rights.scope == rights_of(request).scope)
 
 
 def _scoped_rights(token: bytes, node: NodeSettings) -> Rights | None:

@@ -4,13 +4,17 @@ Only authentication, permissions and throttles apply. They come after the node's
 refuse more and never allow more. Formats stay the node's own, because clients rely on them.
 """
 
-from typing import Final
+from collections.abc import Callable
+from contextlib import suppress
+from copy import copy
+from functools import partial
+from typing import Any, Final, NamedTuple
 
 from django.conf import settings
 from django.core.exceptions import PermissionDenied
-from django.db import connections
 from django.http import Http404, HttpRequest
-from rest_framework.exceptions import APIException
+from rest_framework.exceptions import APIException, AuthenticationFailed
+from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.settings import api_settings
 from rest_framework.views import APIView
@@ -22,13 +26,23 @@ _POLICIES: Final = (
 )
 
 
+class Token(NamedTuple):
+    """A valid token of the node."""
+
+    name: str
+    is_enforced: bool
+    """Whether its scope bounds this request. It bounds no read while reading needs no token."""
+
+
 def has_policies() -> bool:
     """Whether the project names any. The policies of a site are for the site's own views."""
     given = getattr(settings, "REST_FRAMEWORK", None)
     return bool(given and not settings.GOSSIP.embedded and any(map(given.get, _POLICIES)))
 
 
-def refusal(request: HttpRequest, arguments: dict[str, str]) -> Response | None:
+def refusal(
+    request: HttpRequest, arguments: dict[str, str], token: Token | None
+) -> Response | None:
     """Return the response with which a plain `APIView` would refuse the request, if it would.
 
     Call it in a thread: policies may use the database.
@@ -41,17 +55,32 @@ def refusal(request: HttpRequest, arguments: dict[str, str]) -> Response | None:
         throttle_classes=api_settings.DEFAULT_THROTTLE_CLASSES,
         args=(),
         kwargs=arguments,
+        node_token=token,
     )
     view.request = view.initialize_request(request)
+    if token:
+        # The instances stay, because a permission may ask which class has authenticated.
+        for each in view.request.authenticators or ():
+            vars(each)["authenticate"] = partial(_despite_token, each.authenticate, request)
     try:
         view.perform_authentication(view.request)
         view.check_permissions(view.request)
         view.check_throttles(view.request)
     except (APIException, Http404, PermissionDenied) as error:
         return view.handle_exception(error)
-    finally:
-        # Django would keep the connection until the response ends, and a stream may never end.
-        for connection in connections.all(initialized_only=True):
-            if not connection.in_atomic_block:
-                connection.close()
     return None
+
+
+def _despite_token(
+    authenticate: Callable[[Request], Any], original: HttpRequest, request: Request
+) -> Any:
+    """Ask an authentication class, which may take the node's token for a wrong password."""
+    with suppress(AuthenticationFailed):
+        return authenticate(request)
+    # The class may have refused for another reason, so it decides again without our token.
+    bare = copy(original)
+    bare.META = {name: it for name, it in bare.META.items() if name != "HTTP_AUTHORIZATION"}
+    # A cached property of `META`.
+    del bare.headers
+    context = dict(request.parser_context or {})
+    return authenticate(Request(bare, request.parsers, parser_context=context))

@@ -4,10 +4,11 @@ Those of the API have headers that are cheap to look up: Django's take a tenth o
 """
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from io import BytesIO
 from typing import IO, Any, TypeVar
 
-from django.core.exceptions import BadRequest
+from django.core.exceptions import BadRequest, DisallowedHost
 from django.core.handlers.asgi import ASGIRequest
 from django.http import HttpResponse
 from django.utils.functional import cached_property
@@ -70,7 +71,18 @@ class _Headers(Mapping[str, str]):
         return self._by_name.get(name.lower(), default)
 
 
-class ApiRequest(ASGIRequest):
+class CheckedRequest(ASGIRequest):
+    """A request whose `Host` is left to `HostCheck`."""
+
+    def get_host(self) -> str:
+        """Return the host, even if it has an underscore, which Django's own method refuses."""
+        with suppress(DisallowedHost):
+            return super().get_host()
+        host: str = self.META.get("HTTP_HOST", "")
+        return host
+
+
+class ApiRequest(CheckedRequest):
     """A request of `ApiHandler`."""
 
     @cached_property

@@ -1,12 +1,12 @@
 """Receives the bodies of requests, with a bound on each and on their sum."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from io import BytesIO
 from typing import Final, Self
 
+from django.conf import settings
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
@@ -49,6 +49,8 @@ class Upload:
         """Whole once `read` has returned None."""
         self.aborted = False
         """Whether the client left before the end of its body."""
+        self.refused: HttpResponseBase | None = None
+        """The response that is due if `receive` has ended the request."""
 
     def __enter__(self) -> Self:
         return self
@@ -61,6 +63,8 @@ class Upload:
         if max(self._announced, self._size) <= self._max_bytes:
             return None
         message = f"The body is larger than {self._max_bytes} bytes"
+        if self._max_bytes == settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
+            message += ": see DATA_UPLOAD_MAX_MEMORY_SIZE"
         return failure(413, message, headers={"Connection": "close"})
 
     async def read(self, *, keep: bool = True) -> HttpResponse | None:
@@ -76,14 +80,19 @@ class Upload:
             self.body.seek(0)
         return refused
 
-    def replay(self, then: Callable[[], Awaitable[Message]]) -> Receive:
-        """Return a `receive` that gives the body which `read` has taken, and then calls `then`."""
-        first: list[Message] = [{"type": "http.request", "body": self.body.getvalue()}]
+    async def receive(self) -> Message:
+        """ASGI's `receive` with the bounds of `read`, for an application that stores the body."""
+        if (refused := self.too_large()) is not None:
+            return self.refuse(refused)
+        message = await self._receive()
+        refused = self._count(message) or self._reserve()
+        return message if refused is None or self.aborted else self.refuse(refused)
 
-        async def receive() -> Message:
-            return first.pop() if first else await then()
-
-        return receive
+    def refuse(self, response: HttpResponseBase) -> Message:
+        """Set `refused`, and return the message at which the application gives the request up."""
+        self.refused = response
+        self._release()
+        return {"type": "http.disconnect"}
 
     def sender(self, response: HttpResponseBase, send: Send) -> Send:
         """Return the `send` for this response. It closes the connection if the body is unread.
@@ -112,21 +121,26 @@ class Upload:
 
         It is a method of its own, so that no local variable keeps a chunk while a client stalls.
         """
+        refused = self._count(message)
+        if keep and (refused := refused or self._reserve()) is None:
+            self.body.write(message.get("body", b""))
+        return refused
+
+    def _count(self, message: Message) -> HttpResponse | None:
         self._unread = message.get("more_body", False)
         if message["type"] == "http.disconnect":
             self.aborted = True
             return failure(400, "The body is incomplete")
-        chunk = message.get("body", b"")
-        self._size += len(chunk)
-        if (refused := self.too_large()) is not None or not keep:
-            return refused
+        self._size += len(message.get("body", b""))
+        return self.too_large()
+
+    def _reserve(self) -> HttpResponse | None:
         more = max(0, self._size - SMALL) - self._reserved
         if more > self._budget.left:
             why = "Too many large requests are under way: nothing was written or sent"
             return failure(503, why, headers=RETRY_AFTER)
         self._budget.left -= more
         self._reserved += more
-        self.body.write(chunk)
         return None
 
     async def _drop_rest(self) -> None:

@@ -86,7 +86,7 @@ async def test_the_stream_opens_with_the_node_and_an_event_id(port: FakePort) ->
     async with browsing() as browser:
         assert browser.status == 200
         assert browser.headers["content-type"] == "text/event-stream"
-        assert browser.headers["cache-control"] == "no-store, no-transform"
+        assert browser.headers["cache-control"] == "no-store, no-transform, private"
         assert browser.headers["x-accel-buffering"] == "no"
         [opened] = browser.events
     assert opened.kind == "hello"

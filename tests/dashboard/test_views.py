@@ -252,7 +252,7 @@ async def test_only_the_nodes_own_scripts_and_styles_may_run(
     assert "unsafe" not in answer.headers["Content-Security-Policy"]
     assert answer.headers["X-Content-Type-Options"] == "nosniff"
     assert answer.headers["Referrer-Policy"] == "no-referrer"
-    assert answer.headers["Cache-Control"] == "no-store"
+    assert answer.headers["Cache-Control"] == "no-store, private"
     # The policy would block all of these.
     ours = r"<script(?! (type=\"module\"|defer) src=)"
     assert not re.search(rf"<style|style=|{ours}| on[a-z]+=", answer.text)

@@ -95,8 +95,6 @@ class NodeView(APIView):
             if stale := mark(listing=listing):
                 # WSGI takes no subclass of `str`.
                 response.headers[STALE] = str(stale)
-        # Otherwise caches may keep any response for as long as they like, even a 404.
-        response.headers.setdefault("Cache-Control", "no-cache")
         if request.method == "HEAD":
             return empty(response.status_code, response.headers)
         return response

@@ -1,4 +1,4 @@
-"""Django's own handler, as it serves the admin. `integration/test_extended.py` has the rest."""
+"""Django's own handler within our bounds. `integration/test_extended.py` has the rest."""
 
 import asyncio
 import threading
@@ -12,7 +12,9 @@ from django.core.handlers.asgi import ASGIHandler
 from django.http import HttpRequest, HttpResponse
 
 from gossip.api.handler import ApiHandler
-from gossipnode.handler import AT_ONCE, AdminRequest, ProjectHandler
+from gossip.project import turns
+from gossip.project.handlers import AdminRequest
+from gossip.project.routers import AT_ONCE, LOGINS_AT_ONCE, long_path
 from tests.support.asgi import ask, scope, stays_connected
 
 LOGIN = b"/admin/login/"
@@ -20,10 +22,10 @@ LOGIN = b"/admin/login/"
 
 async def test_a_body_that_is_too_large_is_refused() -> None:
     body = b"x" * (settings.DATA_UPLOAD_MAX_MEMORY_SIZE + 1)
-    answer = await ask(ProjectHandler(ApiHandler()), scope("POST", LOGIN), body)
+    answer = await ask(long_path(ApiHandler()), scope("POST", LOGIN), body)
     assert answer.status == 413
     assert answer.headers["connection"] == "close"
-    assert b"larger than 2621440 bytes" in answer.body
+    assert b"larger than 2621440 bytes: see DATA_UPLOAD_MAX_MEMORY_SIZE" in answer.body
 
 
 async def test_a_write_that_the_server_cancels_at_its_end_gets_503(monkeypatch):
@@ -41,7 +43,7 @@ async def test_a_write_that_the_server_cancels_at_its_end_gets_503(monkeypatch):
         events.append(event)
 
     monkeypatch.setattr(ASGIHandler, "__call__", hang)
-    handler = ProjectHandler(ApiHandler())
+    handler = long_path(ApiHandler())
     request = asyncio.create_task(handler(scope("POST", b"/gossip/data"), receive, send))
     await asyncio.wait_for(reached.wait(), 10)
     request.cancel()
@@ -65,13 +67,17 @@ async def test_another_page_may_link_to_the_admin_but_not_load_it(
         (b"sec-fetch-mode", b"navigate" if destination == "document" else b"no-cors"),
         (b"sec-fetch-dest", destination.encode()),
     ]
-    answer = await ask(ProjectHandler(ApiHandler()), asked)
+    answer = await ask(long_path(ApiHandler()), asked)
     assert answer.status == status
     assert answer.headers["cross-origin-resource-policy"] == "same-origin"
 
 
-async def test_the_admin_answers_a_bounded_number_of_requests_at_a_time(
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.mark.parametrize(
+    ("path", "at_once"),
+    [(LOGIN, LOGINS_AT_ONCE), (b"/admin/", AT_ONCE), (b"/gossip/data", AT_ONCE), (b"/no", AT_ONCE)],
+)
+async def test_a_bounded_number_of_requests_run_at_a_time(
+    monkeypatch: pytest.MonkeyPatch, path, at_once
 ) -> None:
     under_way = most = 0
     lock, go = threading.Lock(), threading.Event()
@@ -90,23 +96,65 @@ async def test_the_admin_answers_a_bounded_number_of_requests_at_a_time(
         return await sync_to_async(respond)(request)
 
     monkeypatch.setattr(ASGIHandler, "run_get_response", in_a_thread)
-    handler = ProjectHandler(ApiHandler())
+    handler = long_path(ApiHandler())
     threads = threading.active_count()
-    requests = [asyncio.create_task(ask(handler, scope("GET", LOGIN))) for _ in range(4 * AT_ONCE)]
+    lines = [asyncio.Queue() for _ in range(at_once)]
+    leaving = [
+        asyncio.create_task(handler(scope("GET", path), line.get, asyncio.Queue().put))
+        for line in lines
+    ]
+    for line in lines:
+        line.put_nowait({"type": "http.request"})
+    staying = [asyncio.create_task(ask(handler, scope("GET", path))) for _ in range(3 * at_once)]
     async with asyncio.timeout(10):
-        while under_way < AT_ONCE:
+        while under_way < at_once:
             await asyncio.sleep(0.001)
     # Clients that leave make no room, because their threads go on.
-    leaving, staying = requests[:AT_ONCE], requests[AT_ONCE:]
-    for each in leaving:
-        each.cancel()
-    await asyncio.gather(*leaving, return_exceptions=True)
+    for line in lines:
+        line.put_nowait({"type": "http.disconnect"})
     await asyncio.sleep(0.05)
-    assert threading.active_count() - threads <= AT_ONCE
+    assert threading.active_count() - threads <= at_once
     go.set()
+    await asyncio.gather(*leaving)
     answers = await asyncio.gather(*staying)
     assert [answer.body for answer in answers] == [b"done"] * len(staying)
-    assert most == AT_ONCE
+    assert most == at_once
+
+
+async def test_a_request_that_waits_too_long_gets_503_and_others_have_their_own_queues(
+    monkeypatch, settings
+):
+    go = asyncio.Event()
+
+    async def respond(_, request):
+        if request.path == "/gossip/data":
+            await go.wait()
+        return HttpResponse()
+
+    monkeypatch.setattr(ASGIHandler, "get_response_async", respond)
+    monkeypatch.setattr(turns, "MAX_WAIT", 0.05)
+    settings.MIDDLEWARE = ["django.middleware.locale.LocaleMiddleware"]
+    handler, read = long_path(ApiHandler()), scope("GET", b"/gossip/data")
+    *running, last = [asyncio.create_task(ask(handler, read)) for _ in range(AT_ONCE + 1)]
+    refused = await last
+    assert (refused.status, refused.headers["retry-after"]) == (503, "1")
+    assert b"nothing was written" in refused.body
+    for path in (b"/healthz", b"/admin/", b"/de/shop"):
+        assert (await ask(handler, scope("GET", path))).status == 200
+    go.set()
+    assert {each.status for each in await asyncio.gather(*running, ask(handler, read))} == {200}
+
+
+async def test_a_view_that_outlives_its_request_takes_no_place():
+    turn = turns.Turn(lane := turns.Lane(1))
+    await turn.begin()
+
+    async def view():
+        await asyncio.sleep(0)
+        turn.end()
+
+    await turn.around_view(view)
+    assert (lane.inward.locked(), lane.outward.locked()) == (False, False)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from gossipnode.prefix import Prefixed
+from gossip.project.prefix import Prefixed
 from tests.support.asgi import ask, scope
 
 

@@ -1,0 +1,53 @@
+"""The ASGI application of a standalone project: the node's views, and those of its owner.
+
+| module | content |
+|---|---|
+| `routers` | choose the application for each request and WebSocket |
+| `handlers` | Django's handler within our bounds: for the owner, the admin and the node |
+| `turns` | the queues that bound the threads of the last two |
+| `prefix` | serves all of it below the path of `PUBLIC_URL` |
+"""
+
+import os
+import sys
+from collections.abc import Sequence
+
+import django
+from django.conf import settings
+from django.urls import URLPattern
+
+from gossip.core.errors import ConfigurationError
+from gossip.host import daphne_command, server_internals
+from gossip.runtime import logs
+from gossip.utils.asgi import Application
+
+
+def setup() -> None:
+    """Set Django up for a server."""
+    if daphne_command.is_running():
+        try:
+            server_internals.check(server_internals.DAPHNE)
+            # Before the settings are read, because this sets `PORT` and `HOST` for them.
+            daphne_command.settle_address(os.environ, sys.argv[1:])
+        except ConfigurationError as error:
+            raise SystemExit(f"gossipnode: {error}") from None
+    django.setup(set_prefix=False)
+    logs.configure(settings.GOSSIP.log_level)
+
+
+def get_asgi_application(websocket_urlpatterns: Sequence[URLPattern]) -> Application:
+    """Return the application that runs the node and serves the project. Call `setup` first."""
+    from gossip.host.application import NodeApplication
+    from gossip.host.static_files import StaticFiles
+    from gossip.project.prefix import Prefixed
+    from gossip.project.routers import http_router, websocket_router
+
+    http: Application = StaticFiles(http_router())
+    websocket = websocket_router(websocket_urlpatterns)
+    if prefix := settings.GOSSIP.path_prefix:
+        http, websocket = Prefixed(http, prefix), Prefixed(websocket, prefix)
+    application = NodeApplication(http, websocket)
+    if daphne_command.is_running():
+        daphne_command.install()
+        daphne_command.with_reactor(application.run_until)
+    return application

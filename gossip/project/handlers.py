@@ -1,0 +1,184 @@
+"""Django's handler within the node's bounds: for the owner's views, the admin, and the node's."""
+
+import asyncio
+from math import inf
+from typing import Any
+
+from django.conf import settings
+from django.core.handlers.asgi import ASGIHandler
+from django.http import HttpResponse
+
+from gossip.api import handler
+from gossip.api.middleware import GetResponse, HostCheck, add_cors_headers
+from gossip.api.permissions import AROUND_VIEW, ISOLATION, guard_of, is_loaded_by_other_page
+from gossip.api.requests import CheckedRequest, bare_request, parse_request
+from gossip.api.responses import failure
+from gossip.api.uploads import Upload, UploadBudget
+from gossip.project.turns import Lane, Turn, close_connections
+from gossip.utils.asgi import Message, Receive, Scope, Send
+from gossip.utils.loopback import is_loopback_address
+
+
+def max_body() -> float:
+    """Return the bytes of a body that the project allows."""
+    limit = getattr(settings, "DATA_UPLOAD_MAX_MEMORY_SIZE", None)
+    return inf if limit is None else limit
+
+
+def path_info(scope: Scope) -> str:
+    """Return the path that Django will look up."""
+    path: str = scope["path"]
+    return path.removeprefix(settings.FORCE_SCRIPT_NAME or scope.get("root_path", ""))
+
+
+class ProjectHandler(ASGIHandler):
+    """Serves the owner's views: Django's handler, with a bound on bodies and a check of `Host`."""
+
+    request_class: type[CheckedRequest] = CheckedRequest
+
+    def __init__(self, respond: GetResponse, budget: UploadBudget) -> None:
+        """All handlers share `respond`, because Django promises to create a middleware once."""
+        self._respond, self._budget = respond, budget
+        super().__init__()
+
+    def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
+        # The check comes first, whatever `MIDDLEWARE` has.
+        self._chain: GetResponse = HostCheck(self._respond)
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        """Handle one request. Django stores the body, a large one on the disk."""
+        responded = False
+
+        async def sending(message: Message) -> None:
+            nonlocal responded
+            responded = True
+            await send(message)
+
+        with self._upload(scope, receive) as upload:
+            try:
+                await self._serve(scope, upload, sending)
+            except asyncio.CancelledError:
+                if not responded:
+                    await self.send_response(handler.stopping(scope), send)
+                raise
+            if (refused := upload.refused) is not None:
+                add_cors_headers(bare_request(scope), refused)
+                await self.send_response(refused, upload.sender(refused, send))
+
+    def _upload(self, scope: Scope, receive: Receive) -> Upload:
+        return Upload(scope, receive, max_body(), self._budget)
+
+    async def _serve(self, scope: Scope, upload: Upload, send: Send) -> None:
+        await self._call_django(scope, upload.receive, send)
+
+    async def _call_django(self, scope: Any, receive: Any, send: Any) -> None:
+        # Its stubs have a type for each scope and message; ours are plain mappings.
+        await super().__call__(scope, receive, send)
+
+    def create_request(self, scope: Any, body_file: Any) -> Any:
+        request = parse_request(self.request_class, scope, body_file)
+        if isinstance(request, HttpResponse):
+            return None, add_cors_headers(bare_request(scope), request)
+        return request, None
+
+    async def get_response_async(self, request: Any) -> Any:
+        return await self._chain(request)
+
+
+class _QueuedHandler(ProjectHandler):
+    """Lets only so many requests run at once: see `gossip.project.turns`."""
+
+    def __init__(self, respond: GetResponse, budget: UploadBudget, at_once: int) -> None:
+        super().__init__(respond, budget)
+        self._lane = Lane(at_once)
+
+    async def _serve(self, scope: Scope, upload: Upload, send: Send) -> None:
+        turn = Turn(self._lane)
+
+        async def receiving() -> Message:
+            message = await upload.receive()
+            if message["type"] == "http.request" and not message.get("more_body"):
+                try:
+                    await turn.begin()
+                except TimeoutError:
+                    why = "Too many requests are under way: nothing was written or sent"
+                    return upload.refuse(handler.unavailable(scope, why))
+            return message
+
+        async def sending(message: Message) -> None:
+            turn.end()
+            await send(message)
+
+        scope = {**scope, AROUND_VIEW: turn.around_view}
+        try:
+            # This returns only when the thread is done, so a client that leaves frees no place.
+            await self._call_django(scope, receiving, sending)
+        finally:
+            turn.end()
+
+
+class NodeHandler(_QueuedHandler):
+    """The long path: serves the node's views through the project's middleware."""
+
+    def __init__(
+        self, respond: GetResponse, budget: UploadBudget, at_once: int, short: handler.ApiHandler
+    ) -> None:
+        super().__init__(respond, budget, at_once)
+        self._short = short
+
+    def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
+        self._chain = handler.with_middleware(self._respond)
+
+    def _upload(self, scope: Scope, receive: Receive) -> Upload:
+        match = self._short.find(path_info(scope))
+        if match is None or (guard := guard_of(match.func)) is None:
+            return super()._upload(scope, receive)
+        # A client that may not write must not use up the budget of those that may.
+        request = bare_request(scope)
+        may_write = request.method in {"POST", "PUT"} and guard.refusal(request) is None
+        budget = self._short.budget if may_write else self._budget
+        return Upload(scope, receive, min(handler.max_body(scope), max_body()), budget)
+
+    async def get_response_async(self, request: Any) -> Any:
+        response = await self._chain(request)
+        if response.streaming:
+            # A middleware may have connected again on the way out.
+            await close_connections()
+        return response
+
+
+class AdminRequest(CheckedRequest):
+    """A request as the browser sent it to a proxy."""
+
+    def __init__(self, scope: Scope, body_file: Any) -> None:
+        super().__init__(scope, body_file)
+        # A proxy on this machine has many clients, and appends the address of each. From any other
+        # machine, the header may be forged. `REMOTE_HOST` stays the address that connected.
+        seen = self.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
+        if seen and is_loopback_address(self.META.get("REMOTE_ADDR", "")):
+            self.META["REMOTE_ADDR"] = seen
+
+    @property
+    def scheme(self) -> str:
+        """`https` if the `Origin` of a form says so for this host.
+
+        Not every proxy reports TLS, and one behind another may report the opposite. Other sites
+        cannot forge this, because the browser sets the origin of the page that sends a form.
+        """
+        by_tls = self.headers.get("Origin") == f"https://{self.META.get('HTTP_HOST')}"
+        return "https" if by_tls else str(super().scheme)
+
+
+class AdminHandler(_QueuedHandler):
+    """Serves the admin, which shows keys, and so keeps pages of other origins out."""
+
+    request_class = AdminRequest
+
+    async def get_response_async(self, request: Any) -> Any:
+        if is_loaded_by_other_page(request):
+            response: Any = failure(403, "Pages of other origins may not use the admin")
+        else:
+            response = await self._chain(request)
+        for name, value in ISOLATION.items():
+            response.setdefault(name, value)
+        return response

@@ -1,0 +1,138 @@
+"""Chooses the application for each request and WebSocket of a standalone project.
+
+The short path is `gossip.api.handler`, which skips `MIDDLEWARE` and starts no thread. It serves the
+node's own views, and only while the project's settings have no rule for them. All other requests
+take the long path, through one of `gossip.project.handlers`.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from channels.routing import URLRouter
+from django.conf import global_settings, settings
+from django.core.handlers.asgi import ASGIHandler
+from django.urls import URLPattern, get_resolver, re_path
+
+from gossip.api import handler
+from gossip.api.batches import MAX_BATCH
+from gossip.api.middleware import PROBES, asked_host, is_allowed_host
+from gossip.api.permissions import guard_of
+from gossip.api.policies import has_policies
+from gossip.api.requests import bare_request
+from gossip.api.uploads import UploadBudget
+from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
+from gossip.project.handlers import AdminHandler, NodeHandler, ProjectHandler, max_body, path_info
+from gossip.routing import refuse
+from gossip.runtime.websocket import NOT_A_LINK
+from gossip.utils.asgi import Application, Message, Receive, Scope, Send
+from gossip.utils.log import get_logger
+
+_HEADER_MIDDLEWARE: Final = (
+    "django.middleware.security.SecurityMiddleware",
+    "django.middleware.clickjacking.XFrameOptionsMiddleware",
+)
+"""Middleware that does no I/O, so that the short path can run it."""
+NEUTRAL_MIDDLEWARE: Final = frozenset(
+    {
+        "gossip.api.middleware.HostCheck",
+        *_HEADER_MIDDLEWARE,
+        "django.contrib.sessions.middleware.SessionMiddleware",
+        "django.middleware.common.CommonMiddleware",
+        "django.middleware.csrf.CsrfViewMiddleware",
+        "django.contrib.auth.middleware.AuthenticationMiddleware",
+        "django.contrib.messages.middleware.MessageMiddleware",
+    }
+)
+"""Middleware that lets every request through to the node's views, while no setting of it is set.
+
+The list repeats `settings.py` on purpose: whatever the owner adds there must not count as neutral.
+"""
+AT_ONCE: Final = 16
+"""Requests that run at the same time, each in a thread: for the node, its probes, and the admin."""
+LOGINS_AT_ONCE: Final = 4
+"""Each hashes a password, and counts towards the limit of failed logins only afterwards."""
+BODIES: Final = 8 * 1_048_576
+"""Bytes of all bodies under way that no token vouches for, such as those before a login."""
+
+_log = get_logger()
+
+
+def http_router() -> Application:
+    """Return the application that gives each HTTP request to the short or the long path."""
+    # A mistake in the URLs ends the start, instead of failing each request.
+    _ = get_resolver().url_patterns
+    for_headers = _HEADER_MIDDLEWARE if _given("SECURE_", "X_FRAME_") else ()
+    short = handler.ApiHandler(inline=[it for it in settings.MIDDLEWARE if it in for_headers])
+    if rules := list(_rules()):
+        _log.info("long_path", because=",".join(rules))
+    # An unchanged project may never need the middleware.
+    long = long_path(short) if rules else Lazy(lambda: long_path(short))
+
+    async def choose(scope: Scope, receive: Receive, send: Send) -> None:
+        path = path_info(scope)
+        is_short = (not rules and short.serves(path)) or (
+            # The short path refuses other machines before it reads their bodies.
+            is_refused_as_remote(scope) and path.removesuffix("/") not in PROBES
+        )
+        await (short if is_short else long)(scope, receive, send)
+
+    return choose
+
+
+def _rules() -> Iterator[str]:
+    """Yield the settings that may refuse a request for the node's views, or change it."""
+    if not NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE):
+        yield "MIDDLEWARE"
+    if has_policies():
+        yield "REST_FRAMEWORK"
+    if max_body() < MAX_BATCH:
+        yield "DATA_UPLOAD_MAX_MEMORY_SIZE"
+    yield from _given("USE_X_", "PREPEND_WWW", "DISALLOWED_USER_AGENTS")
+
+
+def _given(*prefixes: str) -> list[str]:
+    names = (name for name in dir(global_settings) if name.startswith(prefixes))
+    return list(filter(settings.is_overridden, names))  # type: ignore[misc]  # not in the stubs
+
+
+def long_path(short: handler.ApiHandler) -> Application:
+    """Return the application that chooses a handler by the view of a request."""
+    respond, budget = ASGIHandler().get_response_async, UploadBudget(max(BODIES, 3 * max_body()))
+    project = ProjectHandler(respond, budget)
+    # Each has its own queue, so that a crowd of readers fails no probe, and guesses stop no admin.
+    node, probes = (NodeHandler(respond, budget, AT_ONCE, short) for _ in range(2))
+    admin, login = (AdminHandler(respond, budget, most) for most in (AT_ONCE, LOGINS_AT_ONCE))
+    # A middleware may find a view for any path, as for another language.
+    unknown = node if NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE) else project
+
+    def handler_of(path: str) -> Application:
+        if (match := short.find(path)) is None:
+            return node if path.startswith("/gossip/") else unknown
+        if guard_of(match.func):
+            return probes if path.removesuffix("/") in PROBES else node
+        if "admin" in {*match.app_names, match.url_name}:
+            return login if match.url_name == "login" else admin
+        return project
+
+    async def choose(scope: Scope, receive: Receive, send: Send) -> None:
+        await handler_of(path_info(scope))(scope, receive, send)
+
+    return choose
+
+
+def websocket_router(routes: Sequence[URLPattern]) -> Application:
+    """Return the application for the project's consumers. It refuses what HTTP would refuse."""
+    router = URLRouter([*routes, re_path("", refuse)])  # type: ignore[arg-type]
+
+    async def route(scope: Scope, receive: Receive, send: Send) -> None:
+        async def sending(message: Message) -> None:
+            await send({**message, NOT_A_LINK: True})
+
+        headers = bare_request({**scope, "method": "GET"}).headers
+        known = is_allowed_host(asked_host(headers, settings.GOSSIP), settings.GOSSIP)
+        # Channels raises an error for a path outside `root_path`, or without a slash.
+        has_path = scope["path"].startswith(f"{scope.get('root_path', '')}/")
+        allowed = known and has_path and not is_refused_as_remote(scope)
+        await (router if allowed else refuse)(scope, receive, sending)
+
+    return route

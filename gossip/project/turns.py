@@ -1,0 +1,79 @@
+"""Bounds the requests inside Django's middleware, where each has a thread and may query a database.
+
+A request takes a turn once its body has arrived, and ends it when its response begins. So a slow
+client holds none. Neither does a view of the node that waits, as for a commit or a change.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from asgiref.sync import sync_to_async
+from django.db import connections
+from django.http.response import HttpResponseBase
+
+MAX_WAIT: Final = 10.0
+"""Seconds that a request waits for its turn. The number of sockets bounds how many wait."""
+
+
+class Lane:
+    """Requests that queue together."""
+
+    def __init__(self, at_once: int) -> None:
+        self.inward = asyncio.Semaphore(at_once)
+        self.outward = asyncio.Semaphore(at_once)
+        """For a request whose view has waited. It has a thread, so it must overtake new ones."""
+
+
+class Turn:
+    """The place of one request in its lane."""
+
+    def __init__(self, lane: Lane) -> None:
+        self._lane = lane
+        self._held: asyncio.Semaphore | None = None
+        self._ended = False
+
+    async def begin(self) -> None:
+        """Wait for a place. Raises `TimeoutError`."""
+        async with asyncio.timeout(MAX_WAIT):
+            await self._take(self._lane.inward)
+
+    def end(self) -> None:
+        """Give the place up for good."""
+        self._ended = True
+        self._release()
+
+    async def around_view(
+        self, view: Callable[[], Awaitable[HttpResponseBase]]
+    ) -> HttpResponseBase:
+        """Call a view of the node. While it waits, it has neither a place nor a connection."""
+        await close_connections()
+        # The loop gets to this call only if the view waits for something.
+        if_it_waits = asyncio.get_running_loop().call_soon(self._release)
+        try:
+            response = await view()
+        finally:
+            if_it_waits.cancel()
+        if self._held is None:
+            await self._take(self._lane.outward)
+        return response
+
+    async def _take(self, places: asyncio.Semaphore) -> None:
+        await places.acquire()
+        self._held = places
+        # A view outlives its request if a middleware has shielded it.
+        if self._ended:
+            self._release()
+
+    def _release(self) -> None:
+        if self._held is not None:
+            self._held.release()
+            self._held = None
+
+
+@sync_to_async
+def close_connections() -> None:
+    """Close those of this request. Django keeps them until the response ends, perhaps never."""
+    for connection in connections.all(initialized_only=True):
+        if not connection.in_atomic_block:
+            connection.close()

@@ -33,6 +33,7 @@ from gossip.stores.loading import (
     begin_epoch,
     lacks_file,
     load_damaged,
+    load_entries,
     load_history,
     load_peers,
     restore_entries,
@@ -47,7 +48,7 @@ from gossip.stores.location import (
     unused_state,
 )
 from gossip.stores.migrating import Pending, prepare_database, warn_of_unapplied
-from gossip.stores.project_tables import refuse_writes, rows_left_behind, state_left_behind
+from gossip.stores.project_tables import left_behind, refuse_writes
 from gossip.stores.sqlite import files_of
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
@@ -115,13 +116,16 @@ def prepare_tables(settings: NodeSettings) -> None:
     alias = settings.database_alias
     _log.info("database", name=database_name(alias), data_dir=str(settings.data_dir))
     _keep_files_private(settings)
-    if alias != "default" and not settings.embedded:
+    is_separated = alias != "default" and not settings.embedded
+    if is_separated:
         # First, because commands would read new tables as an empty state.
         _wait_for_project_database(settings)
     prepare_database(alias=alias)
-    keep_location(settings.data_dir, alias=alias)
     if unused := unused_state(settings.data_dir, alias=alias):
+        if is_separated and not any(load_entries(1, alias=alias)):
+            raise ConfigurationError(f"the node has no keys, and {unused}")
         _log.warning("state_unused", detail=unused)
+    keep_location(settings.data_dir, alias=alias)
     if alias == "default":
         _make_first_user(settings)
     if settings.offline:
@@ -155,9 +159,8 @@ def _wait_for_project_database(settings: NodeSettings) -> None:
 
 
 def _look_at_project_database(settings: NodeSettings) -> None:
-    for find in (state_left_behind, rows_left_behind):
-        if left := find(settings.database_alias):
-            _log.warning("tables_left_behind", detail=left)
+    for left in left_behind(settings.database_alias):
+        _log.warning("tables_left_behind", detail=left)
     if lacks_file("default"):
         detail = f"`python manage.py migrate` creates {database_name()}"
         _log.warning("migrations_unapplied", detail=detail)

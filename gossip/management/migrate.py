@@ -14,10 +14,11 @@ from django.db.migrations.loader import MigrationLoader
 
 from gossip.conf import ALIAS
 from gossip.conf.databases import usual_options
+from gossip.core.errors import ConfigurationError
 from gossip.stores.files import prepare_directory
 from gossip.stores.location import SHIPPED_APPS
 from gossip.stores.migrating import Pending, atomic_migrations
-from gossip.stores.project_tables import rows_left_behind
+from gossip.stores.project_tables import left_behind
 
 
 class Command(migrate.Command):
@@ -27,10 +28,7 @@ class Command(migrate.Command):
         """Apply our migrations as a start does, and the owner's as Django does."""
         alias = settings.GOSSIP.database_alias
         if alias == ALIAS:
-            # Whoever migrates the project may have no access to the node's database.
-            with suppress(DatabaseFailure):
-                if left := rows_left_behind(alias):
-                    self.stderr.write(f"gossipnode: {left}")
+            self._name_tables_left_behind()
         if options["plan"] or options["check_unapplied"] or options["database"] != alias:
             super().handle(*args, **options)
             return
@@ -51,3 +49,14 @@ class Command(migrate.Command):
             connection.close()
             connection.settings_dict["OPTIONS"] = usual_options(connection.settings_dict)
         super().handle(*args, **options)
+
+    def _name_tables_left_behind(self) -> None:
+        # Whoever migrates one database may have no access to the other.
+        with suppress(DatabaseFailure):
+            try:
+                warnings = list(left_behind(ALIAS))
+            except ConfigurationError as error:
+                # An import of the keys may need this command first.
+                warnings = [str(error)]
+            for warning in warnings:
+                self.stderr.write(f"gossipnode: {warning}")

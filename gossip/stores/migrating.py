@@ -91,7 +91,12 @@ def _check_server(connection: BaseDatabaseWrapper) -> None:
 
 def _migrate(connection: BaseDatabaseWrapper) -> None:
     alias, pending = connection.alias, Pending(connection)
-    is_new = not connection.introspection.table_names()
+    tables = connection.introspection.table_names()
+    if not pending.ours and "gossip_node" not in tables:
+        # Django records a migration even where a router has kept its tables out.
+        raise database_error(
+            alias, "it lacks the node's tables: have the settings lost `separate`?"
+        )
     if pending.ours and connection.vendor != "sqlite":
         command = "python manage.py migrate"
         if alias != DEFAULT_DB_ALIAS:
@@ -104,7 +109,7 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
             migrate(fake_initial=True)
         return
     pending.apply_ours()
-    if pending.others and is_new:
+    if pending.others and not tables:
         migrate()
     else:
         warn_of_unapplied(pending.others)

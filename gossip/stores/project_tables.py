@@ -1,5 +1,6 @@
 """The project's tables beside the node's: rows in the wrong database, and writes to a copy."""
 
+from collections.abc import Iterator
 from typing import Final
 
 from django.apps import apps
@@ -19,22 +20,34 @@ _SET_BY_LOGIN: Final = frozenset({"last_login", "password"})
 _DISCARDED: Final = "rungossip --offline serves a temporary copy, and takes no writes"
 
 
-def rows_left_behind(alias: str) -> str | None:
-    """Return a warning if tables of the project have rows only in the node's database."""
+def left_behind(alias: str) -> Iterator[str]:
+    """Yield a warning for each of the two databases that has rows which belong in the other.
+
+    Raises `ConfigurationError` if the node's keys are in `default` alone.
+    """
+    yield from filter(None, (find(alias) for find in (_state_left_behind, _rows_left_behind)))
+
+
+def _rows_left_behind(alias: str) -> str | None:
     left = _filled(alias, belonging_in="default")
-    if not left or not (left := left - _filled("default", belonging_in="default")):
+    if not left or _created(alias) == _created("default"):
         return None
     return (
-        f"{_names(left)} have rows in the node's database {database_name(alias)}, and none in"
-        f" yours: move them as {MOVE_GUIDE} says"
+        f"{_names(left)} have rows in the node's database {database_name(alias)}, where nothing"
+        f" uses them: move or drop them as {MOVE_GUIDE} says"
     )
 
 
-def state_left_behind(alias: str) -> str | None:
-    """Return a warning if `default` still has the node's tables.
+def _created(alias: str) -> object:
+    """Return the time of the first migration, which a database shares only with its copies."""
+    if "django_migrations" not in _tables(alias):
+        return None
+    with connections[alias].cursor() as cursor:
+        cursor.execute("SELECT min(applied) FROM django_migrations")
+        return cursor.fetchone()
 
-    Raises `ConfigurationError` if the keys are there alone.
-    """
+
+def _state_left_behind(alias: str) -> str | None:
     if same_place(connections[alias].settings_dict, connections["default"].settings_dict):
         return None
     if not (left := _filled("default", belonging_in=alias)):
@@ -48,11 +61,13 @@ def state_left_behind(alias: str) -> str | None:
     return f"{found}: end the move as {MOVE_GUIDE} says"
 
 
-def _filled(alias: str, *, belonging_in: str) -> set[type[Model]]:
+def _tables(alias: str) -> set[str]:
     # A connection would create the file.
-    if lacks_file(alias):
-        return set()
-    tables = set(connections[alias].introspection.table_names()) - _MADE_BY_DJANGO
+    return set() if lacks_file(alias) else set(connections[alias].introspection.table_names())
+
+
+def _filled(alias: str, *, belonging_in: str) -> set[type[Model]]:
+    tables = _tables(alias) - _MADE_BY_DJANGO
     return {
         model
         for model in apps.get_models()

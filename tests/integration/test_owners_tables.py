@@ -63,7 +63,7 @@ def assert_whole(shop):
 def type_in(shop, command):
     program, *words = command.replace("~", str(shop.cwd)).split()
     if program == "cp":
-        return shutil.copy(words[0], shop.cwd / words[1])
+        return shutil.copy(words[-2], shop.cwd / words[-1])
     return shop.manage(*words[1:])
 
 
@@ -252,6 +252,8 @@ def test_a_checkout_of_0_7_moves_its_rows_out_of_sqlite(tmp_path):
         assert left in shop.log()
         assert "migrate` creates" in shop.log()
     assert left in shop.manage("migrate")
+    shop.shell("Order.objects.create(item='new')")
+    assert left in shop.manage("migrate")
     type_in(shop, BACK_UP)
     type_in(shop, COPY)
     assert "still has the node's rows in gossip_entry" in assert_whole(shop)
@@ -270,9 +272,16 @@ def test_a_checkout_of_0_7_moves_its_keys_out_of_its_database(tmp_path, database
         (shop.data_dir / "database").unlink()
     for _ in range(2):
         assert "has no keys, and your database still" in shop.manage("rungossip", status=1)
+    assert "has no keys" in shop.manage("migrate", "--database", "gossip")
+    shop.shell(DROP, status=1)
     type_in(shop, IMPORT)
     assert "gossip_entry" in assert_whole(shop)
     shop.shell(DROP)
+    # A start without the line must not spoil the next one.
+    settings = (file := shop.cwd / SETTINGS).read_text()
+    file.write_text(settings.replace(SEPARATE, ""))
+    assert "lost `separate`" in shop.manage("rungossip", status=1)
+    file.write_text(settings)
     assert "left_behind" not in assert_whole(shop)
     shutil.rmtree(shop.data_dir)
     with shop:
@@ -284,14 +293,14 @@ def test_an_alias_gossip_is_the_nodes_only_after_the_line(tmp_path):
     shop = of_0_7(tmp_path, IGNORED_ALIAS)
     assert_whole(shop)
     shop.add({SETTINGS: SEPARATE})
-    with shop:
-        assert "gossip.sqlite3 holds a state that is not used" in shop.log()
+    assert "gossip.sqlite3 holds a state that is not used" in shop.manage("rungossip", status=1)
 
 
 def test_nobody_is_told_to_drop_the_tables_that_the_node_uses(tmp_path):
     shop = filled(Shop(tmp_path))
     shop.add({SETTINGS: f"{SEPARATE}\nDATABASES['default'] = DATABASES['gossip']"})
     assert "left_behind" not in assert_whole(shop)
+    assert "still uses" in shop.shell(DROP, status=1)
 
 
 @pytest.mark.full
@@ -303,6 +312,7 @@ def test_a_node_on_several_machines_fails_over_after_the_move(tmp_path, postgres
     web.add({SETTINGS: STAYS_ON_POSTGRES})
     web.settings |= {"NODE_DATABASE_URL": copy}
     web.manage("migrate", "--database", "gossip")
+    assert_whole(web)
     web.shell(DROP)
     assert "left_behind" not in assert_whole(web)
     web.settings |= {"GOSSIP_REDIS_URL": server.url, "PORT": str(web.port)}

@@ -393,6 +393,13 @@ def test_a_forwarded_host_is_checked_beside_the_host(tmp_path):
         ]:
             headers = {"Host": host, "X-Forwarded-Host": forwarded}
             assert statuses(web, ["/gossip/data", "/later"], headers=headers) == {status}
+            with (
+                socket.create_connection(("127.0.0.1", web.node.port)) as ours,
+                pytest.raises(InvalidStatus) if status == 400 else ExitStack(),
+            ):
+                proxy = {"X-Forwarded-Host": forwarded}
+                with connect(f"ws://{host}/length", sock=ours, additional_headers=proxy):
+                    pass
 
 
 @both_servers
@@ -510,12 +517,15 @@ def test_the_page_works_as_it_is_written(tmp_path):
 
 
 def _type(node, command, running):
-    words = shlex.split(command.text.replace("8000", str(node.port)))
-    if words[-1] == "runserver":
+    text = re.sub(r"\$\(.*\)|\$GOSSIP_API_TOKENS", TOKEN, command.text)
+    words = shlex.split(text.replace("8000", str(node.port)))
+    if words[0] == "export":
+        node.settings |= dict(word.split("=") for word in words[1:])
+    elif words[-1] == "runserver":
         running.enter_context(node)
     elif words[0] == "python":
         output = node.manage(*words[2:])
-        assert "Warning" not in output
+        assert "warning" not in output.lower()
         assert words[-1] != "test" or "Ran 1 test" in output
     else:
         assert command.shows(_curl(words[1:]))

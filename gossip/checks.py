@@ -19,6 +19,8 @@
 | `gossip.W009` | django-cachalot or django-dbbackup takes the node's database for the site's |
 | `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
 | `gossip.W011` | the tables of a standalone project are in the node's database |
+| `gossip.W012` | a standalone project with an added app keeps its sessions in cookies |
+| `gossip.W013` | a standalone project with an added app or consumer has `*` in `ALLOWED_HOSTS` |
 """
 
 import re
@@ -47,6 +49,10 @@ from gossip.utils.circumstances import is_tested
 
 HOST_CHECK = "gossip.api.middleware.HostCheck"
 
+_SHIPPED_LABELS = SHIPPED_APPS.union(
+    ("channels", "drf_spectacular_sidecar", "messages", "rest_framework", "staticfiles")
+)
+_COOKIE_SESSIONS = "django.contrib.sessions.backends.signed_cookies"
 _CACHED_SESSIONS = (
     "django.contrib.sessions.backends.cache.SessionStore",
     "django.contrib.sessions.backends.cached_db.SessionStore",
@@ -164,6 +170,52 @@ def _shares_database(node: NodeSettings) -> bool:
         or not same_place(default, settings_of(node.database, node.data_dir))
         or bool(default.get("ATOMIC_REQUESTS"))
     )
+
+
+def cookie_sessions(**_: Any) -> list[CheckMessage]:
+    """Return W012 if an app that the owner has added may put secrets into readable sessions."""
+    if settings.GOSSIP.embedded or is_tested():
+        return []
+    if settings.SESSION_ENGINE != _COOKIE_SESSIONS or not _has_added_app():
+        return []
+    text = (
+        "Sessions are signed cookies. A client can read what your apps put there, such as a mailed"
+        " login code, and a copied cookie stays valid after the logout."
+    )
+    lines = '`SESSION_ENGINE = "django.contrib.sessions.backends.db"`'
+    if not apps.is_installed("django.contrib.sessions"):
+        lines = f'`INSTALLED_APPS += ["django.contrib.sessions"]` and {lines}'
+    hint = f"Add {lines} to the settings, and run `manage.py migrate`. All users must log in again."
+    return [CheckWarning(text, hint=hint, id="gossip.W012")]
+
+
+def wildcard_host(**_: Any) -> list[CheckMessage]:
+    """Return W013 if code that the owner has added may take our `*` for every host."""
+    if settings.GOSSIP.embedded or is_tested():
+        return []
+    if "*" not in settings.ALLOWED_HOSTS or not (_has_added_app() or _has_added_consumer()):
+        return []
+    text = (
+        'Only the node takes "*" in ALLOWED_HOSTS for its own hosts. Other packages take it for'
+        " every host: Channels' AllowedHostsOriginValidator admits the pages of any site."
+    )
+    hint = (
+        "Set `ALLOWED_HOSTS = [*GOSSIP.allowed_hosts]`, and add any other name or IP address by"
+        " which clients reach the node."
+    )
+    return [CheckWarning(text, hint=hint, id="gossip.W013")]
+
+
+def _has_added_app() -> bool:
+    return any(app.label not in _SHIPPED_LABELS for app in apps.get_app_configs())
+
+
+def _has_added_consumer() -> bool:
+    try:
+        return bool(import_string("gossipnode.routing.websocket_urlpatterns"))
+    except ImportError:
+        # A server reports the mistake, and other commands do not need the module.
+        return False
 
 
 def supported_database(**_: Any) -> list[CheckMessage]:
@@ -383,6 +435,8 @@ def register_all() -> None:
     register(host_header, "gossip", Tags.security)
     register(project_settings, "gossip", "gossip_project")
     register(shared_database, "gossip", "gossip_project")
+    register(cookie_sessions, "gossip", "gossip_project", Tags.security)
+    register(wildcard_host, "gossip", "gossip_project", Tags.security)
     register(supported_database, "gossip")
     register(durable_sqlite, "gossip")
     register(sound_sqlite, "gossip")

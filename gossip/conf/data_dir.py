@@ -21,7 +21,7 @@ from typing import Final
 
 from django.conf import settings
 
-from gossip.conf.loading import load
+from gossip.conf.loading import BORROWED_DIR, load
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
@@ -61,13 +61,17 @@ def share_in(environ: MutableMapping[str, str]) -> None:
 
     Call it before the settings are read. Raises `ConfigurationError`.
     """
-    node = load(environ, Path())
+    # The settings may yet load a `.env`. So we check no variable that may need another one, and
+    # leave `GOSSIP_DATA_DIR` unset, because dotenv would not replace it.
+    names = ("PORT", "GOSSIP_DATA_DIR", "PUBLIC_URL", "GOSSIP_PUBLIC_URL")
+    peers = ("GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS")
+    node = load({name: environ.get(name, "") for name in (*names, *peers)}, Path())
     if node.data_dir_given:
         return
     theirs = node.data_dir.with_name(str(DEFAULT_PORT))
     has_own = os.path.exists(node.data_dir) or DEFAULT_PORT in local_peer_ports(node)
     chosen = node.data_dir if has_own else theirs
-    environ["GOSSIP_DATA_DIR"] = str(chosen)
+    environ[BORROWED_DIR.format(port=node.port)] = str(chosen)
     if chosen != theirs and _has_store(theirs):
         detail = f"`manage.py` has another node, in {theirs}: PORT={node.port} gives it this one"
         _warn_once("other_data_dir", chosen, detail)

@@ -1,6 +1,8 @@
 """Reads the variables into `NodeSettings`, refuses contradictions and warns of likely mistakes."""
 
+import codecs
 import json
+import os
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -16,6 +18,8 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.utils.loopback import is_loopback
 
+BORROWED_DIR: Final = "_GOSSIP_DATA_DIR_OF_{port}"
+"""The variable in which a server passes its default for `GOSSIP_DATA_DIR` to the settings."""
 _SHORT_TOKEN: Final = 16
 _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
 """Tokens that the examples of earlier releases had."""
@@ -57,6 +61,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
         max_ttl_given="max_ttl" in given,
         heartbeat_interval_given="heartbeat_interval" in given,
         suspicion_timeout_given="suspicion_timeout" in given,
+        environ_at_load={name: text_of(os.environ, name) for name in NAMES if name in os.environ},
     )
     _check_timeouts(node, given)
     node = _with_room_for_heartbeats(node)
@@ -89,6 +94,21 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
             yield f"{name} of the environment is not read, because the dict GOSSIP sets it too"
 
 
+def unread(given: Mapping[str, object], node: NodeSettings) -> Iterator[str]:
+    """Yield the variables of `given` that `load` has not seen, and whose values the node lacks."""
+    texts = {name: _as_text(given[name]) for name in NAMES if name in given}
+    for field, variable in (*FIELDS.items(), ("bootstrap_peers", OLD_BOOTSTRAP_PEERS)):
+        if text_of(texts, variable.name) in {"", node.environ_at_load.get(variable.name)}:
+            continue
+        # The owner may have passed the value on, with `load_given` or `dataclasses.replace`.
+        with suppress(ConfigurationError):
+            value = _absolute(variable.read(texts, node.port), Path.cwd())
+            wanted = replace(node, **{field: value})
+            if node in (wanted, replace(wanted, bootstrap_peers=_other_peers(wanted))):
+                continue
+        yield variable.name
+
+
 def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:
     """Drop the Service variables of Kubernetes: `GOSSIP_WORKER_PORT` may be one, or may be ours."""
 
@@ -101,7 +121,7 @@ def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:
 
 def _implied(environ: Mapping[str, str], port: int) -> dict[str, str]:
     """Return the defaults that depend on other variables."""
-    implied = {}
+    implied = {"GOSSIP_DATA_DIR": text_of(environ, BORROWED_DIR.format(port=port))}
     if text_of(environ, "GOSSIP_TLS_CERT_FILE"):
         implied["PUBLIC_URL"] = f"https://localhost:{port}"
         implied["GOSSIP_PUBLIC_URL"] = f"wss://localhost:{port}/ws"
@@ -196,8 +216,10 @@ def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
     with suppress(OSError):
         if (file := cwd / ".env").is_file():
             with file.open("rb") as opened:
-                # Without their zero bytes, ASCII names in UTF-16 read as in any other encoding.
-                text = opened.read(_DOTENV_BYTES).replace(b"\0", b"").decode("ascii", "ignore")
+                data = opened.read(_DOTENV_BYTES)
+            is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+            # UTF-16 may lack its mark. Without their zero bytes, its names read as in UTF-8.
+            text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace").replace("\0", "")
     names = sorted(set(_ASSIGNMENT.findall(text)) - environ.keys() - _CLIENT_VARIABLES)
     if not names:
         return None

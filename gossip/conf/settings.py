@@ -6,7 +6,7 @@ Loading, `--help` and the tests of the manual all read these declarations.
 
 import ipaddress
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from math import inf
 from pathlib import Path
@@ -454,6 +454,8 @@ class NodeSettings:
     """False under a server that takes its address from its own options instead of `HOST`."""
     warnings: tuple[str, ...] = ()
     """Settings that work, but probably not as intended. One line each."""
+    environ_at_load: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
+    """Our variables as the process had them during `load`, to find those that were set too late."""
 
     @property
     def allows_development(self) -> bool:

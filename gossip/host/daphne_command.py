@@ -7,6 +7,7 @@ import this module too.
 """
 
 import asyncio
+import os
 import sys
 from argparse import Namespace
 from collections.abc import Callable, Coroutine, MutableMapping, Sequence
@@ -20,7 +21,7 @@ SHUTDOWN_GRACE: Final = 0.2
 
 
 def install() -> None:
-    """Make the command use `GuardedServer`.
+    """Make the command use `GuardedServer`, or end it if the settings have changed its address.
 
     Call this while the command imports the application. Never call it in a host project.
     """
@@ -28,6 +29,12 @@ def install() -> None:
 
     from gossip.host.daphne_server import GuardedServer
 
+    try:
+        # After `load_dotenv(override=True)`, an exposed node might believe that it is on loopback.
+        if address(sys.argv[1:]):
+            settle_address(os.environ, sys.argv[1:])
+    except ConfigurationError as error:
+        raise SystemExit(f"gossipnode: {error}") from None
     CommandLineInterface.server_class = GuardedServer
 
 

@@ -23,7 +23,8 @@ from django.db.models.signals import pre_migrate
 
 from gossip.conf import ALIAS, NodeSettings, data_dir, load_given
 from gossip.conf.databases import sqlite_in
-from gossip.conf.variables import VARIABLES
+from gossip.conf.loading import unread
+from gossip.conf.variables import NAMES, VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, runserver_command
 from gossip.stores.location import outdated_sqlite, unsupported
@@ -51,10 +52,42 @@ def configure(settings: Any) -> None:
         settings.GOSSIP = _node_settings(settings)
         setting_changed.connect(_apply_override)
     node = settings.GOSSIP
+    mistakes = _dict_in_checkout(settings, node) if node.embedded else _set_in_vain(settings, node)
+    if new := [each for each in mistakes if each not in node.warnings]:
+        settings.GOSSIP = replace(node, warnings=(*node.warnings, *new))
     if node.database_alias == ALIAS:
         _add_database(settings, node)
     if not node.embedded and (why := outdated_sqlite(node.data_dir, node.database_alias)):
         raise SystemExit(f"gossipnode: {why}")
+
+
+def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
+    """Yield a warning if a dict has made a site of our own project. Exit if that opens the node.
+
+    We cannot just read the dict as variables: such a node may have its state in a site's places.
+    """
+    is_named_so = getattr(settings, "ASGI_APPLICATION", "") == "gossipnode.asgi.application"
+    if not (is_named_so and "gossip.api.middleware.HostCheck" in settings.MIDDLEWARE):
+        return
+    text = (
+        "the dict GOSSIP is for a site of your own. With it the node ignores DATABASE_URL, and"
+        " REST_FRAMEWORK does not guard it: set the variables in the environment instead. A node"
+        f" that has run with the dict has PORT={node.port} and GOSSIP_DATA_DIR={node.data_dir}"
+    )
+    if getattr(settings, "REST_FRAMEWORK", {}).get("DEFAULT_PERMISSION_CLASSES"):
+        raise SystemExit(f"gossipnode: {text}")
+    yield text
+
+
+def _set_in_vain(settings: Any, node: NodeSettings) -> Iterator[str]:
+    """Yield a warning for each variable that a standalone project sets where no node reads it."""
+    remedy = "put it into the environment before `GOSSIP = load(...)` in gossipnode/settings.py"
+    for name in unread(os.environ, node):
+        yield f"{name} was set too late for the node: {remedy}"
+    # Settings often have these names for their own use.
+    names = NAMES - STANDALONE_ONLY - {"HOST", "PORT"}
+    for name in unread({name: getattr(settings, name, None) for name in names}, node):
+        yield f"{name} is a Django setting, which the node does not read: {remedy}"
 
 
 def _add_database(settings: Any, node: NodeSettings) -> None:

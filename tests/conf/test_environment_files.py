@@ -67,3 +67,10 @@ def test_the_warning_of_dotenv_names_just_what_the_process_lacks(tmp_path, encod
 def test_a_dotenv_that_is_no_file_gives_no_warning(tmp_path, make):
     make(tmp_path / ".env")
     assert unread_dotenv({}, tmp_path) is None
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("value", ["Урал", "上海"])
+def test_the_warning_of_dotenv_sees_a_value_without_latin_letters(tmp_path, encoding, value):
+    (tmp_path / ".env").write_text(f"GOSSIP_REGION={value}\n", encoding)
+    assert "lacks GOSSIP_REGION: " in unread_dotenv({}, tmp_path)

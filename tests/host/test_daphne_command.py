@@ -102,3 +102,13 @@ def test_an_endpoint_without_a_readable_host_requires_the_variable_host(options:
     environ = {"PORT": "3001", "HOST": "127.0.0.1"}
     settle_address(environ, [*options, APPLICATION])
     assert environ == {"PORT": "3001", "HOST": "127.0.0.1"}
+
+
+@pytest.mark.parametrize(
+    ("loaded", "directory"), [({"GOSSIP_DATA_DIR": "mine"}, "mine"), ({}, "data/3001")]
+)
+def test_the_settings_may_load_more_variables(loaded, directory, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    settle_address(environ := {"GOSSIP_READ_ACCESS": "token"}, [APPLICATION])
+    environ = {"GOSSIP_API_TOKENS": "a-token-of-this-test"} | loaded | environ
+    assert load(environ, tmp_path).data_dir == tmp_path / directory

@@ -1,18 +1,20 @@
 """`manage.py`: Django's commands, with messages for the operator of a node.
 
 While the node shares `default` with the project, a command names that database on standard error as
-soon as it connects. An error of it is one line; `--traceback` shows the traceback instead.
+soon as it connects. An error of it is one line; `--traceback` shows the traceback instead. Neither
+applies to the owner's code, which runs as in any Django project.
 """
 
 import gc
 import os
 import sys
+import traceback
 from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final
 
 from django.conf import settings
-from django.core.management import BaseCommand, ManagementUtility
+from django.core.management import BaseCommand, ManagementUtility, get_commands
 from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
@@ -24,6 +26,7 @@ from gossip.utils.escaping import for_stream
 
 SILENT: Final = {"makemigrations", "rungossip", "runserver"}
 """`makemigrations` writes source files; a node checks its database itself, and logs it."""
+RUN_OWNERS_CODE: Final = {"shell", "test"}
 USER_COMMANDS: Final = {"changepassword", "createsuperuser"}
 """Without tables, these commands would first print advice on migrations."""
 HARMS: Final = {
@@ -37,6 +40,8 @@ HARMS: Final = {
 class _Commands(ManagementUtility):
     """Django's commands, with our `migrate` and `runserver`."""
 
+    runs_owners_code = False
+
     def fetch_command(self, subcommand: str) -> BaseCommand:
         if subcommand in HARMS and _shares_database():
             _print_stderr(HARMS[subcommand])
@@ -45,6 +50,9 @@ class _Commands(ManagementUtility):
             with suppress(GossipError):
                 prepare_directory(settings.GOSSIP.data_dir)
         if subcommand not in {"migrate", "runserver"}:
+            package = str(get_commands().get(subcommand)).partition(".")[0]
+            is_added = package not in {"django", "gossip"}
+            self.runs_owners_code = is_added or subcommand in RUN_OWNERS_CODE
             return super().fetch_command(subcommand)
         # Imported here: every other command would wait for Django's migrations or the node to load.
         command: BaseCommand = import_module(f"gossip.management.{subcommand}").Command()
@@ -54,9 +62,10 @@ class _Commands(ManagementUtility):
 def run(arguments: list[str]) -> None:
     """Run the command of these arguments; the first argument is the program."""
     name = arguments[1] if len(arguments) > 1 else ""
+    commands = _Commands(arguments)
 
     def on_connection(connection: BaseDatabaseWrapper, **_: Any) -> None:
-        if connection.alias == "default" and _shares_database():
+        if connection.alias == "default" and _shares_database() and not commands.runs_owners_code:
             connection_created.disconnect(on_connection)
             _report_database(needs_tables=name in USER_COMMANDS)
 
@@ -68,10 +77,11 @@ def run(arguments: list[str]) -> None:
     try:
         if runserver_command.is_running(arguments):
             runserver_command.settle_address(os.environ, arguments)
-        _Commands(arguments).execute()
+        commands.execute()
     except (DatabaseFailure, GossipError) as error:
         is_ours = isinstance(error, GossipError) or _shares_database()
-        if "--traceback" in arguments or not is_ours:
+        is_owners = commands.runs_owners_code or _is_from_added_migration(error)
+        if "--traceback" in arguments or is_owners or not is_ours:
             raise
         sys.exit(for_stream(f"gossipnode: {_explained(error)}", sys.stderr))
     except SystemExit as exit_error:
@@ -81,6 +91,21 @@ def run(arguments: list[str]) -> None:
         raise
     finally:
         gc.enable()
+
+
+def _is_from_added_migration(error: Exception) -> bool:
+    from django.db.migrations import Migration
+
+    from gossip.stores.location import SHIPPED_APPS
+
+    # An operation that fails in SQL leaves no line of the migration's own file on the stack.
+    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
+    callers = (
+        each.f_locals.get("self") for each in frames if each.f_code.co_name in {"apply", "unapply"}
+    )
+    return any(
+        isinstance(each, Migration) and each.app_label not in SHIPPED_APPS for each in callers
+    )
 
 
 def _shares_database() -> bool:

@@ -17,6 +17,7 @@ import os
 import sqlite3
 import threading
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
@@ -56,7 +57,7 @@ class Connection(sqlite3.Connection):
     """
 
     def __init__(self, database: str | Path, *arguments: Any, **options: Any) -> None:
-        self._cursors = WeakSet[sqlite3.Cursor]()
+        self.open_cursors = WeakSet[sqlite3.Cursor]()
         if not str(database).startswith(("file:", ":memory:")):
             self.file = file = Path(database)
             if is_inherited(file):
@@ -75,14 +76,14 @@ class Connection(sqlite3.Connection):
         self._moved = 0
         """Rows that had changed by the last early checkpoint."""
 
-    def cursor(self, *arguments: Any, **options: Any) -> Any:
-        self._cursors.add(made := super().cursor(*arguments, **options))
+    def cursor(self, factory: Any = sqlite3.Cursor) -> Any:
+        self.open_cursors.add(made := super().cursor(_tracked(factory)))
         return made
 
     @property
     def in_use(self) -> bool:
-        """Whether it has a transaction or a cursor. With a cursor, SQLite would put off a close."""
-        return self.in_transaction or bool(self._cursors)
+        """Whether it has a transaction or an open cursor, for which SQLite would delay a close."""
+        return self.in_transaction or bool(self.open_cursors)
 
     def close(self) -> None:
         if self not in _inherited:
@@ -108,6 +109,17 @@ class Connection(sqlite3.Connection):
         except sqlite3.Error:
             self.close()
             raise
+
+
+@cache
+def _tracked(base: type[sqlite3.Cursor]) -> type[sqlite3.Cursor]:
+    """Return a subclass that reports its `close`: a cursor does not show whether it is closed."""
+
+    def close(cursor: Any) -> None:
+        base.close(cursor)
+        cursor.connection.open_cursors.discard(cursor)
+
+    return type(base.__name__, (base,), {"close": close})
 
 
 def is_inherited(file: str | Path) -> bool:

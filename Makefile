@@ -76,9 +76,12 @@ constraints: venv-uv ## Fit constraints.txt to the requirements; ARGS=--upgrade 
 	@$(COMPILE) --universal --python-version 3.11 --custom-compile-command 'make constraints' \
 		--output-file constraints.txt requirements-dev.txt $(ARGS)
 
+# An app that you add need not follow our style. To lint it too, name it here.
+LINTED := gossip gossipnode devtools docs tests manage.py pyproject.toml $(wildcard *.md)
+
 check: venv-dev ## Formatting, lint, types, migrations, deployment checks
-	$(BIN)/ruff format --check .
-	$(BIN)/ruff check .
+	$(BIN)/ruff format --check $(LINTED)
+	$(BIN)/ruff check $(LINTED)
 	$(CLEAN) $(BIN)/mypy
 	@$(CLEAN) sh -ec 'GOSSIP_DATA_DIR=$$(mktemp -d); export GOSSIP_DATA_DIR; \
 		trap "rm -rf $$GOSSIP_DATA_DIR" EXIT; set -x; \
@@ -89,8 +92,8 @@ check: venv-dev ## Formatting, lint, types, migrations, deployment checks
 			$(BIN)/python manage.py check --deploy --fail-level WARNING'
 
 format: venv-dev ## Format, and repair what lint can repair
-	$(BIN)/ruff check --fix .
-	$(BIN)/ruff format .
+	$(BIN)/ruff check --fix $(LINTED)
+	$(BIN)/ruff format $(LINTED)
 
 # The nodes run in a plain installation. Libraries import optional packages that they find, so a
 # node takes more memory beside the tools for development.

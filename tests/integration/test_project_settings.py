@@ -1,0 +1,159 @@
+"""What the owner sets in the checkout takes effect or is named, and the usual tools work there."""
+
+import re
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.process import ROOT, Launch
+from tests.support.project import Checkout
+
+SETTINGS = "gossipnode/settings.py"
+APP = {SETTINGS: 'INSTALLED_APPS += ["shop"]', "shop/__init__.py": ""}
+TOKEN = "a-token-of-this-test"
+QUERY = "from django.db import connection; connection.cursor().execute('select {}')"
+COMMAND = """
+from django.core.management import BaseCommand
+class Command(BaseCommand):
+    def handle(self, **options):
+        {}
+"""
+MIGRATION = """
+from django.db import migrations
+class Migration(migrations.Migration):
+    operations = [migrations.RunSQL("select missing")]
+"""
+
+
+def ids(output):
+    return sorted(re.findall(r"\(gossip\.(\w+)\)", output))
+
+
+def run_in(checkout, *words):
+    env = checkout.environment()
+    return subprocess.run(
+        words, cwd=checkout.cwd, env=env, capture_output=True, text=True, check=False
+    )
+
+
+def test_an_app_brings_two_warnings_whose_hints_end_them(tmp_path):
+    checkout = Checkout(tmp_path)
+    assert "no issues" in checkout.manage("check")
+    checkout.add(APP)
+    output = checkout.manage("check")
+    assert ids(output) == ["W012", "W013"]
+    checkout.add({SETTINGS: "\n".join(re.findall(r"`([A-Z_]+ \+?= .*?)`", output))})
+    # The table of sessions is the first one that this owner adds.
+    assert ids(checkout.manage("check")) == ["W011"]
+
+
+def test_a_consumer_brings_the_warning_of_hosts(tmp_path):
+    route = "from django.urls import path\nwebsocket_urlpatterns += [path('door', print)]"
+    assert ids(Checkout(tmp_path, {"gossipnode/routing.py": route}).manage("check")) == ["W013"]
+
+
+@pytest.mark.parametrize("launch", Launch)
+def test_each_server_warns_and_shows_no_value(tmp_path, launch):
+    checkout = Checkout(tmp_path, APP, launch=launch)
+    checkout.add({SETTINGS: f"GOSSIP_API_TOKENS = os.environ['GOSSIP_READ_TOKENS'] = {TOKEN!r}"})
+    with checkout:
+        output = checkout.tail()
+    for word in ("SESSION_ENGINE", "OriginValidator", "GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS"):
+        assert word in output
+    assert TOKEN not in output
+
+
+def test_what_the_owner_passes_to_the_node_gets_no_warning(tmp_path):
+    edit = """
+from dataclasses import replace
+from gossip.conf import load_given
+GOSSIP_BOOTSTRAP_PEERS = [GOSSIP.gossip_public_url, "ws://localhost:1/ws"]
+GOSSIP_MAX_TTL = os.environ.get("GOSSIP_MAX_TTL")
+GOSSIP = load_given({"GOSSIP_BOOTSTRAP_PEERS": GOSSIP_BOOTSTRAP_PEERS}, os.environ, BASE_DIR)
+os.environ["GOSSIP_REGION"] = "north"
+GOSSIP = replace(GOSSIP, fanout=5, region="north")
+"""
+    assert "no issues" in Checkout(tmp_path, {SETTINGS: edit}, GOSSIP_FANOUT="4").manage("check")
+
+
+def test_the_dict_of_a_site_is_named_and_never_drops_permissions(tmp_path):
+    checkout = Checkout(tmp_path, {SETTINGS: "GOSSIP = {'GOSSIP_FANOUT': 4}"})
+    assert f"GOSSIP_DATA_DIR={checkout.data_dir}" in checkout.manage("check")
+    closed = {"DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticated"]}
+    checkout.add({SETTINGS: f"REST_FRAMEWORK = {closed}"})
+    assert "the dict GOSSIP" in checkout.manage("check", status=1)
+
+
+def test_daphne_refuses_another_address_that_the_settings_load(tmp_path):
+    checkout = Checkout(tmp_path, launch=Launch.DAPHNE)
+    file = tmp_path / SETTINGS
+    file.write_text(f"import os; os.environ['HOST'] = '127.0.0.2'\n{file.read_text()}")
+    assert "HOST=127.0.0.2 differs" in checkout.fail_to_start(within=20)[1]
+
+
+def test_the_owners_code_is_silent_and_has_tracebacks(tmp_path):
+    checkout = Checkout(tmp_path, APP)
+    checkout.add(
+        {
+            "shop/management/commands/tidy.py": COMMAND.format(QUERY.format(1)),
+            "shop/management/commands/faulty.py": COMMAND.format(QUERY.format("missing")),
+            "shop/migrations/__init__.py": "",
+            "shop/migrations/0001_initial.py": MIGRATION,
+        }
+    )
+    assert "Traceback" in checkout.manage("migrate", status=1)
+    assert checkout.manage("tidy", "--skip-checks") == ""
+    assert "faulty.py" in checkout.manage("faulty", status=1)
+    output = checkout.manage("shell", "-v0", "-c", QUERY.format("missing"), status=1)
+    assert "Traceback" in output
+    assert "the database is" not in output
+
+
+def test_only_an_open_cursor_keeps_a_forked_process_from_the_database(tmp_path):
+    program = """
+import os
+from django.db import connection
+from gossip.stores.sqlite import is_inherited
+cursor = connection.cursor()
+for _ in range(2):
+    if not os.fork():
+        os._exit(is_inherited(connection.settings_dict["NAME"]))
+    print(bool(os.wait()[1]))
+    if connection.connection:
+        cursor.close()
+"""
+    checkout = Checkout(tmp_path)
+    checkout.data_dir.mkdir(exist_ok=True)
+    assert "True\nFalse\n" in checkout.manage("shell", "-c", program)
+
+
+def test_pytest_has_the_fixture_for_the_owners_app(tmp_path):
+    checkout = Checkout(tmp_path, APP | {"shop/test_it.py": "def test_it(gossip): pass"})
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    ended = run_in(checkout, sys.executable, "-m", "pytest", "-p", "no:schemathesis", "shop")
+    assert "1 passed" in ended.stdout, ended
+
+
+@pytest.mark.full
+def test_git_ignores_only_the_data_of_nodes(tmp_path):
+    checkout = Checkout(tmp_path)
+    shutil.copy(ROOT / ".gitignore", tmp_path)
+    run_in(checkout, "git", "init")
+    ended = run_in(checkout, "git", "check-ignore", "data/a", "shop/data/a", "shop/static/dist/a")
+    assert ended.stdout == "data/a\n"
+
+
+def test_the_lint_of_make_check_admits_an_app_as_django_writes_it(tmp_path):
+    checkout = Checkout(tmp_path, {"gossipnode/urls.py": "import shop\n\nurlpatterns += shop.urls"})
+    checkout.manage("startapp", "shop")
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    shutil.copytree(ROOT / "gossip", tmp_path / "gossip")
+    for name in ("devtools", "docs", "tests"):
+        (tmp_path / name).mkdir()
+    make = ("make", "-f", ROOT / "Makefile", "--dry-run", "-o", "venv-dev", "check")
+    formatting, lint = re.findall(r"/(ruff .*)", run_in(checkout, *make).stdout)
+    for line in (formatting, lint):
+        ended = run_in(checkout, sys.executable, "-m", *line.split())
+        assert ended.returncode == 0, ended.stdout

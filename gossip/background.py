@@ -3,8 +3,11 @@
 import asyncio
 import inspect
 from collections.abc import Callable, Coroutine
+from contextlib import AsyncExitStack
 from time import monotonic
 from typing import Any, Final, TypeAlias, TypeVar
+
+from asgiref.sync import ThreadSensitiveContext
 
 from gossip.core.errors import GossipError
 from gossip.runtime.tasks import Tasks
@@ -42,6 +45,13 @@ def run_in_background(job: J) -> J:
 
 def start(tasks: Tasks) -> None:
     """Start the jobs of this process. The runner of the node calls this."""
+    tasks.start(_start_with_own_thread(tasks))
+
+
+async def _start_with_own_thread(tasks: Tasks) -> None:
+    # The jobs inherit this context, so their synchronous calls wait for no synchronous consumer.
+    # Nobody exits it, because an exit waits for the thread, in which a receiver may hang.
+    await AsyncExitStack().enter_async_context(ThreadSensitiveContext())
     for job in _jobs:
         tasks.start(keep_running(job))
 

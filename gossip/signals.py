@@ -4,7 +4,7 @@
     def forget_flag(key: str, **_: object) -> None:
         cache.delete(key)
 
-They are sent in every process that serves the project (`gossip.embed`), and in those that call
+They are sent in every process that serves a node or a site with a node, and in those that call
 `gossip.start_signals`. Connect receivers before the process serves, as in `AppConfig.ready`. A
 receiver may be a coroutine function; others run in a thread, one after another, so that a slow
 receiver delays the rest.

@@ -36,7 +36,7 @@ that its server recycles first waits until another one holds the node's run-time
     4. Open the port of `rungossip`. Daphne listens from its start, and its requests wait.
     5. Dial the peers. At a stop the node hands its last writes over and sends `leave`; no `leave`
        if a standby with Redis goes on with the node.
-    6. Run the jobs of a site (`gossip.background`); clients run them too, `--no-web` does not.
+    6. Run the project's jobs (`gossip.background`); clients run them too, `--no-web` does not.
        Publish changes on the channel layer (`gossip.layer`): beside the engine if the layer is
        shared, beside the jobs if it is in memory.
 
@@ -327,12 +327,11 @@ class Runner:
         if self.started.is_set():
             return
         self.started.set()
-        settings = self._settings
         # After a stop, nobody would cancel the jobs.
-        idle = settings.offline or not self._role.has_port or self._stopping.is_set()
-        if settings.embedded and not idle:
-            background.start(self._jobs)
-        if any(self._published) and not idle:
+        if self._settings.offline or not self._role.has_port or self._stopping.is_set():
+            return
+        background.start(self._jobs)
+        if any(self._published):
             self._jobs.start(publisher.publish_in_memory(*self._published))
 
     async def _wait(self, step: Awaitable[T]) -> T:

@@ -7,6 +7,7 @@ import signal
 import sys
 from collections.abc import AsyncIterator, Generator, Iterator
 from functools import cache
+from math import inf
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,7 @@ from redis.asyncio import Redis
 
 from gossip.host.workers.redis_client import open_redis
 from gossip.lookup import Lookup
-from gossip.runtime import registry
+from gossip.runtime import registry, timers
 from tests.support import system
 from tests.support.marks import quick_subjects
 from tests.support.postgres import Postgres, postgres
@@ -34,6 +35,9 @@ settings.load_profile("suite")
 NodeProcess.migrates = False
 # tests/integration/test_launches.py starts them as users do.
 NodeProcess.warm = True
+
+# A busy machine holds up any loop, and many tests compare the whole log of a node in this process.
+timers.HELD_UP = inf
 
 # Otherwise each of the processes of the suite would compile all modules again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

@@ -8,6 +8,10 @@ from functools import partial
 from gossip.core.effects import SetTimer
 from gossip.core.events import Event, Instant, TimerFired
 from gossip.runtime.instruments import Histogram
+from gossip.utils.log import ThrottledWarnings
+
+HELD_UP = 1.0
+"""Seconds by which a timer is late when peers may begin to suspect the node."""
 
 monotonic = partial(time.monotonic)
 """Wrapped, so that freezegun in a site's tests cannot stop it, or move it by decades."""
@@ -25,15 +29,17 @@ class Timers:
         self._enqueue = enqueue
         self.lag = Histogram()
         """How many seconds late each timer fired. One of them is due every second."""
+        self._warnings = ThrottledWarnings()
         self._handles: dict[str, asyncio.TimerHandle] = {}
 
     def set(self, effect: SetTimer) -> None:
         """Set a timer, replacing the one of that name. A timer that is overdue fires at once."""
         if (previous := self._handles.get(effect.timer)) is not None:
             previous.cancel()
-        delay = max(0.0, effect.at - monotonic())
+        now = monotonic()
+        due = max(now, effect.at)
         self._handles[effect.timer] = asyncio.get_running_loop().call_later(
-            delay, self._fire, effect
+            due - now, self._fire, effect, due
         )
 
     def clear(self) -> None:
@@ -42,7 +48,14 @@ class Timers:
             handle.cancel()
         self._handles.clear()
 
-    def _fire(self, effect: SetTimer) -> None:
+    def _fire(self, effect: SetTimer, due: float) -> None:
         del self._handles[effect.timer]
         self.lag.observe(max(0.0, monotonic() - effect.at))
+        if (late := monotonic() - due) >= HELD_UP:
+            self._warnings.warn(
+                "loop_held_up",
+                seconds=f"{late:.1f}",
+                detail="code has blocked the event loop, or the process was paused or overloaded",
+                remedy="to keep your code apart from the node, start `rungossip --no-web` first",
+            )
         self._enqueue(TimerFired(effect.timer, effect.generation))

@@ -1,3 +1,8 @@
+import asyncio
+import time
+
+from structlog.testing import capture_logs
+
 from gossip.core.effects import SetTimer
 from gossip.core.events import Event, TimerFired
 from gossip.runtime.timers import Timers, instant
@@ -43,3 +48,21 @@ async def test_the_lag_of_timers_is_measured() -> None:
     await until(lambda: fired)
     assert timers.lag.read().counts[-1] == 1
     assert timers.lag.read().sum >= 3600
+
+
+async def test_a_loop_that_is_held_up_is_reported_once_with_the_cure(monkeypatch):
+    fired = asyncio.Queue()
+    subject = Timers(fired.put_nowait)
+    with capture_logs() as logs:
+        monkeypatch.setattr("gossip.runtime.timers.HELD_UP", 100)
+        subject.set(SetTimer(timer="overdue", at=time.monotonic() - 200, generation=1))
+        await fired.get()
+        assert logs == []
+        monkeypatch.setattr("gossip.runtime.timers.HELD_UP", 0.01)
+        for name in "ab":
+            subject.set(SetTimer(timer=name, at=time.monotonic(), generation=1))
+            time.sleep(0.02)  # noqa: ASYNC251
+            await fired.get()
+    [line] = logs
+    assert line["event"] == "loop_held_up"
+    assert "rungossip --no-web" in line["remedy"]

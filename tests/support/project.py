@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+from tests.support.logs import without_lag
 from tests.support.ports import free_port
 from tests.support.process import ROOT, Launch, NodeProcess
 from tests.support.shell import Shell, shell
@@ -58,7 +59,7 @@ class Project(NodeProcess):
             timeout=200,
             check=False,
         )
-        return ended.returncode, ended.stdout
+        return ended.returncode, without_lag(ended.stdout)
 
     def shell(self, *, green: bool = False) -> AbstractContextManager[Shell]:
         """Run a program of the project that evaluates what the test sends it."""

@@ -12,6 +12,7 @@ import asyncio
 import json
 import re
 import ssl
+from collections.abc import Callable
 from contextlib import suppress
 from http import HTTPStatus
 from io import BytesIO
@@ -39,7 +40,9 @@ LONGEST_READ: Final = 262_144
 MAX_BLOCKED: Final = 128
 """Responses that may wait for their clients to read. Each holds a value or two."""
 REQUEST_TIMEOUT: Final = 30.0
-"""Seconds to send a whole request, or a handshake. Further bytes do not extend them."""
+"""Seconds to send a whole request, or a handshake. Only `PROGRESS` extends them."""
+PROGRESS: Final = 65_536
+"""Bytes of a body after which these seconds begin anew. A line of 20 kbit/s is fast enough."""
 CLOSE_TIMEOUT: Final = 2.0
 """Seconds that a client has to read our last bytes before a close."""
 HEAD_LIMIT: Final = 16_384
@@ -66,10 +69,11 @@ class Socket:
         self.unproven = UnprovenInput(admission)
         self._deadline: asyncio.TimerHandle | None = None
 
-    def set_deadline(self, seconds: float) -> None:
+    def set_deadline(self, seconds: float, drop: Callable[[], None] | None = None) -> None:
         """Drop the connection after this time. A deadline that is set already stays as it is."""
         if self._deadline is None:
-            self._deadline = asyncio.get_running_loop().call_later(seconds, self.transport.abort)
+            loop = asyncio.get_running_loop()
+            self._deadline = loop.call_later(seconds, drop or self.transport.abort)
 
     def clear_deadline(self) -> None:
         """Keep the connection."""
@@ -166,13 +170,15 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         self.sockets = sockets
         self.in_body = False
         """Whether the head of a request has arrived, but not yet the end of its body."""
+        self.answered = False
+        """Whether the response to the current request has begun."""
         self.streams_events = False
         """Whether the response is a stream of events. These have a bound of their own."""
         self._tls = tls
         self._serving = False
         self._responding = False
         self._unread = b""
-        self._head_size = self._head_lines = self._body_left = 0
+        self._head_size = self._head_lines = self._body_left = self._progress = 0
 
     def connection_made(self, transport: Any) -> None:
         """Count the socket and start its deadline, before any TLS handshake."""
@@ -180,7 +186,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         if not self.sockets.admit(self.socket):
             transport.abort()
             return
-        self.socket.set_deadline(REQUEST_TIMEOUT)
+        self.socket.set_deadline(REQUEST_TIMEOUT, self._time_out)
         if self._tls is None:
             self._serve(transport)
         else:
@@ -262,7 +268,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             if not piece or not (self.in_body or piece.endswith(b"\n")):
                 self._unread = piece
                 if piece or self.in_body or self._head_size:
-                    self.socket.set_deadline(REQUEST_TIMEOUT)
+                    self.socket.set_deadline(REQUEST_TIMEOUT, self._time_out)
                 return
             self._parse(piece)
             if self._transport.is_closing():
@@ -297,17 +303,28 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         """Refuse the request if its head is over a limit with this line."""
         if self._head_size + len(line) <= HEAD_LIMIT and self._head_lines <= 1 + HEADERS_LIMIT:
             return False
-        status = HTTPStatus(431 if self._head_size else 414)
-        body = json.dumps({"success": False, "message": status.phrase})
-        self._transport.write(
-            f"HTTP/1.1 {status.value} {status.phrase}\r\ncontent-type: application/json\r\n"
-            f"content-length: {len(body)}\r\nconnection: close\r\n\r\n{body}".encode()
-        )
+        self._send_refusal(HTTPStatus(431 if self._head_size else 414))
         # Closing at once would reset a client that still sends, and it might lose the response.
         self._responding = True
         self.socket.clear_deadline()
         self.socket.set_deadline(CLOSE_TIMEOUT)
         return True
+
+    def _time_out(self) -> None:
+        if self.in_body and not (self.answered or self._transport.is_closing()):
+            self.sockets.warn(
+                "slow_upload_dropped",
+                detail=f"fewer than {PROGRESS} bytes arrived in {REQUEST_TIMEOUT:g} seconds",
+            )
+            self._send_refusal(HTTPStatus.REQUEST_TIMEOUT)
+        self.socket.transport.abort()
+
+    def _send_refusal(self, status: HTTPStatus) -> None:
+        body = json.dumps({"success": False, "message": status.phrase})
+        self._transport.write(
+            f"HTTP/1.1 {status.value} {status.phrase}\r\ncontent-type: application/json\r\n"
+            f"content-length: {len(body)}\r\nconnection: close\r\n\r\n{body}".encode()
+        )
 
     def on_header(self, name: bytes, value: bytes) -> None:
         """Note the size of the body. Drop a trailer, which uvicorn would pass off as a header."""
@@ -320,12 +337,19 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         """Note that the application starts."""
         super().on_headers_complete()
         self.in_body = self._responding = True
-        self._head_size = 0
+        self.answered = False
+        self._head_size = self._progress = 0
 
     def on_body(self, body: bytes) -> None:
         """Count a part of the body."""
         self._body_left -= len(body)
         self._head_size = 0
+        self._progress += len(body)
+        # The rest of a refused body has no bound on its size, so it gains no time.
+        if self._progress >= PROGRESS and not self.answered:
+            self._progress = 0
+            self.socket.clear_deadline()
+            self.socket.set_deadline(REQUEST_TIMEOUT, self._time_out)
         super().on_body(body)
 
     def on_message_complete(self) -> None:

@@ -138,6 +138,7 @@ class RequestGuard:
             if message["type"] == "http.response.start":
                 date = _date_header(int(time.time()))
                 message = {**message, "headers": [date, _SERVER, *message.get("headers", ())]}
+                connection.answered = True
                 connection.streams_events = _EVENTS in message["headers"]
             elif connection.in_body and not message.get("more_body"):
                 # The end of the response may close the socket. That would reset a client that still

@@ -41,7 +41,7 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
                     await send({"type": "websocket.close"})
                 await send({"type": "websocket.send", "text": text})
         return
-    while (await receive()).get("more_body"):
+    while scope["path"] != "/early" and (await receive()).get("more_body"):
         pass
     await send({"type": "http.response.start", "status": 200})
     if scope["path"] == "/broken":
@@ -136,6 +136,37 @@ async def test_an_incomplete_request_is_cut_off(served: Served, part: bytes, kep
     await served.start()
     client = await served.connect(get(b"/") * kept + part)
     assert (await client.rest()).count(b" 200 ") == kept
+
+
+@pytest.mark.usefixtures("hasty")
+async def test_a_steady_upload_may_take_longer_than_the_deadline(served):
+    await served.start()
+    client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 2100000\r\n\r\n")
+    for _ in range(30):
+        client.writer.write(bytes(70_000))
+        await asyncio.sleep(SHORT / 20)
+    assert b" 200 " in await client.ask(b"")
+
+
+@pytest.mark.usefixtures("hasty")
+async def test_a_stalled_upload_gets_an_answer_and_a_log_line(served):
+    await served.start()
+    with capture_logs() as logged:
+        client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\nx")
+        assert (await client.rest()).startswith(b"HTTP/1.1 408 ")
+    assert [line["event"] for line in logged] == ["slow_upload_dropped"]
+
+
+@pytest.mark.usefixtures("hasty")
+@pytest.mark.parametrize(("path", "size"), [(b"/", 1), (b"/early", 70_000)])
+async def test_a_body_that_trickles_or_has_its_answer_gains_no_time(served, path, size):
+    await served.start()
+    client = await served.connect(b"POST %b HTTP/1.1\r\nContent-Length: 9999999999\r\n\r\n" % path)
+    closed = asyncio.create_task(client.rest())
+    while not closed.done():
+        client.writer.write(bytes(size))
+        await asyncio.sleep(SHORT / 20)
+    assert closed.result().count(b"HTTP/1.1") <= 1
 
 
 @pytest.mark.usefixtures("hasty")

@@ -20,10 +20,14 @@ from django.utils import autoreload
 from gossip.core.errors import GossipError
 from gossip.management.commands.rungossip import run_node
 from gossip.runtime.tasks import in_thread
+from gossip.utils.asgi import Application, Message, Receive, Scope, Send
+from gossip.utils.log import get_logger
 from gossip.utils.stderr import STDERR
 
 if TYPE_CHECKING:
     from gossip.host.runner import Runner
+
+_log = get_logger()
 
 
 class Command(BaseCommand):
@@ -62,7 +66,21 @@ class Command(BaseCommand):
         # Imported here: after a failed setup, our models would raise an error of their own.
         from gossip.host.workers.election import Role
 
-        run_node(Role.WEB, run=None if noreload else _run_until_edit)
+        run_node(Role.WEB, run=None if noreload else _run_until_edit, wrap=_with_request_log)
+
+
+def _with_request_log(application: Application) -> Application:
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        async def sending(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                # The query stays out, because it may hold a token.
+                status = int(message["status"])
+                _log.info("request", method=scope["method"], path=scope["path"], status=status)
+            await send(message)
+
+        await application(scope, receive, sending)
+
+    return serve
 
 
 async def _run_until_edit(runner: "Runner") -> int:

@@ -5,7 +5,7 @@ Our own events and the messages of libraries get the same format.
 
 import logging
 from datetime import UTC, datetime
-from typing import Final
+from typing import Any, Final
 
 from django.conf import settings
 
@@ -61,22 +61,38 @@ def configure(level: str, *, embedded: bool = False) -> None:
     """Log events at or above `level`, a level of `logging` in any case. May be called again.
 
     A host project keeps its logs: there the node only prints its own events, and only if no handler
-    of the project takes them. A standalone node leaves alone what `LOGGING` has configured.
+    of the project takes them. A standalone node leaves alone what its owner has configured.
     """
     if embedded:
         _configure_embedded(level)
         return
-    loggers = settings.LOGGING.get("loggers", {})
-    root = settings.LOGGING.get("root") or loggers.get("") or loggers.get("root") or {}
     ours = logging.getLevelNamesMapping()[level.upper()]
-    if "handlers" not in root:
-        logging.basicConfig(level=root.get("level", ours), handlers=[_handler()], force=True)
-    theirs = tuple(f"{name}." for name, logger in loggers.items() if "level" in logger)
-    for name, threshold in {NAME: ours, "django": ours, **_LIBRARY_LEVELS}.items():
-        if not f"{name}.".startswith(theirs):
+    levels = {NAME: ours, "django": ours, **_LIBRARY_LEVELS}
+    if settings.LOGGING_CONFIG:
+        loggers = settings.LOGGING.get("loggers", {})
+        _configure_root(loggers, ours)
+        theirs = {name for name, logger in loggers.items() if "level" in logger}
+    else:
+        # This does nothing if the root logger has a handler.
+        logging.basicConfig(level=ours, handlers=[_handler()])
+        # uvicorn sets the level of its logger itself.
+        theirs = {name for name in levels if logging.getLogger(name).level} - {"uvicorn.access"}
+    for name, threshold in levels.items():
+        if not any(f"{name}.".startswith(f"{parent}.") for parent in theirs):
             logging.getLogger(name).setLevel(threshold)
-    if not "django.request.".startswith(theirs):
-        logging.getLogger("django.request").addFilter(_has_exception)
+    logging.getLogger("django.request").addFilter(_is_worth_logging)
+
+
+def _configure_root(loggers: dict[str, Any], level: int) -> None:
+    root = settings.LOGGING.get("root") or loggers.get("") or loggers.get("root") or {}
+    if "handlers" in root:
+        return
+    logging.basicConfig(level=root.get("level", level), handlers=[_handler()], force=True)
+    if "django" not in loggers:
+        # With `DEBUG`, Django's default handler would print each record a second time.
+        django = logging.getLogger("django")
+        for handler in [each for each in django.handlers if each.name == "console"]:
+            django.removeHandler(handler)
 
 
 def _configure_embedded(level: str) -> None:
@@ -97,6 +113,9 @@ class _Formatter(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         added = {name: value for name, value in vars(record).items() if name not in _USUAL}
+        if record.name.startswith("django."):
+            # Its text has the query, which may hold a token.
+            added.pop("request", None)
         fields = {
             "timestamp": f"{datetime.fromtimestamp(record.created, UTC):%Y-%m-%dT%H:%M:%S.%fZ}",
             "level": record.levelname.lower(),
@@ -107,10 +126,13 @@ class _Formatter(logging.Formatter):
         return logfmt(fields if NAME in added else fields | {"logger": record.name})
 
 
-def _has_exception(record: logging.LogRecord) -> bool:
-    """Whether the record has an exception that a view did not handle.
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    """Whether the record is anything but a 5xx that one of the node's views returned on purpose.
 
-    Django logs every 503 as an error: a line for each health check of a node that is not ready, and
-    for each write refused while the disk is full.
+    Django logs every 503 as an error: a line and a mail for each health check of a node that is not
+    ready, and for each write refused while the disk is full.
     """
-    return record.exc_info is not None
+    if record.exc_info or record.levelno < logging.ERROR:
+        return True
+    match = getattr(getattr(record, "request", None), "resolver_match", None)
+    return not (match and getattr(match.func, "__module__", "").startswith("gossip."))

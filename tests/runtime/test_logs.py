@@ -60,12 +60,11 @@ def test_events_below_the_log_level_are_left_out() -> None:
     assert len(logged(code, "info")) == 2
 
 
-def test_of_requests_and_connections_only_exceptions_are_logged() -> None:
+def test_of_requests_and_connections_only_errors_are_logged() -> None:
     names = ["daphne.ws_protocol", "django.request", "uvicorn.access", "websockets.client"]
     [line] = logged(
         f"for name in {names}: logging.getLogger(name).warning('noise')\n"
         "log = logging.getLogger('django.request')\n"
-        "log.error('Service Unavailable: /readyz')\n"
         "try: 1 / 0\n"
         "except ZeroDivisionError: log.error('x', exc_info=True)",
         "debug",
@@ -161,3 +160,14 @@ def test_a_log_that_flows_has_the_last_line_of_a_process_that_ends_at_once():
         "log.error('last'); os._exit(0)"
     )
     assert line.endswith("event=last")
+
+
+def test_logging_that_is_configured_by_hand_keeps_its_handlers_and_levels():
+    done = run(
+        "logs.settings.LOGGING_CONFIG = None\n"
+        "logging.basicConfig(format='own: %(message)s')\n"
+        "logging.getLogger('django').setLevel('WARNING')\n"
+        "logs.configure('info'); logs.configure('info')\n"
+        "log.info('peer_joined'); logging.getLogger('django.request').warning('Not Found')"
+    )
+    assert done.stderr == "own: event=peer_joined\nown: Not Found\n"

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from django.apps import AppConfig
+from django.apps import AppConfig, apps
 from django.conf import settings
 
 import gossip.utils.integrity  # noqa: F401  (fails if another package has replaced this one)
@@ -27,5 +27,7 @@ class GossipConfig(AppConfig):
 
     def ready(self) -> None:
         checks.register_all()
-        if settings.GOSSIP.embedded:
+        # Our own admin site registers the tables itself, when it loads.
+        sites = {getattr(app, "default_site", None) for app in apps.get_app_configs()}
+        if settings.GOSSIP.embedded or "gossip.admin.site.NodeAdminSite" not in sites:
             django_project.register()

@@ -4,11 +4,14 @@ import threading
 import time
 from collections import OrderedDict, deque
 from collections.abc import Callable
+from contextlib import suppress
 from ipaddress import ip_address, ip_network
-from typing import Final
+from typing import Any, Final
 
 from django.http import HttpRequest, HttpResponseForbidden
 from django.middleware.csrf import REASON_NO_CSRF_COOKIE
+from django.template import TemplateDoesNotExist
+from django.template.loader import render_to_string
 
 from gossip.utils.log import get_logger
 
@@ -37,12 +40,20 @@ def make_first_user(name: str, password: str, email: str) -> None:
     from django.db import connection
 
     model = get_user_model()
+    users = model._default_manager  # noqa: SLF001  (documented)
+    fields = {field.name for field in model._meta.get_fields()}  # noqa: SLF001  (documented)
+    field = "username" if "username" in fields else model.USERNAME_FIELD
     # As Django stores it: Unicode has two ways to write an accented letter.
-    username = model.normalize_username(name)
+    named: dict[str, Any] = {field: model.normalize_username(name)}
+    address = {"email": email} if "email" in fields else {}
     try:
-        if model.objects.filter(username=username).exists():
+        if users.filter(**named).exists():
             return
-        model.objects.create_superuser(username, email, password)
+        users.create_superuser(**address | named, password=password)
+    except (TypeError, ValueError) as error:
+        # The project's users need other fields than the variables give.
+        _log.warning("administrator_not_made", detail=f"{error}: run `manage.py createsuperuser`")
+        return
     finally:
         connection.close()
     _log.info("administrator_made", name=name)
@@ -89,6 +100,8 @@ def _network(address: str) -> str:
 
 def form_refused(request: HttpRequest, reason: str = "") -> HttpResponseForbidden:
     """Django's `CSRF_FAILURE_VIEW`."""
+    with suppress(TemplateDoesNotExist):
+        return HttpResponseForbidden(render_to_string("403_csrf.html", request=request))
     text = NO_COOKIE if reason == REASON_NO_CSRF_COOKIE else reason
     origin = request.headers.get("Origin")
     if origin not in {None, f"{request.scheme}://{request.get_host()}"}:

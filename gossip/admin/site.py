@@ -6,8 +6,10 @@ from typing import Any
 
 from django.conf import settings
 from django.contrib.admin import AdminSite, autodiscover
+from django.contrib.auth.decorators import login_not_required
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, URLResolver
+from django.utils.decorators import method_decorator
 
 from gossip.admin import pages, tables
 from gossip.admin.auth import PROXY_ATTEMPTS, FailedLogins
@@ -42,6 +44,7 @@ class NodeAdminSite(AdminSite):
             context["site_title"] = f"{self.site_title} · {name}"
         return context
 
+    @method_decorator(login_not_required)
     def login(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:

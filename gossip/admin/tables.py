@@ -7,6 +7,11 @@ from gossip.admin import entries, stored
 
 def register(site: admin.AdminSite = admin.site) -> None:
     """Register the tables with this admin site, and with them the pages of the running node."""
-    site.register(entries.EntryRow, entries.EntryAdmin)
-    site.register(stored.PeerRow, stored.PeerAdmin)
-    site.register(stored.NodeRow, stored.NodeAdmin)
+    for model, options in (
+        (entries.EntryRow, entries.EntryAdmin),
+        (stored.PeerRow, stored.PeerAdmin),
+        (stored.NodeRow, stored.NodeAdmin),
+    ):
+        # The project may have registered a table itself.
+        if not site.is_registered(model):
+            site.register(model, options)

@@ -56,9 +56,9 @@ class StaticFiles:
 
         files: Any = ServeStaticASGI(
             self._application,
-            max_age=MAX_AGE,
+            max_age=0 if settings.DEBUG else MAX_AGE,
             allow_all_origins=False,
-            add_headers_function=_harden,
+            add_headers_function=self._harden,
         )
         for finder in _finders():
             for path, storage in finder.list([]):
@@ -75,6 +75,12 @@ class StaticFiles:
                 await _serve_while_connected(files, scope, receive, send)
 
         return serve
+
+    def _harden(self, headers: "Headers", _path: str, url: str) -> None:
+        headers["X-Content-Type-Options"] = "nosniff"
+        if url.removeprefix(self._prefix).partition("/")[0] in _OUR_APPS:
+            # A file of ours that is opened as a page of its own must not run scripts.
+            headers["Content-Security-Policy"] = "default-src 'none'; style-src 'unsafe-inline'"
 
 
 def _finders() -> Iterable["BaseFinder"]:
@@ -109,9 +115,3 @@ async def _serve_while_connected(
             await files(scope, receive, send_on)
     finally:
         left.cancel()
-
-
-def _harden(headers: "Headers", _path: str, _url: str) -> None:
-    headers["X-Content-Type-Options"] = "nosniff"
-    # An image that is opened as a page of its own must not run scripts.
-    headers["Content-Security-Policy"] = "default-src 'none'; style-src 'unsafe-inline'"

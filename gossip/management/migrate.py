@@ -10,14 +10,12 @@ from django.conf import settings
 from django.core.management.commands import migrate
 from django.db import Error as DatabaseFailure
 from django.db import connections
-from django.db.migrations.loader import MigrationLoader
 
 from gossip.conf import ALIAS
 from gossip.conf.databases import usual_options
 from gossip.core.errors import ConfigurationError
 from gossip.stores.files import prepare_directory
-from gossip.stores.location import SHIPPED_APPS
-from gossip.stores.migrating import Pending, atomic_migrations
+from gossip.stores.migrating import Pending, atomic_migrations, has_added_migrations
 from gossip.stores.project_tables import left_behind
 
 
@@ -35,7 +33,7 @@ class Command(migrate.Command):
         connection = connections[alias]
         if connection.vendor == "sqlite":
             prepare_directory(settings.GOSSIP.data_dir)
-        if alias == ALIAS or MigrationLoader(None).migrated_apps <= SHIPPED_APPS:
+        if alias == ALIAS or not has_added_migrations():
             with atomic_migrations(alias):
                 super().handle(*args, **options | {"fake_initial": True})
             return

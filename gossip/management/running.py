@@ -8,7 +8,6 @@ applies to the owner's code, which runs as in any Django project.
 import gc
 import os
 import sys
-import traceback
 from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final
@@ -80,7 +79,7 @@ def run(arguments: list[str]) -> None:
         commands.execute()
     except (DatabaseFailure, GossipError) as error:
         is_ours = isinstance(error, GossipError) or _shares_database()
-        is_owners = commands.runs_owners_code or _is_from_added_migration(error)
+        is_owners = commands.runs_owners_code or (name == "migrate" and _has_added_migrations())
         if "--traceback" in arguments or is_owners or not is_ours:
             raise
         sys.exit(for_stream(f"gossipnode: {_explained(error)}", sys.stderr))
@@ -93,19 +92,10 @@ def run(arguments: list[str]) -> None:
         gc.enable()
 
 
-def _is_from_added_migration(error: Exception) -> bool:
-    from django.db.migrations import Migration
+def _has_added_migrations() -> bool:
+    from gossip.stores.migrating import has_added_migrations
 
-    from gossip.stores.location import SHIPPED_APPS
-
-    # An operation that fails in SQL leaves no line of the migration's own file on the stack.
-    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
-    callers = (
-        each.f_locals.get("self") for each in frames if each.f_code.co_name in {"apply", "unapply"}
-    )
-    return any(
-        isinstance(each, Migration) and each.app_label not in SHIPPED_APPS for each in callers
-    )
+    return has_added_migrations()
 
 
 def _shares_database() -> bool:

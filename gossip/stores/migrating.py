@@ -17,6 +17,7 @@ from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.migrations import Migration
 from django.db.migrations.executor import MigrationExecutor
+from django.db.migrations.loader import MigrationLoader
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.errors import database_error
@@ -138,6 +139,11 @@ class Pending:
             with atomic_migrations(self._executor.connection.alias):
                 plan = [(step, False) for step in self.ours]
                 self._executor.migrate([], plan=plan, fake_initial=True)
+
+
+def has_added_migrations() -> bool:
+    """Whether the owner has added an app with migrations."""
+    return not MigrationLoader(None).migrated_apps <= SHIPPED_APPS
 
 
 def warn_of_unapplied(migrations: list[Migration]) -> None:

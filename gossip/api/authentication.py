@@ -12,6 +12,7 @@ class TokenUser(AnonymousUser):
     """The holder of one of the node's tokens. It has no row, no groups and no permissions."""
 
     is_anonymous, is_authenticated, is_active = False, True, True  # type: ignore[assignment]
+    is_node_token = True
 
     def __init__(self, name: str) -> None:
         # Throttles count by `pk`. Only the tokens of GOSSIP_TOKENS_FILE have names.

@@ -57,6 +57,7 @@ def refusal(
         kwargs=arguments,
         node_token=token,
     )
+    before: Any = getattr(request, "user", None)
     view.request = view.initialize_request(request)
     if token:
         # The instances stay, because a permission may ask which class has authenticated.
@@ -68,6 +69,10 @@ def refusal(
         view.check_throttles(view.request)
     except (APIException, Http404, PermissionDenied) as error:
         return view.handle_exception(error)
+    finally:
+        # REST framework passes its user on to the middleware, which may expect one with a row.
+        if hasattr(type(getattr(request, "user", None)), "is_node_token"):
+            request.user = before
     return None
 
 

@@ -14,6 +14,16 @@ JWT = "rest_framework_simplejwt.authentication.JWTAuthentication"
 BASIC = "rest_framework.authentication.BasicAuthentication"
 NODE_TOKEN = "gossip.api.authentication.NodeToken"
 KEY = "/gossip/data/colour"
+LAST_SEEN = """
+def last_seen(inner):
+    def middleware(request):
+        response = inner(request)
+        if request.user.is_authenticated:
+            request.user.save()
+        return response
+    return middleware
+MIDDLEWARE += ["gossipnode.settings.last_seen"]
+"""
 
 
 def authenticated_by(*classes):
@@ -49,7 +59,7 @@ def test_a_token_is_a_user_within_its_scope(tmp_path, reads):
     (file := tmp_path / "tokens.toml").touch(0o600)
     file.write_text(f'[shop]\nsha256 = "{digest}"\nread = ["shop"]\nwrite = ["shop"]')
     variables = {"GOSSIP_TOKENS_FILE": str(file), "GOSSIP_READ_ACCESS": reads}
-    settings = CLOSED + authenticated_by(JWT, NODE_TOKEN)
+    settings = CLOSED + authenticated_by(JWT, NODE_TOKEN) + LAST_SEEN
     with serving(tmp_path, settings, GOSSIP_API_TOKENS=TOKEN, **variables) as web:
         assert web.put(KEY, json=1, headers=BEARER).status_code == 201
         assert (statuses(web, DATA), statuses(web, DATA, headers=BEARER)) == ({401}, {200})

@@ -5,6 +5,7 @@ python -m tests.interop.prove_upgrade
 Seed 1 has forty nodes of 0.5.0, with a cluster key. Seed 2 has forty of 0.3.0, which closes the
 links beyond eighteen in such a cluster. The upgraded nodes must not dial them again and again, and
 must link all to all once the last one is gone. Seed 3 has eighty of 0.6.0, beyond the full mesh.
+Seed 4 has five of 0.7.0.
 """
 
 import random
@@ -16,11 +17,23 @@ from tempfile import TemporaryDirectory
 from gossip.core.limits import Limits
 from tests.support import proof
 from tests.support.cluster import Cluster, with_key
-from tests.support.released import RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, checkout, run_from
+from tests.support.released import (
+    RELEASE_0_3,
+    RELEASE_0_5,
+    RELEASE_0_6,
+    RELEASE_0_7,
+    checkout,
+    run_from,
+)
 from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
-CLUSTERS = (RELEASE_0_5, 40, True), (RELEASE_0_3, 40, False), (RELEASE_0_6, 80, True)
+CLUSTERS = (
+    (RELEASE_0_5, 40, True),
+    (RELEASE_0_3, 40, False),
+    (RELEASE_0_6, 80, True),
+    (RELEASE_0_7, 5, True),
+)
 """The release and the size of each seed, and whether it has a cluster key."""
 WHOLE = "whole"
 CALM = 20.0
@@ -93,4 +106,4 @@ def _dials(nodes: Cluster) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=3).main())
+    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=4).main())

@@ -90,6 +90,8 @@ def submit(web, path, **fields):
 def shown(answer):
     of_server = {"date", "server", "transfer-encoding"}
     headers = {name: value for name, value in answer.headers.items() if name not in of_server}
+    # REST framework lists the methods in the order of a set.
+    headers["allow"] = set(headers.get("allow", "").split(", "))
     return answer.status_code, headers, answer.text
 
 

@@ -28,7 +28,7 @@ def spread(cluster: Cluster) -> Values:
     receivers: list[str] = []
 
     def arrived(end, frame: bytes) -> None:
-        if frame.startswith(b'{"type":"sync","from"'):
+        if frame.startswith((b'{"type":"sync","from"', b'{"type":"gossip"')):
             receivers.append(end.owner.name)
 
     cluster.world.network.arrived = arrived

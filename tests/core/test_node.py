@@ -55,7 +55,7 @@ def test_a_stopping_node_sends_its_last_writes_before_it_leaves() -> None:
     subject.write("k", b"1")
     effects = subject.handle(StopRequested())
     assert pushed(effects, 1) == ["k"]
-    assert kinds(effects, 1) == kinds(effects, 2) == ["sync", "rows"]
+    assert kinds(effects, 1) == kinds(effects, 2) == ["gossip", "rows"]
     [ours] = sent(effects, 1)[-1]["data"]["entries"]
     assert (ours["key"], ours["expiresAt"]) == (ME, subject.wall + GONE)
     assert verdict(ours) == (WALL + 1, 0)

@@ -7,7 +7,7 @@ import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, closed, kinds, mesh, notices, pushed, sent, stored
+from tests.support.core import Subject, closed, kinds, mesh, notices, pushed, pushes, sent, stored
 from tests.support.frames import (
     MOVED,
     WALL,
@@ -68,7 +68,7 @@ def test_json_in_a_binary_frame_is_accepted() -> None:
 
 def test_our_own_frame_counts_as_a_duplicate_when_it_returns() -> None:
     subject = mesh()
-    [frame] = [frame for frame in sent(subject.write("k", b"1")) if frame["type"] == "sync"]
+    [frame] = pushes(subject.write("k", b"1"))
     assert subject.receive(1, frame) == []
     assert subject.node.stats.duplicates == 1
 

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.support.client import Client, Peer, dialed
+from tests.support.frames import pushed_in
 from tests.support.ports import free_port
 from tests.support.scaled import ScaledNode
 from tests.support.waiting import eventually
@@ -119,8 +120,7 @@ def exchange(frame: Frame) -> object:
 
 
 def keys(*frames: Frame) -> set[str]:
-    lists = (frame["data"] for frame in frames if isinstance(frame["data"], list))
-    return {each["key"] for entries in lists for each in entries}
+    return {each["key"] for frame in frames for each in pushed_in(frame)}
 
 
 def entry(key: str, value: object = 1, version: int = 1) -> dict[str, object]:
@@ -159,6 +159,14 @@ def test_gossip_spreads_an_update(first: Client, second: Client) -> None:
         for version in 1, 2:
             peer.send("gossip", entry("rumor", f"v{version}", version), ttl=5)
         eventually(lambda: first.data("rumor") == second.data("rumor") == {"rumor": "v2"})
+
+
+@pytest.mark.parametrize("joined", [specified, native])
+def test_a_write_is_gossiped(first: Client, joined: Any) -> None:
+    key = f"gossiped-{joined.__name__}"
+    with joined(first, key) as peer:
+        first.set(key, 1)
+        read_until(peer, lambda frame: frame["type"] == "gossip" and key in keys(frame))
 
 
 def test_sync_brings_the_state_both_ways(first: Client) -> None:

@@ -48,7 +48,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from tests.support.frames import WALL, Frame, heartbeat, join, legacy_join
+from tests.support.frames import WALL, Frame, heartbeat, join, legacy_join, pushed_in
 
 ME = "0xme"
 BOOTSTRAP = "ws://boot.example:3001/ws"
@@ -291,17 +291,19 @@ def _kind(frame: Frame) -> str:
     return str(inner or frame["type"])
 
 
+def pushes(effects: Iterable[Effect], link: int | None = None) -> list[Frame]:
+    """The sent frames that push entries."""
+    return [frame for frame in sent(effects, link) if pushed_in(frame)]
+
+
 def pushed(effects: Iterable[Effect], link: int | None = None) -> list[str]:
-    """The keys of the entries that were pushed, which travel in arrays."""
-    frames = sent(effects, link)
-    arrays = [frame["data"] for frame in frames if isinstance(frame["data"], list)]
-    return [entry["key"] for array in arrays for entry in array]
+    """The keys of the entries that were pushed."""
+    return [entry["key"] for frame in sent(effects, link) for entry in pushed_in(frame)]
 
 
 def hops(effects: Iterable[Effect], link: int) -> list[object]:
-    """The `hops` field of each array sent on this link; "fresh" if the field is absent."""
-    arrays = [frame for frame in sent(effects, link) if isinstance(frame["data"], list)]
-    return [frame.get("hops", "fresh") for frame in arrays]
+    """The `hops` field of each push on this link; "fresh" if the field is absent."""
+    return [frame.get("hops", "fresh") for frame in pushes(effects, link)]
 
 
 def closed(effects: Iterable[Effect]) -> dict[int, int]:

@@ -159,3 +159,9 @@ def wire(entry: Entry) -> Frame:
 
 def root(number: int, total: int = 1) -> Frame:
     return {"n": number, "sum": f"{total:x}"}
+
+
+def pushed_in(frame: Frame) -> list[Frame]:
+    """The entries that a frame pushes: the one of a `gossip`, or the array of a `sync`."""
+    data = [frame["data"]] if frame["type"] == "gossip" else frame["data"]
+    return data if isinstance(data, list) else []

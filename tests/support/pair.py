@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from gossip.core.effects import Effect
 from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, sent
-from tests.support.frames import Frame
+from tests.support.frames import Frame, pushed_in
 
 LINK = 1
 
@@ -55,12 +55,5 @@ class Pair:
         return [
             (entry["key"], entry["version"])
             for frame in self.frames
-            for entry in _entries_in(frame["data"])
+            for entry in pushed_in(frame) or frame["data"].get("entries", [])
         ]
-
-
-def _entries_in(data: Frame | list[Frame]) -> list[Frame]:
-    if isinstance(data, list):
-        return data
-    entries: list[Frame] = data.get("entries", [])
-    return entries

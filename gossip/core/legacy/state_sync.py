@@ -36,6 +36,7 @@ from gossip.core.replica.broadcast import PAGE, Broadcaster
 from gossip.core.replica.entries import Entry
 from gossip.core.wire import addresses, fields
 from gossip.core.wire.decoding import peer_record
+from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.fields import MALFORMED, WireRecord
 from gossip.core.wire.json_split import elements, entry_of, read_apart
 from gossip.core.wire.messages import Entries
@@ -131,6 +132,8 @@ class _Peer(msgspec.Struct):
     """A cursor over our state: the entries that we send it next."""
     new: bool = True
     """It has not got the whole state yet."""
+    gossiped: Entry | None = None
+    """The latest entry that a round has gossiped to it."""
     read_at: float = -inf
     """Monotonic seconds when we last requested its state in our turn."""
     applied: int = 0
@@ -238,15 +241,27 @@ class LegacyStates:
         self.send_rest(node_id)
 
     def round(self, link: Link) -> None:
-        """Send a legacy peer the next few entries of the state, in case it missed them."""
+        """Send a legacy peer the latest update and the next few entries, in case it missed them."""
         peer = self._peers.get(link.peer or "")
         if peer is None or link.blocked_since is not None:
             return
+        self._gossip_latest(link, peer)
         page = self.page(link.peer or "", peer.entries, ROUND, ROUND_BYTES)
         if page is None:
             peer.entries, peer.new = self._broadcaster.state.entries(), False
         else:
             self._broadcaster.send([link], page)
+
+    def _gossip_latest(self, link: Link, peer: _Peer) -> None:
+        """Send the latest update once as `gossip`, which deployed nodes expect of a round."""
+        latest = self._broadcaster.latest
+        if latest is None or latest is peer.gossiped:
+            return
+        peer.gossiped = latest
+        # It may have expired or been replaced since its push.
+        entry = self._broadcaster.state.get(latest.key)
+        if entry is not None and self.holdings.grant(link.peer or "", entry.key):
+            self._context.send([link], self._context.encoder.gossip(encode_entry(entry), None))
 
     # Reading theirs
 

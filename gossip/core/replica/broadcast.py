@@ -160,6 +160,8 @@ class Broadcaster:
         self.pacer = Pacer()
         self._pushed_at = -inf
         """Monotonic seconds when a peer last pushed entries to us."""
+        self.latest: Entry | None = None
+        """The entry that was pushed last."""
         self._flush_set = False
         self._unflushed = 0
         """Bytes of the entries that were queued since the last flush. Older ones that wait for
@@ -252,6 +254,7 @@ class Broadcaster:
             text = text or encode_entry(entry)
             self._queue.add(entry, hops, chosen, text)
             self._unflushed += len(text)
+            self.latest = entry
 
     def unqueue(self, link: Link, entries: Iterable[Entry]) -> None:
         """Do not push these entries on this link: they travel another way."""
@@ -289,13 +292,23 @@ class Broadcaster:
                 self._context.close(link, CloseCode.SLOW_READER, "slow reader")
         frames, own = 0, False
         for batch in self._queue.take(writable):
-            self.send([writable[link_id] for link_id in batch.links], batch.entries, batch.hops)
+            self._send_push([writable[link_id] for link_id in batch.links], batch)
             frames += len(batch.links)
             own = own or batch.hops == self._members.full_hops()
         if self._forward_delay:
             # The delay already lets these entries share frames, so they cost nothing.
             frames, own = 0, False
         self.pacer.flushed(self._context.now.monotonic, frames, paced=self._members.paced, own=own)
+
+    def _send_push(self, links: list[Link], batch: PushBatch) -> None:
+        """Send a single write as `gossip`, except to legacy peers: they may rely on `sync`."""
+        single = self.name == "data" and len(batch.entries) == 1
+        if single and (native := [link for link in links if link.native]):
+            frame = self._context.encoder.gossip(batch.entries[0], batch.hops)
+            send_announced(self._context, native, frame, periods=1)
+            links = [link for link in links if not link.native]
+        if links:
+            self.send(links, batch.entries, batch.hops)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
         """Send encoded entries now, in frames under the limit."""

@@ -102,6 +102,10 @@ class Encoder:
         data = {"timestamp": now, "status": "active", "version": updates}
         return self._frame(b"heartbeat", to_json(data), ttl)
 
+    def gossip(self, entry: bytes, hops: int | None) -> bytes:
+        """A frame with one new entry."""
+        return self._frame(b"gossip", entry, hops=hops)
+
     def sync(self, entries: Iterable[bytes], hops: int | None) -> Iterator[bytes]:
         """Frames with arrays of entries, each under the frame limit."""
         for page in pages(entries, self._config.limits.frame_sent):

@@ -7,7 +7,7 @@ import pytest
 from gossip.core.effects import Effect
 from gossip.core.replica.entries import Entry
 from tests.support.core import Subject, pushed, sent, stored
-from tests.support.frames import WALL, sync
+from tests.support.frames import WALL, pushed_in, sync
 
 ONE, OTHER = Entry("k", 7, b'"one"'), Entry("k", 7, b'"other"')
 WINNER, LOSER = sorted((ONE, OTHER), key=lambda entry: entry.rank, reverse=True)
@@ -44,7 +44,7 @@ def test_the_peers_get_the_higher_version_and_not_the_tied_one() -> None:
     subject.receive(1, sync("a", LOSER))
     subject.wait(0.1)
     frames = sent(subject.receive(1, sync("a", WINNER)) + subject.wait(0.1), 3)
-    assert [entry["version"] for frame in frames for entry in frame["data"]] == [8]
+    assert [entry["version"] for frame in frames for entry in pushed_in(frame)] == [8]
 
 
 def test_a_tombstone_wins_a_tie_and_is_published_again() -> None:

@@ -15,7 +15,7 @@ from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.members.record import MESH, NATIVE
 from gossip.core.replica.sync_status import NEW
-from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, sent
+from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
 from tests.support.frames import WALL, endpoint, join, record, root, row
 from tests.support.members import (
     GONE,
@@ -145,7 +145,7 @@ def test_a_stream_of_writes_shares_frames_although_its_client_is_slow(others: in
         assert number > 3 or pushed(latest, link)
         effects += latest + subject.wait(0.05)
     effects += subject.wait(0.25)
-    frames = [frame for frame in sent(effects, link) if isinstance(frame["data"], list)]
+    frames = pushes(effects, link)
     assert (len(pushed(effects, link)), len(frames) < 50) == (100, True)
 
 

@@ -117,7 +117,7 @@ def test_only_a_long_frame_is_announced_and_only_to_native_peers() -> None:
     assert "ack" not in kinds(subject.write("short", to_json("x" * 3_000)))
     subject.wait(0.01)
     effects = subject.write("long", to_json("x" * 5_000))
-    assert (kinds(effects, 1), kinds(effects, 2)) == (["ack", "sync"], ["sync"])
+    assert (kinds(effects, 1), kinds(effects, 2)) == (["ack", "gossip"], ["sync"])
 
 
 @pytest.mark.parametrize(("kind", "slow"), [("ack", False), ("ping", True)])

@@ -6,7 +6,7 @@ from gossip.core.effects import Effect
 from gossip.core.events import LinkId, LinkWritable
 from gossip.core.limits import Limits
 from tests.core.members.test_large import linked
-from tests.support.core import Subject, pushed, sent
+from tests.support.core import Subject, pushed, pushes
 
 SMALL, LARGE = 19, 49
 
@@ -25,7 +25,7 @@ def stream(subject: Subject, commits: list[float], pause: float = 0.0) -> list[E
 
 
 def frames(effects: list[Effect]) -> int:
-    return sum(isinstance(frame["data"], list) for frame in sent(effects, 1))
+    return len(pushes(effects, 1))
 
 
 @pytest.mark.parametrize("commits", [[0.1] * 60, [0.1, 0.1, 0.002] * 20])

@@ -7,7 +7,7 @@ from gossip.core.limits import Limits
 from gossip.core.replica.broadcast import PAGE
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from tests.support.core import Subject, closed, hops, mesh, pushed, replies, sent, stored
+from tests.support.core import Subject, closed, hops, mesh, pushed, pushes, replies, sent, stored
 from tests.support.frames import (
     WALL,
     entry,
@@ -151,7 +151,7 @@ def test_a_long_burst_to_many_peers_travels_in_few_frames_and_a_later_write_at_o
         effects += subject.write(f"key {number}", b"1") + subject.wait(0.005)
     effects += subject.wait(0.05)
     assert pushed(effects, 1) == [f"key {number}" for number in range(200)]
-    assert sum(isinstance(frame["data"], list) for frame in sent(effects, 1)) < 30
+    assert len(pushes(effects, 1)) < 30
     assert pushed(subject.wait(0.05) + subject.write("later", b"1"), 1) == ["later"]
 
 
@@ -245,6 +245,17 @@ def test_a_link_that_stays_blocked_is_closed() -> None:
 
 
 # Legacy nodes
+
+
+def test_one_write_is_a_gossip_but_a_legacy_node_gets_a_sync_first() -> None:
+    subject = Subject()
+    subject.joined(1, "a")
+    subject.legacy(2, "p")
+    effects = subject.write("first", b"1") + subject.wait(0.1) + subject.write("last", b"1")
+    assert [frame["type"] for frame in pushes(effects, 1)] == ["gossip"] * 2
+    assert [frame["type"] for frame in pushes(effects, 2)] == ["sync"] * 2
+    [gossip] = [frame for frame in sent(subject.wait(15), 2) if frame["type"] == "gossip"]
+    assert (gossip["data"]["key"], gossip["ttl"]) == ("last", 0)
 
 
 def test_a_legacy_node_that_joins_gets_the_whole_state_in_pages() -> None:

@@ -64,9 +64,14 @@ def _gateways(context: Context, table: MemberList) -> set[str]:
 
     Those are their witnesses. After a restart we may have heard of them from our own site instead,
     so the bootstrap peers count too.
+
+    Many nodes would choose the same peers, and overload them. So a few members get no such help:
+    if one link is the only way to them, its far end has so few links that it chooses them all.
     """
     far = [] if table.sparse else [it for it in table.native() if it.url and not it.responsive]
-    seeds = [it for url in context.config.bootstrap for it in table.at(url)] if far else []
+    if len(far) < EAGER_DEGREE:
+        return set()
+    seeds = [it for url in context.config.bootstrap for it in table.at(url)]
     return {it.witness for it in far} | {it.record.node_id for it in seeds}
 
 

@@ -7,7 +7,7 @@ from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.members.failure_detector import PERIOD_TIMER
 from gossip.core.members.record import EAGER, MESH, NATIVE
 from tests.support.core import Subject, kinds, pushed, sent
-from tests.support.frames import entry, exchange, record, row, sync
+from tests.support.frames import endpoint, entry, exchange, record, row, sync
 from tests.support.members import deliver_rows, pushed_rows
 from tests.support.probing import probing, spoken
 
@@ -186,3 +186,22 @@ def test_one_silent_peer_that_refutes_through_others_is_no_split():
     deliver_rows(subject, row(renewed), link=17)
     spoken(subject, 1.1, **others)
     assert len(forwarded_on(subject)) == 4
+
+
+def lacking(count, **changes):
+    """A node of a full mesh that has heard of so many further members through "p05"."""
+    subject = linked(meshed=True, **changes)
+    far = (record(f"far{at}", capabilities=(NATIVE, MESH, EAGER)) for at in range(count))
+    deliver_rows(subject, *map(row, far), link=5)
+    spoken(subject, 1.1, **PEERS)
+    return subject
+
+
+@pytest.mark.parametrize(("far", "always"), [(3, False), (4, True)])
+def test_a_bootstrap_peer_is_a_gateway_only_to_a_whole_location(far, always):
+    """After a restart the witness may be of our own location, and so lead nowhere."""
+    chosen = (
+        link in forwarded_on(lacking(far, bootstrap=(endpoint(f"p{link}"),)))
+        for link in range(20, 25)
+    )
+    assert all(chosen) == always

@@ -418,7 +418,7 @@ class MemberTable(MemberList):
 
     def _push(self, row: Entry, text: bytes | None = None, but: str | None = None) -> None:
         links = [link for link in self._context.links.native() if link.peer != but]
-        if len(links) > CROWDED_DEGREE:
+        if len(links) >= CROWDED_DEGREE:
             links = self._context.rng.sample(links, SPARSE_DEGREE)
         # Peers always forward a row: its member may not be linked to all, as after a partition.
         self.broadcaster.push(row, links, self._most_hops(), text)

@@ -21,8 +21,8 @@ FEW_PEERS = SPARSE_DEGREE // 2
 SLACK = 6
 """Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
 CROWDED_DEGREE = 73
-"""A node with this many links refers dialers to other members, and with more it pushes a new row to
-a random few. That concerns only a bootstrap peer that many nodes dial: a full mesh has fewer."""
+"""A node with this many links refers dialers to other members, and pushes a new row only to a
+random few. That concerns only a bootstrap peer that many nodes dial: a full mesh has fewer."""
 EAGER_DEGREE = 4
 """Links that a node chooses for forwarded entries in a calm network: see `eager_links`."""
 EAGER_DEGREE_IN_MESH = 2

@@ -10,11 +10,13 @@ all nodes have the same witness for it, and a failure costs a row only for those
 failed node. If each node chose for itself, nearly every failure would put all of them in doubt.
 """
 
+from functools import cache, partial
+
 import msgspec
 
 from gossip.core.context import Context
-from gossip.core.members.member import Status
-from gossip.core.members.member_table import MemberTable
+from gossip.core.members.member import Member, Status
+from gossip.core.members.member_table import RENEWED_WITHIN, MemberTable
 
 _CHECK_INTERVAL = 5.0
 """Seconds between two checks. We count checks, not seconds, so that our pause accuses nobody."""
@@ -26,13 +28,24 @@ def check_witnesses(context: Context, table: MemberTable) -> None:
     if context.me.gossip_endpoint is None:
         _name_witness(context, table)
     unreachable = [each for each in table.unreachable() if each.record.gossip_endpoint]
-    for member in table.at(None) + unreachable:
-        witness = table.get(member.witness)
+    for member in _hidden_to_check(context, table) + unreachable:
         watched = member.responsive or member.status is not Status.ACTIVE
-        gone = member.witness and (witness is None or witness.status is not Status.ACTIVE)
+        gone = _is_gone(table, member.witness)
         member.unwitnessed = member.unwitnessed + 1 if gone and not watched else 0
         if member.record.native and not watched and (why := table.doubt_about(member)):
             table.suspect(member, why, maybe_partitioned=True)
+
+
+def _hidden_to_check(context: Context, table: MemberTable) -> list[Member]:
+    """Return the members without an address that may be in doubt. Thousands of others are not."""
+    hidden, old = table.at(None), context.now.monotonic - RENEWED_WITHIN
+    gone = cache(partial(_is_gone, table))
+    return [it for it in hidden if it.unwitnessed or it.since <= old or gone(it.record.witness)]
+
+
+def _is_gone(table: MemberTable, witness: str) -> bool:
+    member = table.get(witness)
+    return bool(witness) and (member is None or member.status is not Status.ACTIVE)
 
 
 def _name_witness(context: Context, table: MemberTable) -> None:

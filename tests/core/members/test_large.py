@@ -8,12 +8,13 @@ from math import inf
 import pytest
 
 from gossip.core.context import CloseCode
-from gossip.core.events import DialFailed, Started
+from gossip.core.events import DialFailed, Started, TimerFired
 from gossip.core.limits import Limits
 from gossip.core.members.failure_detector import MAX_HELPERS
 from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.members.record import MESH, NATIVE
+from gossip.core.members.sizes import CROWDED_DEGREE
 from gossip.core.replica.sync_status import NEW
 from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
 from tests.support.frames import WALL, endpoint, join, record, root, row
@@ -273,3 +274,22 @@ def test_silent_peers_do_not_speed_up_the_dials_of_a_full_mesh() -> None:
     subject = linked(1, quiet(probe_interval=1.0))
     deliver_rows(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(50)))
     assert sum("far" in url for url in dials(subject.wait(2.9))) <= SPARSE_DEGREE + 2
+
+
+def test_a_crowded_node_pushes_the_row_of_a_newcomer_to_a_few() -> None:
+    subject = linked(CROWDED_DEGREE)
+    subject.accept(100)
+    effects = subject.receive(100, join("new", **CURRENT)) + subject.wait(0.01)
+    told = [link for link in range(1, 100) if "new" in pushed_rows(effects, link)]
+    assert len(told) == SPARSE_DEGREE
+
+
+def test_idling_costs_less_than_a_call_for_each_member_behind_nat() -> None:
+    def work(count: int) -> int:
+        subject = listening()
+        hidden = (record(f"m{at}", gossip_endpoint=None, witness="teller") for at in range(count))
+        deliver_rows(subject, *map(row, hidden))
+        check = TimerFired("witnesses", subject.timers["witnesses"].generation)
+        return calls(partial(subject.step, check))
+
+    assert work(110) - work(10) < 100

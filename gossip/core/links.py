@@ -48,6 +48,8 @@ class SyncState(msgspec.Struct, kw_only=True):
     """When a page last had entries that we merged."""
     pull_due: float = -inf
     """When the next pull from it may begin."""
+    pulled: bool = False
+    """Whether a pull from it has ever been complete."""
     unanswered: dict[type, tuple[float, int]] = {}
     """When we sent our last request of each kind, and its bytes. It may outlast its pull."""
 

@@ -1,6 +1,7 @@
 """A node without the state founds no cluster on a guess, and says what it does not know."""
 
 from math import inf
+from random import Random
 
 import pytest
 from msgspec.structs import replace
@@ -225,3 +226,68 @@ def test_a_node_that_met_no_bootstrap_peer_since_its_start_warns_at_its_stop() -
     cluster.stop("n001")
     cluster.run(2)
     assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n001"]
+
+
+def in_a_row(seed: int, size: int = 6) -> Cluster:
+    """Each host reaches only its neighbors, and names the one before it. The first names n001."""
+    conditions = Conditions(latency=0.02, jitter=0.1)
+    cluster = Cluster(seed, size, conditions=conditions, settings={"found_after": inf})
+    names = list(cluster.hosts)
+    for at, host in enumerate(cluster.hosts.values()):
+        host.config = replace(host.config, bootstrap=(url_of(names[abs(at - 1)]),))
+        cluster.partition([host.name], names[at + 2 :])
+    return cluster
+
+
+def start_in_any_order(cluster: Cluster, seed: int, names: list[str]) -> None:
+    rng = Random(seed)
+    for name in rng.sample(names, len(names)):
+        cluster.start(name, apart=rng.choice([0, 0.1, 3]))
+
+
+def all_get_ready(cluster: Cluster) -> None:
+    cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=60, every=0.5)
+
+
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("hidden", [(), ("n002", "n003", "n004", "n005")], ids=["public", "NAT"])
+def test_two_new_locations_with_one_link_between_them_found(seed: int, hidden) -> None:
+    cluster = Cluster(seed, 6, bootstraps=2, unreachable=hidden, settings={"found_after": inf})
+    east, west = ["n000", "n002", "n003"], ["n001", "n004", "n005"]
+    for gateway, *others in east, west:
+        for host in map(cluster.hosts.get, others):
+            host.config = replace(host.config, bootstrap=(url_of(gateway),))
+    cluster.partition(east[1:], west)
+    cluster.partition(east[:1], west[1:])
+    cluster.start(*east[1:], *west, east[0], apart=0.2)
+    all_get_ready(cluster)
+    cluster.run(15)
+    assert not any(each.record.founders for each in cluster.up[0].node.members())
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_nobody_founds_while_a_member_out_of_reach_waits_for_a_silent_node(seed: int) -> None:
+    cluster = in_a_row(seed)
+    start_in_any_order(cluster, seed, list(cluster.hosts)[1:])
+    cluster.run(90)
+    assert [host.name for host in cluster.up if host.node.ready] == []
+    cluster.start("n000")
+    all_get_ready(cluster)
+
+
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("fate", ["runs", "crashes"])
+def test_nobody_founds_while_a_member_out_of_reach_has_the_state(seed: int, fate: str) -> None:
+    """The state cannot pass n001, which has no room for it."""
+    cluster = in_a_row(seed)
+    holder, full, *others = cluster.hosts.values()
+    holder.config = replace(holder.config, bootstrap=())
+    full.config = replace(full.config, max_state_bytes=1)
+    cluster.start("n000", apart=1.0)
+    cluster.write("n000", "setting", b'"chosen"')
+    start_in_any_order(cluster, seed, list(cluster.hosts)[1:])
+    cluster.run(20)
+    if fate == "crashes":
+        cluster.kill("n000", dark=True)
+    cluster.run(130)
+    assert [host.name for host in others if host.node.ready] == []

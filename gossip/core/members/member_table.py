@@ -164,7 +164,8 @@ class MemberTable(MemberList):
         if known is not None:
             self._trust_if_late(known, row)
         self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
-        if ends is None and (member := self._members.get(row.key)) and not member.responsive:
+        new_record = ends is None or known is None
+        if new_record and (member := self._members.get(row.key)) and not member.responsive:
             member.heard_through = link.peer or ""
         return True
 

@@ -66,6 +66,8 @@ class PeerRecord(
     """The legacy nodes that it is linked to (see `gossip.core.legacy.bridges`)."""
     witness: str = ""
     """If nobody can dial it: the id of one of its peers (see `witnesses`)."""
+    founders: str = ""
+    """While it offers to found a cluster: a hash of the members that it knows (see `bootstrap`)."""
     incarnation: int = 0
     """Of two records of a node, the one with the greater number is the later."""
     started: int = 0

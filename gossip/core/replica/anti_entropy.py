@@ -156,6 +156,15 @@ class AntiEntropy:
         self._waiting = {link.id: callbacks} | self._waiting
         self._begin_next()
 
+    def pull_once_from_all(self) -> bool:
+        """Pull from each peer that differs, unless we have before. Returns whether none is left."""
+        links = self._context.links.native()
+        left = [link for link in links if not self._sync(link).pulled and self._differs(link)]
+        if left and self._pull is None:
+            self._waiting = {link.id: [] for link in left} | self._waiting
+            self._begin_next()
+        return not left
+
     def _begin_next(self) -> None:
         """Begin to pull from the next peer, unless a pull is under way."""
         while self._waiting and self._pull is None:
@@ -321,6 +330,7 @@ class AntiEntropy:
         self._pull = None
         sync, now = self._sync(pull.link), self._context.now.monotonic
         sync.pull_due = max(sync.pull_due, now + min(pull.refused * _BACKOFF, _MAX_BACKOFF))
+        sync.pulled = sync.pulled or complete
         if pull.refused or not (complete or sync.gained_at >= pull.began):
             sync.failing_since = sync.failing_since or now
         else:

@@ -5,24 +5,36 @@ first row that matches decides:
 
     one refuses us, or we refuse it    a cluster is there: do not found
     a peer is fetching                 it has found a cluster: wait for it
-    all are linked, and none waits     found at once
+    all are linked, and none waits     found, once we know that all members are new
     some are silent                    be provisional, and found after `found_after`
 
 A host name that resolves to several nodes counts as silent, since another node behind it may have
 the state. Each root says what its node waits for, so that no node founds a cluster while a peer
 must wait.
+
+A root travels only one link, so it says nothing of a member that we cannot reach. A node that lacks
+only such links *offers* to found: it signs a hash of all active members into its record. It founds
+once each of them has made the same offer. Then none had the state or waited for anybody when it
+signed, and none had a peer outside this set, so no chain of links led to the state. A sparse
+cluster would need too many rows for that, so there a node judges by its peers alone.
 """
 
 from collections.abc import Iterator
+from hashlib import sha256
+
+import msgspec
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.health import Problem
 from gossip.core.members.dial_scheduler import DialScheduler
-from gossip.core.members.member_list import MemberList
+from gossip.core.members.member import Status
+from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
+from gossip.core.replica.anti_entropy import AntiEntropy
 from gossip.core.replica.digests import REFUSED, SILENT, Stage
 from gossip.core.replica.phases import Phase, Trigger
+from gossip.core.wire.fields import to_json
 
 SEARCH = 2.0
 """Seconds before a node is provisional. Reads wait a little longer than this."""
@@ -37,12 +49,18 @@ class Bootstrap:
     """The search of a node that has met no peer with the state."""
 
     def __init__(
-        self, context: Context, table: MemberList, dials: DialScheduler, reconnector: Reconnector
+        self,
+        context: Context,
+        table: MemberTable,
+        dials: DialScheduler,
+        reconnector: Reconnector,
+        rows: AntiEntropy,
     ) -> None:
         self._context = context
         self._table = table
         self._dials = dials
         self._reconnector = reconnector
+        self._rows = rows
         self._silence = 0.0
         """Seconds of silence, counted in steps, so that time spent suspended does not count."""
 
@@ -63,10 +81,13 @@ class Bootstrap:
         links = self._context.links
         roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
         waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
-        if REFUSED in waits or any(root.stage is Stage.FETCHING for root in roots):
+        fetching = any(root.stage is Stage.FETCHING for root in roots)
+        # Most clusters found within `SEARCH`, and so need no further rows.
+        self.offer(willing=not (waits or fetching) and self._silence >= SEARCH)
+        if REFUSED in waits or fetching:
             self._silence = 0.0
             return Trigger.REFUSAL if REFUSED in waits else Trigger.UNDECIDED
-        if not waits and self._reconnector.knows_members():
+        if not waits and self._all_are_new():
             return Trigger.FOUND
         waited, self._silence = self._silence, self._silence + STEP
         if waited < SEARCH:
@@ -77,6 +98,29 @@ class Bootstrap:
         if waited >= self._context.config.found_after:
             return Trigger.FOUND
         return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
+
+    def offer(self, *, willing: bool) -> None:
+        """Make, update or withdraw our offer to found a cluster."""
+        context, founders = self._context, ""
+        if willing and not (self._table.sparse or self._table.linked_to_all()):
+            ids = [context.me.node_id, *(it.record.node_id for it in self._table.active())]
+            founders = sha256(to_json(sorted(ids))).hexdigest()[:16]
+        if founders != context.me.founders:
+            context.me = msgspec.structs.replace(context.me, founders=founders)
+            self._table.own.renew()
+
+    def _all_are_new(self) -> bool:
+        """Whether no member has the state, given that no peer has it."""
+        table, ours = self._table, self._context.me.founders
+        if table.sparse:
+            return self._reconnector.knows_members()
+        if any(it.heard_through for it in table.with_status(Status.SUSPECTED)):
+            # It may be alive behind a firewall, and about to refute that.
+            return False
+        if ours:
+            return all(it.record.founders == ours for it in table.active())
+        # A peer with no more rows than we have may still know a member that we do not.
+        return self._reconnector.knows_members() and self._rows.pull_once_from_all()
 
     def reasons(self) -> Iterator[str]:
         """The health reason of a node that searches."""

@@ -24,7 +24,7 @@ from gossip.core.events import LinkId
 from gossip.core.health import Mark, Problem
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
-from gossip.core.members.member_list import MemberList
+from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
 from gossip.core.replica.anti_entropy import AntiEntropy, PullCallback
 from gossip.core.replica.bootstrap import STEP, Bootstrap
@@ -68,14 +68,15 @@ class CatchUp:
     def __init__(
         self,
         context: Context,
-        table: MemberList,
+        table: MemberTable,
         dials: DialScheduler,
         reconnector: Reconnector,
         replica: Replica,
         anti_entropy: AntiEntropy,
+        rows: AntiEntropy,
         read_legacy: Callable[[Link, PullCallback], None],
     ) -> None:
-        """`read_legacy` fetches the state of the legacy node on a link."""
+        """`rows` pulls the members. `read_legacy` fetches the state of a legacy node."""
         self._context = context
         self._reconnector = reconnector
         self._dials = dials
@@ -83,7 +84,7 @@ class CatchUp:
         self._state = replica.broadcaster.state
         self._anti_entropy = anti_entropy
         self._read_legacy = read_legacy
-        self._bootstrap = Bootstrap(context, table, dials, reconnector)
+        self._bootstrap = Bootstrap(context, table, dials, reconnector, rows)
         self._since = 0.0
         """Monotonic seconds when the fetch began, or when it last made progress."""
         self._alone_at = inf
@@ -141,6 +142,7 @@ class CatchUp:
             return
         context.phase = phase
         if trigger in (Trigger.SOURCE, Trigger.FULLER, Trigger.FOUND):
+            self._bootstrap.offer(willing=False)
             self._since, self._sources = context.now.monotonic, {}
             context.remember(complete=phase.caught_up, contact=context.now.wall)
         self._announce()

@@ -15,6 +15,7 @@ from gossip.core.replica.sync_status import NEW, SyncStatus
 from tests.support.core import BOOTSTRAP, Subject, dials, kinds, sent
 from tests.support.frames import WALL, endpoint, exchange, join, packed, page, record, root, sync
 from tests.support.legacy import alive, answer, fetches, keys, state
+from tests.support.members import deliver_rows, suspicion
 
 PARTIAL = SyncStatus(complete=False, together=0, contact=WALL)
 YOUNG = SyncStatus(together=0, contact=WALL)
@@ -94,6 +95,14 @@ def test_a_node_founds_only_once_it_knows_the_members_that_its_peers_know() -> N
     subject = started(bootstrap=(endpoint("a"),))
     meet(subject, 1, "a", SEARCHING, mroot=root(5))
     subject.wait(5.0)
+    assert not subject.node.caught_up
+
+
+def test_a_node_does_not_found_while_a_member_that_it_never_reached_may_refute() -> None:
+    subject = started(bootstrap=(endpoint("a"),))
+    meet(subject, 1, "a", SEARCHING)
+    deliver_rows(subject, suspicion("far"))
+    stay(subject, 10, 1)
     assert not subject.node.caught_up
 
 

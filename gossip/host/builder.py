@@ -48,6 +48,7 @@ from gossip.stores.location import (
     unused_state,
 )
 from gossip.stores.migrating import Pending, prepare_database, warn_of_unapplied
+from gossip.stores.pinned_file import PinnedFile
 from gossip.stores.project_tables import left_behind, refuse_writes
 from gossip.stores.sqlite import files_of
 from gossip.transport.client import WebsocketDialer
@@ -73,10 +74,18 @@ class EngineBuilder:
         self._settings = settings
         self._files = AdmissionFiles(settings)
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
+        self._database_file = PinnedFile(settings.database_alias)
 
     def build(self, last_epoch: int) -> tuple[Engine, "DatabaseState"]:
         """Migrate the tables and assemble the engine. Only the election's winner may call this."""
         settings, files = self._settings, self._files
+        if self._database_file.is_lost():
+            # An embedded node tries again, with a new builder.
+            self._database_file.enforce()
+            raise ConfigurationError(
+                f"{self._database_file.path} was deleted or replaced while this process stood by:"
+                " restart it to use what is there now"
+            )
         prepare_tables(settings)
         identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())

@@ -25,6 +25,7 @@ from weakref import WeakSet
 from django.db import connections
 
 from gossip.stores.files import keep_private
+from gossip.stores.pinned_file import may_open
 
 CHECKPOINT: Final = 1_000
 """Pages in the log at which a commit of the journal ends with a checkpoint: SQLite's own default.
@@ -36,6 +37,7 @@ _FORKED: Final = (
     "this process was forked while its parent had the file open, so SQLite would lose writes here:"
     " run the node in a process of its own, with `manage.py rungossip --no-web`"
 )
+_LOST: Final = "the file was deleted or replaced, and only a restart opens what is there now"
 _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 """After these errors the log lacks the page that marks the commit, which SQLite writes last."""
 
@@ -62,6 +64,8 @@ class Connection(sqlite3.Connection):
             self.file = file = Path(database)
             if is_inherited(file):
                 raise sqlite3.OperationalError(_FORKED)
+            if not may_open(file):
+                raise sqlite3.OperationalError(_LOST)
             # First, because another thread may fork while SQLite opens the file.
             _open.add(self)
             _make_private(file)

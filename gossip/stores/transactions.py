@@ -5,7 +5,9 @@ whether the commit succeeded: it is *in doubt* until the caller has repeated it.
 that finds its connection broken, perhaps since long ago, is retried at once, on a new connection.
 """
 
+import sqlite3
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 from django.db import Error as DatabaseFailure
@@ -16,6 +18,7 @@ from gossip.runtime.ports import DatabaseLost, EpochOver
 from gossip.stores import sqlite
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged
+from gossip.stores.pinned_file import PinnedFile
 from gossip.stores.rows import (
     delete_peers,
     delete_tombstones,
@@ -37,6 +40,8 @@ class Transactions:
         """`node_id`: our id, to tell a takeover by another node from one by our own standby."""
         self.in_doubt = False
         """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
+        self.file = PinnedFile(alias)
+        self.file.enforce()
         self._alias = alias
         self._epoch = epoch
         self._node_id = node_id
@@ -48,6 +53,12 @@ class Transactions:
 
         Raises `django.db.Error`, or `TakenOver` if another process has taken over.
         """
+        if self.file.is_lost():
+            self._empty_lost_log()
+            raise DatabaseFailure(
+                "the database file was deleted or replaced: save the keys with"
+                " `gossipnode export FILE --url URL` before you restart the node"
+            )
         connection = connections[self._alias]
         before = connection.connection
         self._committing = None
@@ -72,7 +83,18 @@ class Transactions:
 
     def close(self) -> None:
         """Close the connection."""
+        if self.file.is_lost():
+            self._empty_lost_log()
         connections[self._alias].close()
+        self.file.release()
+
+    def _empty_lost_log(self) -> None:
+        """SQLite would leave the log of a lost file behind, and apply it to the next file there."""
+        if (driver := connections[self._alias].connection) is not None:
+            # Each retry of the journal comes here again.
+            with suppress(sqlite3.Error):
+                sqlite.empty_log(driver)
+                connections[self._alias].close()
 
     def _lost(self, driver: Any) -> bool:
         """Return whether this driver connection, if any, broke or was replaced by Django."""

@@ -1,0 +1,66 @@
+"""The database of a running node is deleted or replaced."""
+
+import shutil
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+from gossip.stores.location import SQLITE_FILE
+from tests.support.command import Script
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess, migrated
+from tests.support.scaled import ScaledNode
+from tests.support.waiting import eventually
+
+
+def replace_file(data_dir):
+    (data_dir / "new").write_bytes(migrated())
+    (data_dir / "new").replace(data_dir / SQLITE_FILE)
+
+
+def replace_directory(data_dir):
+    shutil.rmtree(data_dir)
+    data_dir.mkdir()
+    replace_file(data_dir)
+
+
+def assert_untouched(data_dir):
+    if data_dir.exists():
+        # This applies whatever write-ahead log lies beside the file.
+        with closing(sqlite3.connect(data_dir / SQLITE_FILE)) as database:
+            assert database.execute("SELECT * FROM gossip_entry").fetchall() == []
+        assert (data_dir / SQLITE_FILE).read_bytes() == migrated()
+
+
+def assert_refuses_and_exports(client, directory):
+    for _ in range(3):
+        answer = client.post("after", 2)
+        assert (answer.status, b"export FILE --url" in answer.body) == (503, True)
+    url = f"http://localhost:{client.port}"
+    ended = Script(url, directory)("export", "saved.jsonl", "--url", url)
+    assert ended.code == 0, ended.errors
+    assert '"before"' in (directory / "saved.jsonl").read_text()
+
+
+@pytest.mark.parametrize("lose", [shutil.rmtree, replace_file, replace_directory])
+def test_an_idle_node_notices_refuses_writes_and_exports_its_keys(tmp_path, lose):
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        node.client.set("before", 1)
+        lose(node.data_dir)
+        eventually(lambda: b"deleted or replaced" in node.client.get("/gossip/health").body)
+        assert_refuses_and_exports(node.client, tmp_path)
+    assert_untouched(node.data_dir)
+
+
+def test_with_redis_no_standby_takes_over_another_file(tmp_path):
+    with ScaledNode(tmp_path / "node", web=1, workers=2) as node:
+        [client], active = node.clients, node.active
+        [standby] = set(node.workers) - {active}
+        client.set("before", 1)
+        replace_file(node.data_dir)
+        assert_refuses_and_exports(client, tmp_path)
+        active.stop()
+        assert standby.wait_ended() == 1
+        assert "deleted or replaced" in standby.tail()
+    assert_untouched(node.data_dir)

@@ -1,6 +1,6 @@
 """`DATABASES`, `CACHES` and `CHANNEL_LAYERS` for the settings of a standalone project.
 
-Plain data: a node without Redis does not import its client. Passwords are under keys that
+A node without Redis does not import its client. Passwords are under keys that
 Django's error reports hide, and in no address.
 """
 
@@ -93,11 +93,13 @@ def channel_layer_of(settings: NodeSettings) -> dict[str, Any]:
     if settings.redis_url is None:
         return {"BACKEND": "channels.layers.InMemoryChannelLayer"}
     url = parse_redis_url(settings.redis_url)
-    where = {"master_name": url.service} if url.service else {"address": _address(url)}
     return {
         # Unlike the other layer of channels-redis, it stores nothing: a full Redis still delivers.
         "BACKEND": "channels_redis.pubsub.RedisPubSubChannelLayer",
-        "CONFIG": {"hosts": [where | _pool_options(url)], "prefix": settings.redis_prefix},
+        "CONFIG": {
+            "hosts": [_layer_host(url) | _pool_options(url)],
+            "prefix": settings.redis_prefix,
+        },
     }
 
 
@@ -116,6 +118,18 @@ def sentinel_options(url: RedisUrl) -> dict[str, Any]:
         **(url.tls or {}),
         "ssl": url.tls is not None,
     }
+
+
+def _layer_host(url: RedisUrl) -> dict[str, Any]:
+    if url.path is not None:
+        return {"address": _address(url)}
+    # Imported here, because other nodes need no client of Redis.
+    from gossip.conf.redis_connections import connection_class
+
+    # No `address`: in redis-py 6, its scheme `rediss` would override the class.
+    host, port = url.hosts[0]
+    where = {"master_name": url.service} if url.service else {"host": host, "port": port}
+    return {**where, "connection_class": connection_class(url)}
 
 
 def _pool_options(url: RedisUrl) -> dict[str, Any]:

@@ -285,7 +285,8 @@ def redis_url() -> Parser[str]:
         parse,
         "redis://host:port/db (rediss for TLS), unix:///path?db=0 or"
         " redis+sentinel://host:port,host:port/service/db (rediss+sentinel for TLS),"
-        " with no options but those of docs/reference/settings.md",
+        " with no options but those of docs/reference/settings.md;"
+        " percent-encode a password (# is %23, @ is %40, / is %2F, ? is %3F, % is %25)",
     )
 
 

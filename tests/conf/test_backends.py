@@ -18,6 +18,7 @@ from redis.exceptions import RedisError
 
 from gossip.conf import NodeSettings, load
 from gossip.conf.backends import caches_of, channel_layer_of
+from gossip.core.errors import ConfigurationError
 from gossip.host.workers.redis_backends import node_cache, open_layer, reconfigure
 from gossip.host.workers.redis_cache import LARGEST
 from tests.host.workers.test_redis_client import tls_before
@@ -107,6 +108,37 @@ async def test_both_follow_sentinels(tmp_path: Path) -> None:
         master.kill()
         eventually(lambda: sentinel.call("SENTINEL MASTER", "main")["port"] == replica.port)
         await both_work(url)
+
+
+async def test_a_subscription_leaves_a_silent_server_but_not_an_idle_one(tmp_path, monkeypatch):
+    monkeypatch.setattr("gossip.conf.redis_connections.SILENCE", 0.5)
+
+    def subscribers(server):
+        # The Sentinel subscribes too, under a name.
+        clients = server.call("CLIENT LIST")
+        return [each["id"] for each in clients if each["sub"] != "0" and not each["name"]]
+
+    with replicated(tmp_path, "secret") as (master, replica, sentinel):
+        node = at(f"redis+sentinel://:secret@127.0.0.1:{sentinel.port}/main")
+        async with open_layer(node) as layer, asyncio.timeout(30):
+            old = await layer.new_channel()
+            first = eventually(lambda: subscribers(master))
+            await asyncio.sleep(1.5)
+            assert subscribers(master) == first
+            with master.paused():
+                new = await layer.new_channel()
+                while not subscribers(replica):
+                    await asyncio.sleep(0.05)
+                for channel in old, new:
+                    await layer.send(channel, {"type": "hello"})
+                    assert await layer.receive(channel) == {"type": "hello"}
+
+
+@pytest.mark.parametrize("password", ["hunter#2", "hunter@/2", "hunter?2"])
+def test_the_refusal_of_a_raw_password_says_to_encode_it(password):
+    with pytest.raises(ConfigurationError, match="percent-encode") as refusal:
+        at(f"redis://:{password}@localhost")
+    assert "hunter" not in str(refusal.value)
 
 
 def test_sentinels_with_tls_are_asked_with_tls() -> None:

@@ -1,0 +1,54 @@
+"""Connections for the channel layer, whose subscription notices that its server is silent.
+
+A subscription expects no response, so after a failover it would listen to the old server for ever.
+TCP keepalive is no cure: the kernel of a frozen server or of a proxy still responds, and redis-py
+before 8.2 blocks the event loop on a connection that the kernel has given up.
+"""
+
+from typing import Any, Final
+
+from redis import exceptions
+from redis.asyncio import Connection, SSLConnection
+from redis.asyncio.sentinel import SentinelManagedConnection, SentinelManagedSSLConnection
+
+from gossip.conf.redis_url import RedisUrl
+
+SILENCE: Final = 5.0
+"""Seconds without a message before a subscription sends a ping, and again before it reconnects."""
+
+
+class _Pinging(Connection):
+    _silent_for = 0.0
+    """The sum of the empty polls. A clock would blame Redis for a pause of this process."""
+
+    async def read_response(self, *arguments: Any, **options: Any) -> Any:
+        before, self._silent_for = self._silent_for, 0.0
+        response = await super().read_response(*arguments, **options)
+        # Only a subscription polls with a timeout of its own.
+        if response is None and (waited := options.get("timeout")):
+            if before >= 2 * SILENCE:
+                # redis-py then reconnects, and subscribes again.
+                raise exceptions.ConnectionError("Redis did not answer a ping")
+            self._silent_for = before + waited
+            if before < SILENCE <= self._silent_for:
+                await self.send_command("PING")
+        return response
+
+
+class _Tls(_Pinging, SSLConnection):
+    pass
+
+
+class _BySentinel(_Pinging, SentinelManagedConnection):
+    pass
+
+
+class _TlsBySentinel(_Pinging, SentinelManagedSSLConnection):
+    pass
+
+
+def connection_class(url: RedisUrl) -> type[Connection]:
+    """Return the class for a Redis that is reached by TCP."""
+    if url.service:
+        return _BySentinel if url.tls is None else _TlsBySentinel
+    return _Pinging if url.tls is None else _Tls

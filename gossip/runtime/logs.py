@@ -11,7 +11,7 @@ from django.conf import settings
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.utils.log import NAME, get_logger, logfmt
-from gossip.utils.stderr import unblocked
+from gossip.utils.stderr import unblocked, without_waiting
 
 _log = get_logger()
 _WARNINGS = frozenset(
@@ -52,9 +52,14 @@ _USUAL: Final = {"message", *vars(logging.makeLogRecord({}))}
 
 def log_notice(notice: Notice) -> None:
     """Log a notice; as a warning if an operator may have to act."""
-    log = _log.warning if notice.kind in _WARNINGS else _log.info
     named = {"name": notice.name} if notice.name else {}
-    log(notice.kind.value, subject=notice.subject, **named, detail=notice.detail)
+    fields = {"subject": notice.subject, **named, "detail": notice.detail}
+    if notice.kind in _WARNINGS:
+        _log.warning(notice.kind.value, **fields)
+    else:
+        # Every node logs each change of each member.
+        with without_waiting():
+            _log.info(notice.kind.value, **fields)
 
 
 def configure(level: str, *, embedded: bool = False) -> None:

@@ -12,6 +12,9 @@ import select
 import sys
 import threading
 from collections import deque
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from datetime import UTC, datetime
 from io import TextIOBase
 from typing import Final
@@ -21,10 +24,21 @@ from gossip.utils.escaping import for_stream
 QUEUED: Final = 1_048_576
 """Bytes that may wait for the reader: some thousand lines."""
 WRITE_TIMEOUT: Final = 0.1
-"""Seconds that a caller waits for its line, unless earlier lines still wait."""
+"""Seconds that a caller waits for its line, unless an earlier one has waited in vain."""
 AT_EXIT: Final = 1.0
 """Seconds that the end of the process waits for the reader."""
 _DESCRIPTOR: Final = 2
+_waits: Final = ContextVar("waits", default=True)
+
+
+@contextmanager
+def without_waiting() -> Iterator[None]:
+    """Only queue the lines of this block. On a busy machine, each wait costs a turn at a core."""
+    token = _waits.set(False)
+    try:
+        yield
+    finally:
+        _waits.reset(token)
 
 
 class Stderr(TextIOBase):
@@ -40,6 +54,8 @@ class Stderr(TextIOBase):
         self.dropped = 0
         """Lines that this process has lost."""
         self._reported = 0
+        self._flows = True
+        """False from a wait in vain until the reader has caught up."""
         self._changed = threading.Condition()
         self._queue: deque[bytes] = deque()
         self._unwritten = 0
@@ -57,7 +73,7 @@ class Stderr(TextIOBase):
         if not (data := for_stream(text, self).encode(errors="backslashreplace")):
             return 0
         with self._changed:
-            flows = not self._unwritten
+            self._flows |= not self._unwritten
             while self._queue and self._unwritten + len(data) > QUEUED:
                 oldest = self._queue.popleft()
                 self._unwritten -= len(oldest)
@@ -68,8 +84,9 @@ class Stderr(TextIOBase):
                 self._thread = threading.Thread(target=self._run, name="log", daemon=True)
                 self._thread.start()
             self._changed.notify_all()
-        if flows:
-            self.wait(WRITE_TIMEOUT)
+            if self._flows and _waits.get():
+                self.wait(WRITE_TIMEOUT)
+                self._flows = not self._unwritten
         return len(text)
 
     def wait(self, within: float = AT_EXIT) -> None:

@@ -154,9 +154,23 @@ def test_a_process_ends_although_its_log_is_never_read(closes):
         assert int(process.stdout.read()) > 0
 
 
+def test_a_change_of_a_member_does_not_wait_for_the_log_but_a_warning_behind_it_does():
+    joined, removed = logged(
+        "import os, threading; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
+        "from gossip.core.effects import Notice, NoticeKind\n"
+        "read, write = threading.Event(), os.write\n"
+        "os.write = lambda *given: write(*given) if read.wait(10) else os._exit(1)\n"
+        "logs.log_notice(Notice(NoticeKind.PEER_JOINED, 'a', ''))\n"
+        "threading.Timer(0.1, read.set).start()\n"
+        "logs.log_notice(Notice(NoticeKind.PEER_REMOVED, 'a', '')); os._exit(0)"
+    )
+    assert "event=peer_joined" in joined
+    assert "event=peer_removed" in removed
+
+
 def test_a_log_that_flows_has_the_last_line_of_a_process_that_ends_at_once():
     [line] = logged(
-        "import os; from gossip.utils import stderr; stderr.PATIENCE = 60\n"
+        "import os; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
         "log.error('last'); os._exit(0)"
     )
     assert line.endswith("event=last")

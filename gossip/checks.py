@@ -20,7 +20,7 @@
 | `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
 | `gossip.W011` | the tables of a standalone project are in the node's database |
 | `gossip.W012` | a standalone project with an added app keeps its sessions in cookies |
-| `gossip.W013` | a standalone project with an added app or consumer has `*` in `ALLOWED_HOSTS` |
+| `gossip.W013` | a standalone project with an added app or an origin validator allows the host `*` |
 """
 
 import re
@@ -193,7 +193,7 @@ def wildcard_host(**_: Any) -> list[CheckMessage]:
     """Return W013 if code that the owner has added may take our `*` for every host."""
     if settings.GOSSIP.embedded or is_tested():
         return []
-    if "*" not in settings.ALLOWED_HOSTS or not (_has_added_app() or _has_added_consumer()):
+    if "*" not in settings.ALLOWED_HOSTS or not (_has_added_app() or _validates_origins()):
         return []
     text = (
         'Only the node takes "*" in ALLOWED_HOSTS for its own hosts. Other packages take it for'
@@ -210,12 +210,12 @@ def _has_added_app() -> bool:
     return any(app.label not in _SHIPPED_LABELS for app in apps.get_app_configs())
 
 
-def _has_added_consumer() -> bool:
-    try:
-        return bool(import_string("gossipnode.routing.websocket_urlpatterns"))
-    except ImportError:
-        # A server reports the mistake, and other commands do not need the module.
-        return False
+def _validates_origins() -> bool:
+    """Whether a consumer may rely on Channels' validator. Any other ignores `ALLOWED_HOSTS`."""
+    # A server reports the mistake, and other commands do not need the module.
+    with suppress(ImportError):
+        import_string("gossipnode.routing.websocket_urlpatterns")
+    return "channels.security.websocket" in sys.modules
 
 
 def supported_database(**_: Any) -> list[CheckMessage]:

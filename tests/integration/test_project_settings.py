@@ -49,9 +49,16 @@ def test_an_app_brings_two_warnings_whose_hints_end_them(tmp_path):
     assert ids(checkout.manage("check")) == ["W011"]
 
 
-def test_a_consumer_brings_the_warning_of_hosts(tmp_path):
+def test_a_consumer_with_an_origin_validator_brings_the_warning_of_hosts(tmp_path):
     route = "from django.urls import path\nwebsocket_urlpatterns += [path('door', print)]"
-    assert ids(Checkout(tmp_path, {"gossipnode/routing.py": route}).manage("check")) == ["W013"]
+    checkout = Checkout(tmp_path, {"gossipnode/routing.py": route})
+    assert ids(checkout.manage("check")) == []
+    guarded = """
+from channels.security.websocket import AllowedHostsOriginValidator
+websocket_urlpatterns += [path("guarded", AllowedHostsOriginValidator(print))]
+"""
+    checkout.add({"gossipnode/routing.py": guarded})
+    assert ids(checkout.manage("check")) == ["W013"]
 
 
 @pytest.mark.parametrize("launch", Launch)

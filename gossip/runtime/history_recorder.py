@@ -63,7 +63,7 @@ class Recorder:
         self._polled_at: float | None = None
         self._hour = 0
         self._this_hour: Counter[NoticeKind] = Counter()
-        self._early_joins = 0
+        self._early_joins: set[str] = set()
         self._problems: set[str] = set()
         self._refused: Counter[str] = Counter()
         self._baseline: _Baseline | None = None
@@ -87,7 +87,7 @@ class Recorder:
         """Record a notice of the node."""
         now, kind = instant(), notice.kind
         if kind is NoticeKind.PEER_JOINED and self._in_join_window(now.monotonic):
-            self._early_joins += 1
+            self._early_joins.add(notice.subject)
             return
         if not 0 <= now.wall - self._hour < 3_600_000:
             self._hour = now.wall
@@ -120,8 +120,8 @@ class Recorder:
             self.history.add(now.wall, "paused", detail=away)
         self._polled_at = up
         if self._early_joins and not self._in_join_window(now.monotonic):
-            self.history.add(now.wall, "met", detail=str(self._early_joins))
-            self._early_joins = 0
+            self.history.add(now.wall, "met", detail=str(len(self._early_joins)))
+            self._early_joins.clear()
         named = by_kind(reasons)
         problems = named.keys() - {Problem.OFFLINE, Problem.STOPPING}
         # The history names each lost member as it is lost.

@@ -77,8 +77,8 @@ def test_the_history_leaves_out_silent_bootstrap_peers(recorder: Recorder) -> No
 def test_members_met_after_a_start_are_one_record_with_their_number(clock: Clock) -> None:
     recorder = Recorder(History(lambda _: None))
     recorder.begin("0.1.0")
-    for _ in range(999):
-        recorder.on_notice(JOINED)
+    for number in (*range(999), 0):
+        recorder.on_notice(Notice(JOINED.kind, f"node{number}", JOINED.detail))
     recorder.poll(clock.wait(5.0), ())
     assert recorded(recorder) == []
     recorder.poll(clock.wait(5.0), ())

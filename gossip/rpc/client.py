@@ -10,7 +10,7 @@ from weakref import WeakSet
 
 import msgspec
 from websockets.asyncio.client import ClientConnection, connect, unix_connect
-from websockets.exceptions import ConnectionClosed, InvalidHandshake
+from websockets.exceptions import ConnectionClosed, ConnectionClosedOK, InvalidHandshake
 
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.health import Problem
@@ -42,6 +42,8 @@ RESPONSE_TIMEOUT: Final = 2.5
 """Seconds without a response after which the node counts as lost: it may be paused."""
 CONNECT_WITHIN: Final = RESPONSE_TIMEOUT
 """Seconds to connect. The handshake is a response too, and a busy node is slow to give it."""
+RESTART_WITHIN: Final = 10.0
+"""Seconds after a graceful stop until the log calls it an outage: time to start a process."""
 CACHED_METHODS: Final = {RemotePort.vitals: 0.0, RemotePort.overview: 0.0, RemotePort.members: 10.0}
 """Methods whose last results are served while the node does not respond, and the seconds between
 refreshes of each. A list of a thousand members has 300 kB. The worker's snapshot in the cache
@@ -198,6 +200,9 @@ class RpcClient:
         await cancel(*before)
         while True:
             await self._poll()
+            # The wait for a first worker is no outage.
+            if self._cached and self.silent_for > RESTART_WITHIN:
+                self._log_outage()
             if self._session is None:
                 await asyncio.sleep(RECONNECT_INTERVAL)
             else:
@@ -273,8 +278,12 @@ class RpcClient:
             self._responsive.clear()
             self._last_response_at = monotonic()
             self.last_error = NO_WORKER
-            if self._outage:
-                self._outage.begin("the process that runs the node does not answer")
+            if not session.closed_gracefully:
+                self._log_outage()
+
+    def _log_outage(self) -> None:
+        if self._outage:
+            self._outage.begin("the process that runs the node does not answer")
 
     def _abort_all(self) -> None:
         for connection in tuple(self._open):
@@ -301,6 +310,7 @@ class _Session:
         self._numbers = count(1)
         self._pending: dict[int, tuple[str, asyncio.Future[protocol.RpcResponse]]] = {}
         self._reader = asyncio.create_task(self._read(), name="answers")
+        self.closed_gracefully = False
 
     async def request(
         self, method: Callable[..., object], arguments: tuple[object, ...]
@@ -342,8 +352,8 @@ class _Session:
                     _, waiting = self._pending.get(response.number, (None, None))
                     if waiting is not None and not waiting.done():
                         waiting.set_result(response)
-        except ConnectionClosed:
-            pass
+        except ConnectionClosed as closed:
+            self.closed_gracefully = isinstance(closed, ConnectionClosedOK)
         except msgspec.DecodeError as error:
             _log.error("relay_broken", detail=str(error))
         finally:

@@ -43,6 +43,11 @@ def is_running() -> bool:
     return "daphne.cli" in sys.modules
 
 
+def may_share_port() -> bool:
+    """Whether this is a `daphne` whose `PORT` may be that of a supervisor or a proxy."""
+    return is_running() and address(sys.argv[1:]) is None
+
+
 def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) -> None:
     """Set `PORT` and `HOST` to the address that the command will listen on.
 

@@ -15,6 +15,7 @@ from gossip.conf import NodeSettings, data_dir
 from gossip.conf.settings import DEFAULT_PORT
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
+from gossip.host import daphne_command
 from gossip.host.workers import snapshot_cache
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
@@ -186,6 +187,8 @@ class _LockElection:
         if self._role in {Role.WORKER, Role.EMBEDDED} or holder.port == NO_PORT:
             return True
         if holder.port == self._settings.port:
+            if self._role is Role.WEB and holder.web:
+                return daphne_command.may_share_port() and holder.url == self._settings.public_url
             return self._role is Role.SIBLING
         # The default URL has the port in it.
         return holder.url == self._settings.public_url or self._is_web_beside_rungossip(holder)

@@ -39,6 +39,8 @@ class Variable(Generic[T_co]):
     unit: str = ""
     secret: bool = False
     """Its value is never shown."""
+    engine: bool = False
+    """Whether the process that runs the node applies it for all, so that all need one value."""
 
     @property
     def shown_default(self) -> str:

@@ -75,6 +75,7 @@ class NodeSettings:
         parsers.list_of(parsers.endpoint()),
         "URLs of nodes through which this node joins its cluster, separated by commas.",
         unset="none: others connect to this node",
+        engine=True,
     )
     """Without this node's own URL."""
     found_after: int | None = variable(
@@ -85,6 +86,7 @@ class NodeSettings:
         " own, or `never`.",
         default="60000",
         unit="ms",
+        engine=True,
     )
     interval: int = variable(
         "GOSSIP_INTERVAL",
@@ -92,6 +94,7 @@ class NodeSettings:
         "Time between two rounds in which the node compares its state with peers.",
         default="5000",
         unit="ms",
+        engine=True,
     )
     fanout: int = variable(
         "GOSSIP_FANOUT",
@@ -99,6 +102,7 @@ class NodeSettings:
         "Number of peers that the node compares its state with in one round.",
         default="3",
         unit="peers",
+        engine=True,
     )
     max_ttl: int = variable(
         "GOSSIP_MAX_TTL",
@@ -107,6 +111,7 @@ class NodeSettings:
         " their cluster needs.",
         default="5",
         unit="hops",
+        engine=True,
     )
     heartbeat_interval: int = variable(
         "GOSSIP_HEARTBEAT_INTERVAL",
@@ -114,6 +119,7 @@ class NodeSettings:
         "Time between two heartbeats to all peers. If it is not set, only legacy nodes get them.",
         default="10000",
         unit="ms",
+        engine=True,
     )
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
@@ -122,6 +128,7 @@ class NodeSettings:
         " only seconds, and a silent connection is closed after 30 seconds.",
         default="30000",
         unit="ms",
+        engine=True,
     )
     cleanup_timeout: int = variable(
         "GOSSIP_CLEANUP_TIMEOUT",
@@ -129,6 +136,7 @@ class NodeSettings:
         "Time before a member that is suspected or has left is removed from lists and totals.",
         default="60000",
         unit="ms",
+        engine=True,
     )
     probe_interval: int = variable(
         "GOSSIP_PROBE_INTERVAL",
@@ -137,6 +145,7 @@ class NodeSettings:
         " four round trips.",
         default="1000",
         unit="ms",
+        engine=True,
     )
     max_message_history: int = variable(
         "GOSSIP_MAX_MESSAGE_HISTORY",
@@ -144,6 +153,7 @@ class NodeSettings:
         "How many ids of the protocol's messages the node remembers, to drop duplicates.",
         default="1000",
         unit="messages",
+        engine=True,
     )
     max_clock_skew: int = variable(
         "GOSSIP_MAX_CLOCK_SKEW",
@@ -152,6 +162,7 @@ class NodeSettings:
         " names keys whose versions are further in the future.",
         default="86400000",
         unit="ms",
+        engine=True,
     )
     tombstone_grace: int = variable(
         "GOSSIP_TOMBSTONE_GRACE",
@@ -160,6 +171,7 @@ class NodeSettings:
         " 90,000 to 100,000.",
         default="86400000",
         unit="ms",
+        engine=True,
     )
     max_state_bytes: int | None = variable(
         "GOSSIP_MAX_STATE_BYTES",
@@ -168,6 +180,7 @@ class NodeSettings:
         "The quota: how much memory the keys and values may take. Beyond it, writes that grow the"
         " state get 507.",
         unset="2 GiB, or half of the memory if that is less",
+        engine=True,
     )
     """None: see `default_quota`."""
     legacy_state_bytes: int = variable(
@@ -176,6 +189,7 @@ class NodeSettings:
         "Size of the state beyond which legacy nodes get no new keys, since they have no quota.",
         default="33554432",
         unit="bytes",
+        engine=True,
     )
     copies: Copies = variable(
         "GOSSIP_COPIES",
@@ -183,35 +197,41 @@ class NodeSettings:
         "How many nodes, this one included, must store a write or an import before it is"
         " acknowledged, or `all`. A request may name its own `copies`.",
         default="1",
+        engine=True,
     )
     region: str = variable(
         "GOSSIP_REGION",
         parsers.line(Limits().text),
         "Location of the node, which the status page shows.",
         default="local",
+        engine=True,
     )
     node_name: str = variable(
         "GOSSIP_NODE_NAME",
         parsers.line(Limits().text),
         "Name of this node on pages, in health, in alerts and in the log.",
         unset="its address or id",
+        engine=True,
     )
     tags: Mapping[str, str] = variable(
         "GOSSIP_TAGS",
         tags_parser(),
         "Tags by which others find this node, such as `role=web,zone=a`.",
+        engine=True,
     )
     node_id: str | None = variable(
         "NODE_ID",
         parsers.optional(parsers.line(Limits().node_id)),
         "Unique id of this node in the cluster.",
         unset="from `NODE_STATE_FILE` or its own key",
+        engine=True,
     )
     node_state_file: Path | None = variable(
         "NODE_STATE_FILE",
         parsers.optional(parsers.path()),
         "JSON file with `nodeId` and `publicKey`, as legacy nodes have it.",
         unset="none: the node makes a key",
+        engine=True,
     )
     data_dir: Path = variable(
         "GOSSIP_DATA_DIR",
@@ -223,17 +243,20 @@ class NodeSettings:
         "GOSSIP_CLUSTER",
         parsers.optional(parsers.label(), ""),
         "Name of the cluster; nodes with different names refuse each other.",
+        engine=True,
     )
     cluster_keys_file: Path | None = variable(
         "GOSSIP_CLUSTER_KEYS_FILE",
         parsers.optional(parsers.path()),
         "File with the cluster keys; the node reads it again when it changes.",
+        engine=True,
     )
     members_file: Path | None = variable(
         "GOSSIP_MEMBERS_FILE",
         parsers.optional(parsers.path()),
         "File that lists the only nodes that may join; the node reads it again when it changes.",
         unset="every node with a cluster key",
+        engine=True,
     )
     admission: Admission = variable(
         "GOSSIP_ADMISSION",
@@ -241,6 +264,7 @@ class NodeSettings:
         "`require` admits only nodes that prove that they belong to the cluster. `accept` admits"
         " others too. With `off`, no node gives or asks for a proof.",
         unset="`require` with a file of keys or members, else `off`",
+        engine=True,
     )
     redis_url: str | None = variable(
         "GOSSIP_REDIS_URL",
@@ -261,6 +285,7 @@ class NodeSettings:
         "How long the active worker may be silent before the standby takes over.",
         default="3000",
         unit="ms",
+        engine=True,
     )
     worker_host: str = variable(
         "GOSSIP_WORKER_HOST",
@@ -288,6 +313,7 @@ class NodeSettings:
         "Prefixes of the keys whose changes go to the channel layer, separated by commas; `*` for"
         " all keys. `none` publishes nothing, not even changes of members.",
         unset="`*`; in a Django project, `none`",
+        engine=True,
     )
     """See `published_prefixes`."""
     layer_topics: tuple[str, ...] | None = variable(
@@ -295,6 +321,7 @@ class NodeSettings:
         parsers.either("none", parsers.list_of(parsers.line(Limits().key))),
         "Prefixes of the topics whose messages go to the channel layer, separated by commas; `*`"
         " for all. Whoever can read the layer hears them.",
+        engine=True,
     )
     """See `published_topics`."""
     database: Database | None = variable(
@@ -356,11 +383,13 @@ class NodeSettings:
         parsers.list_of(parsers.host_rule()),
         "The only hosts and networks that the node dials, such as `10.0.0.0/8`.",
         unset="all",
+        engine=True,
     )
     dial_deny: tuple[HostRule, ...] = variable(
         "GOSSIP_DIAL_DENY",
         parsers.list_of(parsers.host_rule()),
         "Hosts and networks that the node never dials, even if `GOSSIP_DIAL_ALLOW` has them.",
+        engine=True,
     )
     tls_cert_file: Path | None = variable(
         "GOSSIP_TLS_CERT_FILE",
@@ -380,11 +409,13 @@ class NodeSettings:
         parsers.optional(parsers.path()),
         "PEM file with further certificate authorities for `wss://` and `https://` peers.",
         unset="the system's authorities",
+        engine=True,
     )
     client_cert_file: Path | None = variable(
         "GOSSIP_CLIENT_CERT_FILE",
         parsers.optional(parsers.path()),
         "PEM file with a certificate and its key, to show to peers.",
+        engine=True,
     )
     compat_missing_200: bool = variable(
         "GOSSIP_COMPAT_MISSING_200",
@@ -398,6 +429,7 @@ class NodeSettings:
         "With `true`, the node announces an empty `publicKey`, so that clients of legacy nodes do"
         " not ask it for signatures.",
         default="false",
+        engine=True,
     )
     log_level: str = variable(
         "GOSSIP_LOG_LEVEL",

@@ -1,12 +1,20 @@
-"""The list of all variables that a node reads, and its text for `--help`."""
+"""The list of all variables that a node reads, its text for `--help`, and their comparison."""
 
 import difflib
 import textwrap
-from typing import Any, Final
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, Final, TypeAlias
 
 from gossip.conf import parsers
 from gossip.conf.fields import Variable, variables_of
 from gossip.conf.settings import NodeSettings
+from gossip.core.wire.addresses import place
+
+Digests: TypeAlias = dict[str, set[bytes]]
+"""By variable, a digest of each form of its value. Two values agree if they share one."""
 
 FIELDS: Final = variables_of(NodeSettings)
 """The variable of each field of `NodeSettings`."""
@@ -33,6 +41,43 @@ def suggest(name: str) -> str:
         return f": did you mean GOSSIP_{name}?"
     nearest = difflib.get_close_matches(name, NAMES, n=1, cutoff=0.75)
     return f": did you mean {nearest[0]}?" if nearest else ""
+
+
+def engine_digests(node: NodeSettings) -> Digests:
+    """Return the digests of the engine's variables. Blocks, because it reads their files."""
+    return {
+        variable.name: {sha256(ascii(form).encode()).digest() for form in _forms(node, field)}
+        for field, variable in FIELDS.items()
+        if variable.engine
+    }
+
+
+def differing(ours: Digests, theirs: Digests) -> list[str]:
+    """Return the variables that disagree. Another release may not know them all."""
+    return sorted(name for name in ours.keys() & theirs if ours[name].isdisjoint(theirs[name]))
+
+
+def _forms(node: NodeSettings, field: str) -> Iterator[object]:
+    match value := getattr(node, field):
+        case tuple() if field == "bootstrap_peers":
+            # Loading drops the node's own URL, whose default depends on the port.
+            for urls in value, (*value, node.gossip_public_url):
+                yield sorted({str(place(url)) for url in urls if url})
+        case Path() if field == "client_cert_file":
+            # Each machine may have a certificate of its own.
+            yield True
+        case Path():
+            # Another machine may have the same file at another path.
+            yield str(value)
+            with suppress(OSError):
+                if value.is_file():
+                    yield value.read_bytes().split()
+        case tuple():
+            yield sorted(map(str, value))
+        case Mapping():
+            yield sorted(value.items())
+        case _:
+            yield str(value), getattr(node, f"{field}_given", None)
 
 
 def _describe(variable: Variable[Any]) -> str:

@@ -30,6 +30,7 @@ class Problem(StrEnum):
     PROVISIONAL = "provisional"
     QUOTA = "quota"
     REFUSED = "refused"
+    SETTINGS = "settings"
     SLOW = "slow"
     STANDBY = "standby"
     STARTING = "starting"

@@ -220,6 +220,13 @@ REASONS = (
         " send less to all members.",
     ),
     Explanation(
+        "settings",
+        "Settings differ",
+        "This node is several processes, and they have different values for the named variables."
+        " Only those of the process that runs the node apply.",
+        "Give all the same values, and restart those that have old ones.",
+    ),
+    Explanation(
         "standby",
         "No standby",
         "This node is several processes, and the one that stood by to go on with it is gone.",

@@ -63,6 +63,7 @@ from gossip.host.builder import EngineBuilder
 from gossip.host.workers import connect
 from gossip.host.workers.election import Election, PortServed, Role, by_lock
 from gossip.layer import publisher
+from gossip.rpc import settings_check
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import config_reload, registry
@@ -240,7 +241,7 @@ class Runner:
                 if self._role is Role.WORKER:
                     node = await self._wait(connect.connect(settings))
                     until_won.push_async_callback(node.close)
-                    await until_won.enter_async_context(tag_follower.following(node.client))
+                    await self._follow(node, until_won, tag_follower)
                     _log.info("standing_by", **about)
                 else:
                     _log.info("forwarding", **about)
@@ -264,7 +265,7 @@ class Runner:
         node.in_other_thread = connect.shared_node
         held.callback(registry.unregister, node)
         held.push_async_callback(node.close)
-        await until_won.enter_async_context(tag_follower.following(node.client))
+        await self._follow(node, until_won, tag_follower)
         try:
             await self._wait(node.client.wait_connected(connect.startup_timeout(self._settings)))
         except Unavailable as error:
@@ -273,6 +274,13 @@ class Runner:
         registry.register(node)
         self._admit_requests()
         return node
+
+    async def _follow(self, node: RemoteNode, until_won: AsyncExitStack, tags: TagFollower) -> None:
+        """Carry the tags of the process that runs the node, and compare our settings with it."""
+        await until_won.enter_async_context(tags.following(node.client))
+        comparing = Tasks()
+        until_won.push_async_callback(comparing.stop)
+        comparing.start(settings_check.follow(node.client, self._settings))
 
     async def _lead(
         self,

@@ -19,9 +19,10 @@ from websockets.asyncio.server import Server, ServerConnection, serve, unix_serv
 from websockets.exceptions import ConnectionClosed
 from websockets.http11 import Request, Response
 
+from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.rpc import protocol, tag_follower
+from gossip.rpc import protocol, settings_check, tag_follower
 from gossip.rpc.protocol import SendBuffer
 from gossip.runtime.change_counters import ChangeCounters, Location
 from gossip.runtime.listeners import Gap, Message, Topics
@@ -99,6 +100,7 @@ class RpcServer:
         check: Callable[[], Awaitable[None]] = _no_check,
         lease_left: Callable[[], float] = lambda: inf,
         shared: Shared | None = None,
+        settings: NodeSettings | None = None,
     ) -> None:
         self._lease_left = lease_left
         self._shared = shared
@@ -120,6 +122,8 @@ class RpcServer:
         }
         if shared is not None:
             self._handlers[protocol.TAGS] = partial(self._serve_tags, shared.tags)
+        if settings is not None:
+            self._handlers[protocol.SETTINGS] = partial(settings_check.serve, settings)
         self._streams: dict[str, Callable[..., AsyncGenerator[object, None]]] = {
             "entries": self._entries,
             "changes": self._changes,

@@ -26,7 +26,7 @@ _process_problems: dict[Callable[[], tuple[str, ...]], None] = {}
 
 
 def register_problems(problems: Callable[[], tuple[str, ...]]) -> None:
-    """Add to the health report the problems of a file that each process reads for itself."""
+    """Add to the health report problems that this process finds, as in a file that it reads."""
     _process_problems[problems] = None
 
 

@@ -45,8 +45,8 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     """How well this node is connected."""
 
     status: str
-    """`healthy`; `isolated`: no active peer; `degraded`: `overview.reasons` is not empty; always
-    while no worker responds."""
+    """`healthy`; `isolated`: no active peer; `degraded`: `overview.reasons` has any but
+    `settings`; always while no worker responds."""
     peers: PeerCounts
     overview: Overview
 
@@ -328,4 +328,5 @@ def _status(peers: PeerCounts, reasons: tuple[str, ...]) -> str:
         return "degraded"
     if peers.active == 0:
         return "isolated"
-    return "degraded" if reasons else "healthy"
+    # A rolling change of settings waits for `healthy` before it restarts the next process.
+    return "degraded" if by_kind(reasons).keys() - {Problem.SETTINGS} else "healthy"

@@ -222,7 +222,8 @@ class _LockElection:
 
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002
-        server, settings = RpcServer(engine.hub, engine.port, shared=engine), self._settings
+        settings = self._settings
+        server = RpcServer(engine.hub, engine.port, shared=engine, settings=settings)
         async with (
             serve_locally(server, settings.data_dir),
             snapshot_cache.publish_snapshots(settings, engine),

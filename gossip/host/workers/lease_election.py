@@ -162,6 +162,7 @@ class LeaseElection:
             check=guard.check_call,
             lease_left=lambda: self._lease.term - self._lease.age,
             shared=engine,
+            settings=settings,
         )
         remote, local = server(secret), server()
         standby = StandbyMonitor(self._lease, stood_by=self._lease.stood_by)

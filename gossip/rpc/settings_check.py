@@ -1,0 +1,92 @@
+"""Compares the engine's settings with those of another process: both ends of the connection.
+
+The other process sends its digests, the engine's process responds with its own, and both log what
+differs. The engine's health names it for as long as the connection lasts, so the reason ends with
+either process. They compare again while they differ, because the operator may correct a file.
+"""
+
+import asyncio
+import os
+import socket
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from websockets.asyncio.connection import Connection
+from websockets.exceptions import ConnectionClosed
+
+from gossip.conf import NodeSettings
+from gossip.conf.variables import Digests, differing, engine_digests
+from gossip.core.health import Problem
+from gossip.rpc import protocol
+from gossip.rpc.tag_follower import Upstream
+from gossip.runtime.config_reload import RELOAD_INTERVAL, register_problems, unregister_problems
+from gossip.runtime.ports import Unavailable
+from gossip.runtime.tasks import in_thread
+from gossip.utils.log import get_logger
+
+_ADVICE: Final = "only the values of the process that runs the node apply: give all the same"
+
+_log = get_logger()
+
+
+class _Profile(msgspec.Struct, frozen=True):
+    process: str
+    digests: Digests
+
+
+async def follow(upstream: Upstream, settings: NodeSettings) -> None:
+    """Compare these settings with those of whichever process runs the engine, until cancelled."""
+    while True:
+        await upstream.wait_connected(None)
+        session = upstream.session
+        # A worker of an earlier release refuses the connection.
+        with suppress(Unavailable, ConnectionClosed, msgspec.DecodeError):
+            connection = await upstream.connect(protocol.SETTINGS)
+            try:
+                names = await _ask(connection, settings, ())
+                while upstream.session is session:
+                    await asyncio.sleep(RELOAD_INTERVAL)
+                    names = names and await _ask(connection, settings, names)
+            finally:
+                protocol.abort(connection)
+        if upstream.session is session:
+            await asyncio.sleep(RELOAD_INTERVAL)
+
+
+async def _ask(connection: Connection, settings: NodeSettings, known: Iterable[str]) -> list[str]:
+    ours = await _send(connection, settings)
+    return _compare(ours, await connection.recv(decode=False), known)
+
+
+async def serve(settings: NodeSettings, connection: Connection) -> None:
+    """Respond to one process, and name its other settings in health until it is gone."""
+    names: list[str] = []
+
+    def problems() -> tuple[str, ...]:
+        detail = f"the processes of this node differ in {', '.join(names)}"
+        return (Problem.SETTINGS.reason(detail),) if names else ()
+
+    register_problems(problems)
+    try:
+        while True:
+            theirs = await connection.recv(decode=False)
+            names = _compare(await _send(connection, settings), theirs, names)
+    finally:
+        unregister_problems(problems)
+
+
+async def _send(connection: Connection, settings: NodeSettings) -> Digests:
+    ours = await in_thread(lambda: engine_digests(settings))
+    await connection.send(protocol.encode(_Profile(f"{socket.gethostname()}:{os.getpid()}", ours)))
+    return ours
+
+
+def _compare(ours: Digests, message: bytes, known: Iterable[str]) -> list[str]:
+    """Return the variables that differ, and log them unless all are known."""
+    theirs = msgspec.msgpack.decode(message, type=_Profile)
+    names = differing(ours, theirs.digests)
+    if set(names).difference(known):
+        _log.warning("settings_differ", names=",".join(names), other=theirs.process, detail=_ADVICE)
+    return names

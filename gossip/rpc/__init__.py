@@ -14,5 +14,6 @@ data directory, or to the address that the lease in Redis names (`gossip.host.wo
 | `forwarding` | the links of peers that reach a client process |
 | `read_cache` | entries that clients on the engine's machine cache; no write waits for them |
 | `database_reads`, `snapshot` | entries and cluster state while no process runs the engine |
+| `settings_check` | comparison of each process's settings with the engine's |
 | `tag_follower` | replication of the node's tags, for the next engine |
 """

@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 from weakref import WeakKeyDictionary
 
 from django.core.exceptions import SynchronousOnlyOperation
+from django.db import Error as DatabaseFailure
 from django.db import connections
 
 from gossip.core.errors import ConfigurationError
@@ -21,7 +22,7 @@ from gossip.rpc.protocol import WORKER
 from gossip.runtime.ports import NO_LOOP, STEP, Unavailable
 from gossip.runtime.timers import instant
 from gossip.stores.damage import gap
-from gossip.stores.loading import load_entries, load_entry
+from gossip.stores.loading import contents, lacks_file, load_entries, load_entry
 from gossip.stores.sqlite import is_read_only
 from gossip.utils.circumstances import NEEDS_THREADS
 
@@ -90,6 +91,10 @@ class StoredEntries:
         while step := await self._run(partial(_step, self._alias, prefix, after)):
             yield step
             after = step[-1].key
+
+    async def last_start(self) -> tuple[str, int] | None:
+        """Return the id and incarnation of the node that last started on the database, if any."""
+        return await self._run(partial(_last_start, self._alias))
 
     async def _run(self, read: Callable[[], T]) -> T:
         try:
@@ -202,6 +207,18 @@ class DirectReads:
             # Each of a thousand green threads would keep a connection of its own.
             with suppress(SynchronousOnlyOperation):
                 connections[self._alias].close()
+
+
+def _last_start(alias: str) -> tuple[str, int] | None:
+    # A query would create the file.
+    if lacks_file(alias) or (node_id := contents(alias=alias).node_id) is None:
+        return None
+    try:
+        with connections[alias].cursor() as cursor:
+            cursor.execute("SELECT incarnation FROM gossip_node")
+            return next(((node_id, row[0]) for row in cursor.fetchall()), None)
+    except DatabaseFailure as error:
+        raise Unavailable(str(error)) from error
 
 
 def _get(alias: str, key: str) -> Entry | None:

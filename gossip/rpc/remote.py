@@ -71,6 +71,8 @@ class RemoteNode:
         self._snapshot: ClusterSnapshot | None = None
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
+        self.refusal = ""
+        """Why the worker in Redis is not ours, if so. Then neither is its snapshot."""
 
     def keep_snapshot(self, snapshot: ClusterSnapshot) -> None:
         """Keep a snapshot from the cache, even after the cache loses it."""
@@ -334,7 +336,7 @@ class RemoteNode:
         self.client.stale = WORKER
 
     def _snapshot_is_newer(self, method: Method[[], T]) -> bool:
-        return self._snapshot_at > self.client.kept_at(method)
+        return not self.refusal and self._snapshot_at > self.client.kept_at(method)
 
     async def _call_if_connected(
         self, method: Method[P, T], *arguments: P.args, **_: P.kwargs

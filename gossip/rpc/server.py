@@ -58,6 +58,17 @@ _OPTIONS: Final[dict[str, Any]] = {
 }
 
 
+class Store(msgspec.Struct, frozen=True):
+    """The store of a worker: see `gossip.host.workers.store_check`."""
+
+    node_id: str
+    incarnation: int
+    host: str
+    data_dir: str
+    database: str
+    """A file, or a URL without user and password."""
+
+
 class Address(msgspec.Struct, frozen=True, array_like=True):
     """The address of an `RpcServer`."""
 
@@ -68,6 +79,8 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     secret: str = ""
     path: str = ""
     """The path of a Unix socket, instead of host, port and secret."""
+    store: Store | None = None
+    """None for a Unix socket, and from a worker of an earlier release."""
 
 
 class Shared(Protocol):

@@ -133,6 +133,13 @@ class Engine:
         return self._prepared.tags
 
     @property
+    def incarnation(self) -> int:
+        """The incarnation that this start has stored. Available after `prepare`."""
+        if self._started is None:
+            raise RuntimeError("the engine is not prepared")
+        return self._started.incarnation
+
+    @property
     def ready(self) -> bool:
         """Whether the node runs, has caught up and is not stopping, and its store works."""
         return (

@@ -19,15 +19,17 @@ from django.conf import settings as django_settings
 from django.db import connections
 
 from gossip.conf import NodeSettings
-from gossip.host.workers import snapshot_cache
+from gossip.host.workers import snapshot_cache, store_check
 from gossip.host.workers.redis_backends import open_layer
+from gossip.host.workers.store_check import Match
 from gossip.rpc.database_reads import DirectReads
 from gossip.rpc.remote import RemoteNode
-from gossip.rpc.server import Address, local_address
+from gossip.rpc.server import Address, Store, local_address
 from gossip.runtime import registry
 from gossip.runtime.ports import NodePort, Unavailable
 from gossip.runtime.tasks import cancel
 from gossip.stores.loading import Contents, contents, lacks_file
+from gossip.stores.location import database_name
 from gossip.stores.lock import EngineLock
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
 from gossip.utils.log import WARN_EVERY, get_logger
@@ -91,9 +93,10 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
     from gossip.host.workers.redis_client import RedisUnavailable, open_redis
 
     last: Address | None = None
+    checked: Store | None = None
 
     async def find() -> Address | None:
-        nonlocal last
+        nonlocal last, checked
         try:
             found = await worker_address(redis, settings.redis_prefix)
             # The lease of a live worker expires in a Redis that takes no writes. But a worker that
@@ -107,9 +110,16 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
                 return address
             raise
         try:
-            last = None if found is None else msgspec.msgpack.decode(found, type=Address)
+            address = None if found is None else msgspec.msgpack.decode(found, type=Address)
         except msgspec.DecodeError as error:
             raise Unavailable("the worker of this node runs another version") from error
+        if alias and address and address.store != checked:
+            node.refusal = await _refusal(settings, address.store, node) if address.store else ""
+            checked = address.store
+        if address and node.refusal:
+            last = None
+            raise Unavailable(node.refusal)
+        last = address
         return last
 
     node = RemoteNode(find, alias, name)
@@ -121,6 +131,19 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
     ):
         node.held.push_async_callback(cancel, asyncio.create_task(work))
     return node
+
+
+async def _refusal(settings: NodeSettings, theirs: Store, node: RemoteNode) -> str:
+    """Return why this process must not use the worker with this store; empty if it may."""
+    found = await store_check.compare(theirs, settings.database_alias, node.stored)
+    # A shell or a job needs no store.
+    lacks_store = found is Match.UNUSED and registry.has_own_node()
+    if found is not Match.OTHER and not lacks_store:
+        return ""
+    advice, ours = store_check.advice(settings), database_name(settings.database_alias)
+    _log.warning("store_differs", ours=ours, theirs=theirs.database, detail=advice)
+    # A server in another container may have no way to the worker's file, and serves without it.
+    return "" if lacks_store and not store_check.is_nearby(theirs) else advice
 
 
 @contextmanager

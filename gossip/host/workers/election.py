@@ -83,7 +83,7 @@ class Election(Protocol):
         """Try to win. Raises `PortServed`, or `ConfigurationError` if this process never can."""
 
     async def wait_won(self) -> None:
-        """Try again until this process wins."""
+        """Try again until this process wins. Raises `ConfigurationError` if it must not."""
 
     def lead(self, engine: Engine, epoch: int) -> AbstractAsyncContextManager[None]:
         """Serve the other processes during this block. The engine is loaded, and has not begun."""

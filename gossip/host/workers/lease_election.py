@@ -8,7 +8,7 @@ import os
 import secrets
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import Final
@@ -22,13 +22,15 @@ from redis.asyncio import Redis
 from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
-from gossip.host.workers import announcements, snapshot_cache
+from gossip.host.workers import announcements, snapshot_cache, store_check
 from gossip.host.workers.addresses import worker_hosts
 from gossip.host.workers.election import POLL_INTERVAL, RUNS_ELSEWHERE, Election
-from gossip.host.workers.lease import Lease
+from gossip.host.workers.lease import Lease, worker_address
 from gossip.host.workers.lease_guard import LeaseGuard
 from gossip.host.workers.redis_backends import open_layer
 from gossip.host.workers.redis_client import RedisUnavailable, RedisUnfit, open_redis
+from gossip.host.workers.store_check import Match
+from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.server import Address, RpcServer, serve_locally
 from gossip.runtime.engine import Engine
 from gossip.runtime.instruments import LayerCounts, Vitals
@@ -71,6 +73,8 @@ class LeaseElection:
         self, settings: NodeSettings, redis: Redis, layer: RedisPubSubChannelLayer, node_id: str
     ) -> None:
         self._settings = settings
+        self._redis = redis
+        self._node_id = node_id
         self._layer = layer
         self._process = f"{socket.gethostname()}:{os.getpid()}"
         self._lease = Lease(
@@ -110,8 +114,12 @@ class LeaseElection:
     async def wait_won(self) -> None:
         changed = asyncio.Event()
         listening = asyncio.create_task(announcements.listen(self._layer, changed.set))
+        checked = False
         try:
             while not await self._is_ours(self._lease.try_acquire()):
+                # Only a live worker counts: the operator may have replaced the store of a dead one.
+                if self._lease.stood_by and not checked:
+                    checked = await self._check_store()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(POLL_INTERVAL):
                         await changed.wait()
@@ -119,6 +127,25 @@ class LeaseElection:
         finally:
             await cancel(listening)
         self._won()
+
+    async def _check_store(self) -> bool:
+        """Return whether we surely have the active worker's store.
+
+        Raises `ConfigurationError` if we have another, with which a takeover would lose writes.
+        """
+        settings, alias = self._settings, self._settings.database_alias
+        try:
+            address = await worker_address(self._redis, settings.redis_prefix)
+            theirs = msgspec.msgpack.decode(address, type=Address).store if address else None
+        except (RedisUnavailable, msgspec.DecodeError):
+            return False
+        if theirs is None:
+            return False
+        with closing(StoredEntries(alias)) as stored:
+            found = await store_check.compare(theirs, alias, stored)
+        if found in {Match.OTHER, Match.UNUSED}:
+            raise ConfigurationError(store_check.advice(settings))
+        return found is Match.SAME
 
     def _won(self) -> None:
         _log.info("lease_taken")
@@ -180,7 +207,9 @@ class LeaseElection:
         listened, announced = await in_thread(lambda: worker_hosts(settings))
         port = await remote.open(listened, settings.worker_port)
         try:
-            guard.address = msgspec.msgpack.encode(Address(epoch, announced, port, secret))
+            store = store_check.describe(settings, self._node_id, engine.incarnation)
+            address = Address(epoch, announced, port, secret, store=store)
+            guard.address = msgspec.msgpack.encode(address)
             engine.share(guard, lambda: standby.reasons, complete)
             # From now on the guard renews the lease.
             await cancel(*self._keeping)

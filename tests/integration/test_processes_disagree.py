@@ -1,0 +1,121 @@
+"""The processes of a node notice other settings and other stores, and are quiet otherwise."""
+
+import shutil
+import socket
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from tests.support.ports import free_port
+from tests.support.process import ROOT, Launch, NodeProcess
+from tests.support.scaled import Worker
+from tests.support.waiting import eventually
+
+
+@pytest.fixture
+def start(tmp_path):
+    """Start a process. Without other settings, all are one node."""
+    first_port = free_port()
+
+    def started(name, port=first_port, **settings):
+        kind = Worker if name.startswith("worker") else NodeProcess
+        node = {"GOSSIP_DATA_DIR": str(tmp_path / "data"), "GOSSIP_REDIS_PREFIX": f"p{first_port}"}
+        process = kind(port, tmp_path / name, launch=Launch.DAPHNE, settings=node | settings)
+        held.callback(process.kill)
+        process.start()
+        logged(process, "event=node ", "event=standing_by", "event=listening")
+        return process
+
+    with ExitStack() as held:
+        yield started
+
+
+def logged(process, *texts):
+    def lines():
+        return [it for it in process.output.read_text().splitlines() if any(map(it.count, texts))]
+
+    return eventually(lines, within=20)[0]
+
+
+def health(process):
+    return process.client.get("/gossip/health").json["health"]
+
+
+def disagreement(process):
+    return "".join(it for it in health(process)["reasons"] if it.startswith("settings"))
+
+
+@pytest.mark.parametrize("with_redis", [False, True])
+def test_other_settings_are_named_until_the_rolling_change_ends(start, request, with_redis):
+    old = {"GOSSIP_REDIS_URL": request.getfixturevalue("server").url} if with_redis else {}
+    new = old | {"GOSSIP_REGION": "atlantis"}
+    first, web = start("worker1", **old), start("web", **new)
+    web.wait_ready()
+    for said in (
+        logged(web, "settings_differ"),
+        logged(first, "settings_differ"),
+        eventually(lambda: disagreement(web)),
+    ):
+        assert "GOSSIP_REGION" in said
+        assert said.count("GOSSIP_") == 1
+        assert "atlantis" not in said
+    start("peer", free_port(), GOSSIP_DATA_DIR=f"{web.data_dir}2", GOSSIP_BOOTSTRAP_PEERS=web.url)
+    eventually(lambda: health(web)["status"] == "healthy", within=20)
+
+    # Whichever of the two takes over, they disagree.
+    second = start("worker2", **new, GOSSIP_FANOUT="5")
+    first.stop()
+    eventually(lambda: "FANOUT" in (it := disagreement(web)) and "REGION" not in it, within=20)
+    start("worker3", **new)
+    second.stop()
+    eventually(lambda: web.client.is_ready() and not disagreement(web), within=20)
+
+
+def test_only_a_worker_that_does_not_stop_gracefully_is_failing(start):
+    first, second = start("worker1"), start("worker2")
+    logged(second, "carrying_tags")
+    first.stop()
+    logged(second, "event=node ")
+    assert "worker_failing" not in second.output.read_text()
+    logged(third := start("worker3"), "carrying_tags")
+    second.kill()
+    logged(third, "worker_failing")
+
+
+def test_with_redis_a_process_with_another_store_is_refused(start, server, tmp_path):
+    redis = {"GOSSIP_REDIS_URL": server.url}
+    start("worker", **redis)
+    start("web", **redis).wait_ready()
+
+    other = start("other", free_port(), GOSSIP_DATA_DIR=str(tmp_path / "other"), **redis)
+    refused = other.client.post("colour", "blue")
+    assert refused.status == 503
+    assert "GOSSIP_REDIS_PREFIX" in refused.json["message"]
+    assert "GOSSIP_REDIS_PREFIX" in logged(other, "store_differs")
+
+    shutil.copytree(tmp_path / "data", tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
+    standby = start("worker2", GOSSIP_DATA_DIR=str(tmp_path / "copy"), **redis)
+    assert standby.wait_ended() == 1
+    assert "GOSSIP_DATA_DIR" in logged(standby, "gossipnode: ")
+
+
+def test_daphnes_on_the_socket_of_a_supervisor_are_one_node(tmp_path):
+    command = [sys.executable, "-m", "daphne", "--fd", "0", "gossipnode.asgi:application"]
+    node, daphnes = NodeProcess(free_port(), tmp_path / "data"), []
+    with ExitStack() as held:
+        listener = held.enter_context(socket.create_server(("127.0.0.1", node.port)))
+        listener.setblocking(False)
+        log = held.enter_context(node.open_output())
+        for event in "event=listening", "event=forwarding":
+            daphne = subprocess.Popen(
+                command, cwd=ROOT, env=node.environment(), stdin=listener, stdout=log, stderr=log
+            )
+            daphnes.append(held.enter_context(daphne))
+            held.callback(daphne.kill)
+            assert event in logged(node, event, "is in use")
+        node.client.set("colour", "blue")
+        daphnes[0].terminate()
+        assert daphnes[0].wait(30) == 0
+        eventually(lambda: node.client.read("colour").json.get("data") == "blue")

@@ -101,6 +101,23 @@ def test_with_redis_a_process_with_another_store_is_refused(start, server, tmp_p
     assert "GOSSIP_DATA_DIR" in logged(standby, "gossipnode: ")
 
 
+@pytest.mark.full
+def test_a_web_process_may_have_another_directory_and_name_for_postgres(
+    start, server, postgres_server, tmp_path
+):
+    url = postgres_server.url(postgres_server.new_database())
+    renamed = url.replace("127.0.0.1", "localhost")
+    assert renamed != url
+    redis, directory = {"GOSSIP_REDIS_URL": server.url}, str(tmp_path / "other")
+    NodeProcess(1, tmp_path / "data", settings={"DATABASE_URL": url}).run(
+        "import django.core.management as it; it.execute_from_command_line(['', 'migrate'])"
+    )
+    start("worker", DATABASE_URL=url, **redis)
+    web = start("web", DATABASE_URL=renamed, GOSSIP_DATA_DIR=directory, **redis)
+    web.wait_ready()
+    assert "_differ" not in web.output.read_text()
+
+
 def test_daphnes_on_the_socket_of_a_supervisor_are_one_node(tmp_path):
     command = [sys.executable, "-m", "daphne", "--fd", "0", "gossipnode.asgi:application"]
     node, daphnes = NodeProcess(free_port(), tmp_path / "data"), []

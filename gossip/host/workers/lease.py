@@ -39,7 +39,11 @@ six times a term."""
 _TAKE = """
 local holder = redis.call('GET', KEYS[1])
 if holder and holder ~= '' and holder ~= ARGV[1] then
-    redis.call('SET', KEYS[3], '', 'PX', ARGV[2])
+    -- The worker of another node is no standby: it exits, and health would miss it for ever.
+    local node = '^(.*),"owner":'
+    if string.match(holder, node) == string.match(ARGV[1], node) then
+        redis.call('SET', KEYS[3], '', 'PX', ARGV[2])
+    end
     return {'held', holder, redis.call('PTTL', KEYS[1])}
 end
 if not holder and ARGV[3] == 'cautious' then

@@ -355,3 +355,12 @@ async def test_every_call_fails_while_redis_is_down(server: Valkey, active: Leas
             await call()
     server.start()
     assert await active.acquire()
+
+
+async def test_the_worker_of_another_node_is_no_standby(redis: Redis) -> None:
+    active, other = (Lease(redis, "p", name, node_id=name, term=60) for name in "ab")
+    assert await active.acquire()
+    with pytest.raises(ConfigurationError):
+        await other.acquire()
+    assert await active.renew(b"place", 1)
+    assert not active.has_standby

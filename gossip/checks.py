@@ -20,7 +20,7 @@
 | `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
 | `gossip.W011` | the tables of a standalone project are in the node's database |
 | `gossip.W012` | a standalone project with an added app keeps its sessions in cookies |
-| `gossip.W013` | a standalone project with an added app or an origin validator allows the host `*` |
+| `gossip.W013` | a standalone project with an added app or origin validator allows the host `*` |
 """
 
 import re

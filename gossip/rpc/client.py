@@ -1,6 +1,7 @@
 """The RPC client: calls the process that runs the node, and reconnects after a takeover."""
 
 import asyncio
+import os
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from itertools import count
 from math import inf
@@ -98,6 +99,13 @@ class RpcClient:
     def session(self) -> object | None:
         """Identifies the present connection for calls; None while the node does not respond."""
         return self._session if self._responsive.is_set() else None
+
+    @property
+    def lost_socket(self) -> bool:
+        """Whether the node's socket file was deleted, so that only open connections reach it."""
+        return bool(
+            self._address and self._address.path and not os.access(self._address.path, os.F_OK)
+        )
 
     @property
     def silent_for(self) -> float:

@@ -32,6 +32,7 @@ from websockets.protocol import State
 
 from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.core.health import Mark
+from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.change_counters import Location
 from gossip.runtime.listeners import Gap, Message, Topics
@@ -76,6 +77,9 @@ class RemotePort(NodePort, Protocol):
 
     async def counters(self) -> Location | None:
         """See `gossip.runtime.change_counters.ChangeCounters.location`."""
+
+    async def step(self, prefix: str, after: str) -> tuple[list[Entry], bool]:
+        """Return the first step of `NodePort.entries`, and `NodePort.partial`."""
 
     def changes(self, interest: ChangeFilter, after: str | None) -> AsyncIterator[ChangeBatch]:
         """`NodePort.watch` as a stream."""

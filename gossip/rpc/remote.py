@@ -253,6 +253,13 @@ class RemoteNode:
         self, within: float, prefix: str, after: str
     ) -> AsyncGenerator[list[Entry], None]:
         """Yield the steps. Beyond `KEPT_STREAMS`, listings take turns to fetch one step each."""
+        while self.client.lost_socket:
+            # The data directory is gone, so an export may save the last copy of the keys.
+            step, self.client.partial = await self.client.call(RemotePort.step, prefix, after)
+            if not step:
+                return
+            yield step
+            after = step[-1].key
         while True:
             async with AsyncExitStack() as held:
                 keeps_stream = not self._kept_streams.locked()

@@ -232,8 +232,8 @@ class RpcServer:
 
     async def _handle_request(self, responses: SendBuffer, request: protocol.RpcRequest) -> None:
         try:
-            ours = request.method == "counters"
-            method = self._counters if ours else getattr(self._port, request.method)
+            ours: dict[str, Any] = {"counters": self._counters, "step": self._step}
+            method = ours.get(request.method) or getattr(self._port, request.method)
             result = await method(*protocol.arguments_of(request))
             response = protocol.result_response(request.number, result, self._port.stale)
         except GossipError as error:
@@ -248,6 +248,10 @@ class RpcServer:
 
     async def _counters(self) -> Location | None:
         return None if self._shared is None else self._shared.counters.location()
+
+    async def _step(self, prefix: str, after: str) -> tuple[list[Entry], bool]:
+        async with aclosing(self._entries(prefix, after)) as steps:
+            return await anext(steps, []), self._port.partial
 
     def _extend_counters(self) -> None:
         if self._shared is not None:

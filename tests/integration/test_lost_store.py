@@ -9,8 +9,8 @@ import pytest
 from gossip.stores.location import SQLITE_FILE
 from tests.support.command import Script
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess, migrated
-from tests.support.scaled import ScaledNode
+from tests.support.process import Launch, NodeProcess, migrated
+from tests.support.scaled import ScaledNode, Worker
 from tests.support.waiting import eventually
 
 
@@ -64,3 +64,20 @@ def test_with_redis_no_standby_takes_over_another_file(tmp_path):
         assert standby.wait_ended() == 1
         assert "deleted or replaced" in standby.tail()
     assert_untouched(node.data_dir)
+
+
+@pytest.mark.parametrize("lose", [shutil.rmtree, replace_directory])
+def test_without_redis_daphne_stays_and_exports_the_keys_of_its_worker(tmp_path, lose):
+    web = NodeProcess(free_port(), tmp_path / "node", launch=Launch.DAPHNE)
+    worker = Worker(web.port, tmp_path / "worker", settings={"GOSSIP_DATA_DIR": str(web.data_dir)})
+    worker.start()
+    try:
+        eventually(lambda: "event=node " in worker.tail(), within=60)
+        with web:
+            web.client.set("before", 1)
+            lose(web.data_dir)
+            assert_refuses_and_exports(web.client, tmp_path)
+            eventually(lambda: "event=data_dir_lost" in web.tail())
+    finally:
+        worker.kill()
+    assert_untouched(web.data_dir)

@@ -310,7 +310,7 @@ def test_a_node_on_several_machines_fails_over_after_the_move(tmp_path, postgres
     web = of_0_7(tmp_path, DATABASE_URL=postgres_server.url(name))
     copy = postgres_server.url(postgres_server.new_database(f"TEMPLATE {name}"))
     web.add({SETTINGS: STAYS_ON_POSTGRES})
-    web.settings |= {"NODE_DATABASE_URL": copy}
+    web.settings |= {"STATE_URL": copy}
     web.manage("migrate", "--database", "gossip")
     assert_whole(web)
     web.shell(DROP)

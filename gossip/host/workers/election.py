@@ -5,6 +5,7 @@ lock, and the next process that requests it wins.
 """
 
 import asyncio
+import os
 import time
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
@@ -110,6 +111,7 @@ class _LockElection:
         self._settings = settings
         self._role = role
         self._lock = lock
+        self._directory = settings.data_dir.stat()
         self._joins = data_dir.local_peer_ports(settings)
 
     async def campaign(self) -> bool:
@@ -133,8 +135,25 @@ class _LockElection:
         return taken is None
 
     async def wait_won(self) -> None:
-        while self._try() is not None:  # noqa: ASYNC110  # a blocking `flock` cannot be cancelled
+        while self._has_directory():
+            if self._try() is None:
+                return
+            # A blocking `flock` cannot be cancelled.
             await asyncio.sleep(POLL_INTERVAL)
+        detail = (
+            "it was replaced, or its lock deleted: restart this process, or it cannot take over"
+        )
+        _log.error("data_dir_lost", data_dir=str(self._settings.data_dir), detail=detail)
+        # This process may have the only port through which the worker's keys can be exported.
+        await asyncio.Event().wait()
+
+    def _has_directory(self) -> bool:
+        try:
+            # A deletion takes the files first, and a try would create this one anew.
+            self._lock.path.stat()
+            return os.path.samestat(self._directory, self._settings.data_dir.stat())
+        except OSError as error:
+            return not isinstance(error, FileNotFoundError)
 
     def _try(self) -> DirectoryTaken | None:
         port = self._settings.port if self._role.has_port else NO_PORT

@@ -22,7 +22,7 @@ NODE_VARIABLES := $(filter GOSSIP_% P2P_% DJANGO_%,$(.VARIABLES)) \
 CLEAN := env $(addprefix -u ,$(NODE_VARIABLES))
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-members prove-replacement prove-sizes prove-split prove-state prove-upgrade clean
+.PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest coverage constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-members prove-replacement prove-sizes prove-split prove-state prove-upgrade clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
@@ -33,26 +33,31 @@ run: venv-runtime ## Run a node here; it reads PORT, GOSSIP_BOOTSTRAP_PEERS and 
 cluster: venv-cluster ## Run three nodes here, one of them in several processes; PORT is their first
 	@exec $(BIN)/python -m devtools.demo_cluster
 
-# More than a small machine has cores, for tests wait as well; a file stays together, for its
-# cluster's sake.
+# Tests mostly wait, so use more processes than cores. One file's tests share a cluster.
 WORKERS ?= 4
 PYTEST = $(CLEAN) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 
-SUBJECTS := $(shell grep -s ^tests/ tests/quick.txt)
+ALL := -o testpaths=tests
 
 # The path of a Unix socket has about 100 bytes at most. Through /proc, that of the temporary
 # directory is short however deep the checkout lies.
 test: venv-dev ## Run the quick tests, which need Python alone; ARGS are passed to pytest
 	@mkdir -p $(TEMPORARY)
-	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" -o testpaths="$(SUBJECTS)" $(ARGS)
+	@TMPDIR=/proc/$$PPID/cwd/$(TEMPORARY) $(PYTEST) -m "not full" $(if $(SUBJECTS),-o testpaths="$(SUBJECTS)") $(ARGS)
 
 test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests; as root, install the Debian packages that they need
-	@$(PYTEST) $(ARGS)
+	@$(PYTEST) $(ALL) $(ARGS)
 
 test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## As test-full, but only the tests that make test leaves out
-	@$(PYTEST) -m "not quick" $(ARGS)
+	@$(PYTEST) $(ALL) -m "not quick" $(ARGS)
 
-test-quick: test ## The same as make test
+test-quick: test
+
+# The report follows failed tests too: measuring slows the nodes down, and takes memory.
+coverage: venv-dev ## Report the lines and branches that no test reaches; ARGS are passed to pytest
+	@$(BIN)/coverage erase
+	@$(subst -m pytest,-m coverage run -m pytest,$(PYTEST)) $(ALL) $(ARGS); status=$$?; \
+		$(BIN)/coverage combine --quiet && $(BIN)/coverage report && exit $$status
 
 # With another Python: make test PYTHON=python3.13 VENV=.venv-3.13
 OLD := .venv-lowest
@@ -124,7 +129,7 @@ prove-replacement: venv-dev ## Replace five real nodes with 100,000 keys one by 
 prove-upgrade: venv-dev ## Upgrade up to eighty real nodes of earlier releases one by one, under writes
 	@$(CLEAN) $(BIN)/python -m tests.interop.prove_upgrade $(ARGS)
 
-prove-detector: venv-dev ## Run hours of loss and stalls, whether anybody is given up
+prove-detector: venv-dev ## Check that hours of packet loss remove no living member
 	@$(CLEAN) $(BIN)/python -m tests.simulation.prove_detector $(ARGS)
 
 prove-sizes: venv-dev ## Simulate clusters of several sizes
@@ -137,7 +142,7 @@ prove-hostile: venv-dev ## Send mutated frames to the core
 	@$(CLEAN) $(BIN)/python -m tests.property.prove_hostile $(ARGS)
 
 clean: ## Remove the virtual environment, caches and unfinished measurements, not the nodes' data
-	rm -rf .venv* $(TEMPORARY) $(FETCHED_TO) .benchmarks.jsonl .proofs .mypy_cache .pytest_cache .ruff_cache .hypothesis build dist *.egg-info
+	rm -rf .venv* $(TEMPORARY) $(FETCHED_TO) .benchmarks.jsonl .coverage* .proofs .mypy_cache .pytest_cache .ruff_cache .hypothesis build dist *.egg-info
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # A test whose program is missing is skipped, and says so. No test uses a server of the system.

@@ -44,14 +44,12 @@ from gossip.conf import NodeSettings
 from gossip.conf.backends import NODE_CACHE, node_cache_of
 from gossip.conf.databases import settings_of
 from gossip.host import runserver_command
+from gossip.host.django_project import has_added_app
 from gossip.stores.location import MOVE_GUIDE, SHIPPED_APPS, same_place, unsupported
 from gossip.utils.circumstances import is_tested
 
 HOST_CHECK = "gossip.api.middleware.HostCheck"
 
-_SHIPPED_LABELS = SHIPPED_APPS.union(
-    ("channels", "drf_spectacular_sidecar", "messages", "rest_framework", "staticfiles")
-)
 _COOKIE_SESSIONS = "django.contrib.sessions.backends.signed_cookies"
 _CACHED_SESSIONS = (
     "django.contrib.sessions.backends.cache.SessionStore",
@@ -176,7 +174,7 @@ def cookie_sessions(**_: Any) -> list[CheckMessage]:
     """Return W012 if an app that the owner has added may put secrets into readable sessions."""
     if settings.GOSSIP.embedded or is_tested():
         return []
-    if settings.SESSION_ENGINE != _COOKIE_SESSIONS or not _has_added_app():
+    if settings.SESSION_ENGINE != _COOKIE_SESSIONS or not has_added_app():
         return []
     text = (
         "Sessions are signed cookies. A client can read what your apps put there, such as a mailed"
@@ -193,7 +191,7 @@ def wildcard_host(**_: Any) -> list[CheckMessage]:
     """Return W013 if code that the owner has added may take our `*` for every host."""
     if settings.GOSSIP.embedded or is_tested():
         return []
-    if "*" not in settings.ALLOWED_HOSTS or not (_has_added_app() or _validates_origins()):
+    if "*" not in settings.ALLOWED_HOSTS or not (has_added_app() or _validates_origins()):
         return []
     text = (
         'Only the node takes "*" in ALLOWED_HOSTS for its own hosts. Other packages take it for'
@@ -204,10 +202,6 @@ def wildcard_host(**_: Any) -> list[CheckMessage]:
         " which clients reach the node."
     )
     return [CheckWarning(text, hint=hint, id="gossip.W013")]
-
-
-def _has_added_app() -> bool:
-    return any(app.label not in _SHIPPED_LABELS for app in apps.get_app_configs())
 
 
 def _validates_origins() -> bool:

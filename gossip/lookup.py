@@ -69,9 +69,9 @@ class Lookup(registry.Fallback):
         self._connected: dict[int, RemoteNode | None] = {}
         """The connection by process id. Without it, an import would take a fifth of each read."""
         self._laptop_has_entries = False
-        """Once it has, every read uses the database, so we skip the query of `_in_development`."""
+        """Once it has, every read uses the database, so we skip `_development_store`."""
         self._why_deployed = ""
-        """Why `_in_development` last returned None although the settings allow development."""
+        """Why `_development_store` last found none although the settings allow development."""
 
     def running(self) -> NodeHandle | None:
         if is_tested():
@@ -101,7 +101,7 @@ class Lookup(registry.Fallback):
         data_dir.warn_of_surprises(settings.GOSSIP)
         if self._laptop_has_entries and connect.node_has_run():
             return connect.database_port()
-        if (stored := self._in_development()) is not None:
+        if (stored := self._development_store()) is not None:
             self._laptop_has_entries = stored.entries
             return connect.database_port() if stored.entries else _EMPTY
         if not connect.node_has_run():
@@ -125,7 +125,7 @@ class Lookup(registry.Fallback):
         from gossip.host import development
 
         development.refuse_if_forked()
-        return None if self._in_development() is None else development.start()
+        return None if self._development_store() is None else development.start()
 
     def why_refused(self) -> str | None:
         # A test does not use the store, and its runner turns `DEBUG` off.
@@ -149,32 +149,32 @@ class Lookup(registry.Fallback):
             " directory"
         )
 
-    def _in_development(self) -> "Contents | None":
-        """Return what the node's database holds if the site is in development, and else None.
+    def _development_store(self) -> "Contents | None":
+        """Return what the node's database holds in development. Else note why this is none."""
+        stored, self._why_deployed = _judge_store() if _may_be_laptop() else (None, "")
+        return stored
 
-        `DEBUG` alone is not enough. A node that knows other members must not join them from a
-        shell, and its database may lack what they have written. And a node that starts on the
-        database of another node stops that node for good.
-        """
-        if not _may_be_laptop():
-            return None
-        from gossip.host.workers import connect
 
-        node = settings.GOSSIP
-        try:
-            stored = connect.stored_contents()
-            if stored.members:
-                self._why_deployed = "its node has stored other members"
-            elif _is_of_another_directory(node, stored):
-                name = database_name(node.database_alias)
-                self._why_deployed = f"another data directory's node last used the database {name}"
-            else:
-                self._why_deployed = ""
-                return stored
-        except (ConfigurationError, Unavailable) as error:
-            # A database that we cannot read may have members.
-            self._why_deployed = str(error)
-        return None
+def _judge_store() -> "tuple[Contents | None, str]":
+    """Return what a laptop's database holds, or else why the database is not a laptop's.
+
+    `DEBUG` alone is not enough. A node that knows other members must not join them from a shell,
+    and its database may lack what they have written. And a node that starts on the database of
+    another node stops that node for good.
+    """
+    from gossip.host.workers import connect
+
+    try:
+        stored = connect.stored_contents()
+        if stored.members:
+            return None, "its node has stored other members"
+        if _is_of_another_directory(settings.GOSSIP, stored):
+            name = database_name(settings.GOSSIP.database_alias)
+            return None, f"another data directory's node last used the database {name}"
+    except (ConfigurationError, Unavailable) as error:
+        # A database that we cannot read may have members.
+        return None, str(error)
+    return stored, ""
 
 
 def _may_be_laptop() -> bool:

@@ -55,6 +55,13 @@ signal.signal(signal.SIGHUP, signal.SIG_DFL)
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Let a plain `pytest` run what `make test` runs. A named file or directory runs whole."""
+    unnamed = config.args_source is config.ArgsSource.TESTPATHS
+    if unnamed and config.getini("testpaths") != ["tests"]:
+        config.option.markexpr = config.option.markexpr or "not full"
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Mark the tests of `make test`, so that `make test-rest` runs all others."""
     if _is_quick(item.path) and item.get_closest_marker("full") is None:

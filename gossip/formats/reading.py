@@ -18,7 +18,8 @@ from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import Reason, losses, normalise
 from gossip.core.replica.entries import Entry
 from gossip.core.wire import fields
-from gossip.core.wire.export_lines import CAUSES, NO_VALUE, check_names, decode_line
+from gossip.core.wire.decoding import CAUSES
+from gossip.core.wire.export_lines import NO_VALUE, check_names, decode_line
 from gossip.formats import export
 from gossip.formats.detection import Format, recognize
 from gossip.formats.json_scanner import ArchiveFault, Scanner, Value, refuse

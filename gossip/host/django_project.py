@@ -27,7 +27,7 @@ from gossip.conf.loading import unread
 from gossip.conf.variables import NAMES, VARIABLES
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, runserver_command
-from gossip.stores.location import outdated_sqlite, unsupported
+from gossip.stores.location import SHIPPED_APPS, outdated_sqlite, unsupported
 
 T = TypeVar("T")
 
@@ -99,6 +99,12 @@ def _add_database(settings: Any, node: NodeSettings) -> None:
     if _ROUTER not in settings.DATABASE_ROUTERS[:1]:
         # First, because another router may send all reads to a replica.
         settings.DATABASE_ROUTERS = [_ROUTER, *settings.DATABASE_ROUTERS]
+
+
+def has_added_app() -> bool:
+    """Whether the owner has added an app to a standalone project."""
+    tableless = {"channels", "drf_spectacular_sidecar", "messages", "rest_framework", "staticfiles"}
+    return any(app.label not in SHIPPED_APPS | tableless for app in apps.get_app_configs())
 
 
 def register() -> None:

@@ -23,6 +23,8 @@ class Needs(NamedTuple):
     """What the class's own methods must refer to: our hooks, and attributes of its instances."""
 
 
+TESTED: Final = {"daphne": "4.2.3", "twisted": "26.10.0", "uvicorn": "0.58.0"}
+"""The versions of `constraints.txt`, which an installed package lacks."""
 UVICORN: Final = {
     "uvicorn:Server": Needs(has="main_loop capture_signals", uses="main_loop capture_signals"),
     "uvicorn.protocols.utils": Needs(has="ClientDisconnected"),
@@ -79,5 +81,5 @@ def _unsupported(place: str, missing: str) -> ConfigurationError:
     package = place.replace(":", ".").partition(".")[0]
     return ConfigurationError(
         f"{package} {version(package)} lacks {missing}, which the node needs to bound its clients:"
-        f" upgrade gossipnode, or install the {package} that its constraints.txt names"
+        f" upgrade gossipnode, or install {package}=={TESTED[package]}, with which it was tested"
     )

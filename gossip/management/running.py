@@ -19,7 +19,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from gossip.core.errors import GossipError
-from gossip.host import runserver_command
+from gossip.host import django_project, runserver_command
 from gossip.stores.files import prepare_directory
 from gossip.utils.escaping import for_stream
 
@@ -77,6 +77,8 @@ def run(arguments: list[str]) -> None:
         if runserver_command.is_running(arguments):
             runserver_command.settle_address(os.environ, arguments)
         commands.execute()
+        if name == "test" and not django_project.has_added_app():
+            _print_stderr("this runs the tests of your apps; run ours with `pytest` or `make test`")
     except (DatabaseFailure, GossipError) as error:
         is_ours = isinstance(error, GossipError) or _shares_database()
         is_owners = commands.runs_owners_code or (name == "migrate" and _has_added_migrations())

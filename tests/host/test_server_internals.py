@@ -1,14 +1,16 @@
 """A version of uvicorn or Daphne that lacks an internal stops the start."""
 
+import re
 import shutil
 from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 
-from gossip.host.server_internals import DAPHNE, UVICORN
+from gossip.core.errors import ConfigurationError
+from gossip.host.server_internals import DAPHNE, TESTED, UVICORN, Needs, check
 from tests.support.ports import free_port
-from tests.support.process import Launch, NodeProcess
+from tests.support.process import ROOT, Launch, NodeProcess
 from tests.support.serving import running
 
 OVERRIDES = """
@@ -71,3 +73,12 @@ def test_a_changed_server_stops_the_start_with_one_line(
     [line] = process.lines
     assert line.startswith(f"gossipnode: {package} ")
     assert f" lacks {named}" in line
+
+
+# Not in `make test-newest`, whose weekly run raises the constraints.
+@pytest.mark.full
+@pytest.mark.parametrize("package", TESTED)
+def test_the_message_names_the_tested_version(package):
+    [pin] = re.findall(rf"^{package}==\S+", (ROOT / "constraints.txt").read_text(), re.MULTILINE)
+    with pytest.raises(ConfigurationError, match=f"install {pin},"):
+        check({package: Needs(has="absent")})

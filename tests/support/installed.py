@@ -7,7 +7,7 @@ plugin for the tests of an app in the checkout, where the package is seldom inst
 import sys
 from importlib.util import find_spec
 
-_NEEDED = ("django", "pytest_django", "pytest_asyncio", "hypothesis", "playwright", "schemathesis")
+_NEEDED = ("django", "pytest_django", "pytest_asyncio", "hypothesis")
 
 if missing := [name for name in _NEEDED if find_spec(name) is None]:
     sys.exit(

@@ -1,5 +1,6 @@
 """Divides the tests between `make test` and `make test-full`."""
 
+import tomllib
 from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
@@ -12,8 +13,8 @@ from tests.support.revision import ROOT
 @cache
 def quick_subjects() -> list[Path]:
     """The files and directories of `make test`."""
-    lines = (ROOT / "tests/quick.txt").read_text().splitlines()
-    return [ROOT / line for line in lines if line.startswith("tests/")]
+    options = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["pytest"]["ini_options"]
+    return [ROOT / path for path in options["testpaths"]]
 
 
 def mostly_full(cases: Iterable[object], quick: int = 1) -> list[object]:

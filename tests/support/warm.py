@@ -18,6 +18,10 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Any
 
+_MEASURED = "COVERAGE_PROCESS_CONFIG" in os.environ
+_SAVE_AND_DIE = signal.SIGUSR2
+"""Most tests kill their nodes, which would lose what `make coverage` has measured there."""
+
 _context = get_context("forkserver")
 _context.set_forkserver_preload(["tests.support.warm_modules"])
 
@@ -68,6 +72,9 @@ class WarmProcess:
 
     def send_signal(self, number: signal.Signals) -> None:
         """Send a signal, unless the process has ended."""
+        if number == signal.SIGKILL and _MEASURED:
+            self.send_signal(_SAVE_AND_DIE)
+            self._process.join(3)
         if self.poll() is None:
             os.kill(self.pid, number)
 
@@ -121,7 +128,18 @@ def _received(file: Any) -> int:
     return file.detach()
 
 
+def _save_and_die(*_: object) -> None:
+    from coverage import Coverage
+
+    try:
+        Coverage.current().save()
+    finally:
+        os.kill(os.getpid(), signal.SIGKILL)
+
+
 def _run(arguments: list[str], cwd: str, env: dict[str, str], files: list[int]) -> None:
+    if _MEASURED:
+        signal.signal(_SAVE_AND_DIE, _save_and_die)
     for number, file in enumerate(files):
         os.dup2(file, number)
         os.close(file)

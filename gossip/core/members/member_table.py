@@ -47,13 +47,14 @@ from gossip.core.members.member import (
     verdict_of,
 )
 from gossip.core.members.member_list import MemberList
-from gossip.core.members.own_record import RENEW_AFTER, OwnRecord
+from gossip.core.members.own_record import OwnRecord
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.members.reserved_ids import ReservedIds, conflicts_with_live_member
 from gossip.core.members.row_delta import from_delta, to_delta
 from gossip.core.members.sizes import CROWDED_DEGREE, SPARSE_DEGREE
 from gossip.core.members.tags import OwnTags
 from gossip.core.members.unlisted import UnlistedRows
+from gossip.core.members.witnesses import MOST_UNWITNESSED, doubt_about
 from gossip.core.replica.broadcast import Broadcaster
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
@@ -72,11 +73,6 @@ _MOST_TRUST = 15.0
 """The most seconds that a member has to refute a late verdict: three rounds of anti-entropy."""
 _HOUR = 3_600_000
 """Milliseconds between two stores of the time when a legacy node was last seen."""
-_MOST_UNWITNESSED = 3
-"""Checks, or 10 to 15 s, in which a witness may restart, or a member may name another."""
-RENEWED_WITHIN = 3 * RENEW_AFTER
-"""Seconds without a new record or a link after which we suspect a node that nobody can dial, or
-suspect again one that refuted our suspicion."""
 
 
 class MemberTable(MemberList):
@@ -296,14 +292,14 @@ class MemberTable(MemberList):
             return not (self.sparse and member.url)
         # A former peer behind NAT sent its record itself, but only its witness hears it now. If the
         # operator has set a timeout, it has had that time to name another, and gets no more.
-        unwitnessed = not member.url and member.unwitnessed >= _MOST_UNWITNESSED
+        unwitnessed = not member.url and member.unwitnessed >= MOST_UNWITNESSED
         return unwitnessed and not self._config.suspicion_timeout_is_set
 
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
         """`wait`: give it as much time to refute the verdict as the other nodes will."""
         ends = self.verdicts.end_of_suspicion()
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
-        alive = member.unreachable and not self.doubt_about(member)
+        alive = member.unreachable and not doubt_about(self._context, member)
         if over or alive or (member.until is not None and member.until <= ends):
             self.changed(member, why)
             return
@@ -313,16 +309,6 @@ class MemberTable(MemberList):
             member.trust(self._context.now.monotonic + backdated)
         since = self._context.now.wall - round(backdated * 1000)
         self.set_verdict(member, Verdict.SUSPECTED, since, ends, why)
-
-    def doubt_about(self, member: Member) -> str:
-        """Say why a member that we cannot reach must prove that it is alive; empty if it need not.
-
-        It may have failed together with all members that could reach it.
-        """
-        if member.unwitnessed >= _MOST_UNWITNESSED:
-            return "the member through which we heard of it has gone"
-        old = self._context.now.monotonic - member.since >= RENEWED_WITHIN
-        return "it did not renew its record" if old else ""
 
     def _start_or_await_timeout(self, member: Member) -> bool:
         """Start `suspicion_timeout`, if the operator set it. Returns whether it still runs."""

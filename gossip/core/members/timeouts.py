@@ -11,7 +11,7 @@ from gossip.core.due_queue import DueQueue
 from gossip.core.events import Instant
 from gossip.core.members.member import Member, Status, Verdict
 from gossip.core.members.member_table import MemberTable
-from gossip.core.members.witnesses import check_witnesses
+from gossip.core.members.witnesses import CHECK_INTERVAL, check_witnesses
 
 _STARTUP_GRACE = 10.0
 """Seconds after a start in which no timeout makes a member lost or removes it."""
@@ -33,7 +33,12 @@ class MemberTimeouts:
     def start(self) -> None:
         """Note the time at which this node lists the members of its last run."""
         self._started = self._context.now
-        check_witnesses(self._context, self._table)
+        self._check_witnesses()
+
+    def _check_witnesses(self) -> None:
+        self._context.set_timer("witnesses", CHECK_INTERVAL, self._check_witnesses)
+        for member, why in check_witnesses(self._context, self._table):
+            self._table.suspect(member, why, maybe_partitioned=True)
 
     def tick(self) -> None:
         """Apply the timeouts that are due."""

@@ -10,21 +10,27 @@ all nodes have the same witness for it, and a failure costs a row only for those
 failed node. If each node chose for itself, nearly every failure would put all of them in doubt.
 """
 
+from collections.abc import Iterator
 from functools import cache, partial
 
 import msgspec
 
 from gossip.core.context import Context
 from gossip.core.members.member import Member, Status
-from gossip.core.members.member_table import RENEWED_WITHIN, MemberTable
+from gossip.core.members.member_list import MemberList
+from gossip.core.members.own_record import RENEW_AFTER
 
-_CHECK_INTERVAL = 5.0
+MOST_UNWITNESSED = 3
+"""Checks, or 10 to 15 s, in which a witness may restart, or a member may name another."""
+RENEWED_WITHIN = 3 * RENEW_AFTER
+"""Seconds without a new record or a link after which we suspect a node that nobody can dial, or
+suspect again one that refuted our suspicion."""
+CHECK_INTERVAL = 5.0
 """Seconds between two checks. We count checks, not seconds, so that our pause accuses nobody."""
 
 
-def check_witnesses(context: Context, table: MemberTable) -> None:
-    """Suspect the members that we cannot reach and have reason to doubt, now and from now on."""
-    context.set_timer("witnesses", _CHECK_INTERVAL, lambda: check_witnesses(context, table))
+def check_witnesses(context: Context, table: MemberList) -> Iterator[tuple[Member, str]]:
+    """Yield each member that we cannot reach and have reason to doubt, with that reason."""
     if context.me.gossip_endpoint is None:
         _name_witness(context, table)
     unreachable = [each for each in table.unreachable() if each.record.gossip_endpoint]
@@ -32,23 +38,34 @@ def check_witnesses(context: Context, table: MemberTable) -> None:
         watched = member.responsive or member.status is not Status.ACTIVE
         gone = _is_gone(table, member.witness)
         member.unwitnessed = member.unwitnessed + 1 if gone and not watched else 0
-        if member.record.native and not watched and (why := table.doubt_about(member)):
-            table.suspect(member, why, maybe_partitioned=True)
+        if member.record.native and not watched and (why := doubt_about(context, member)):
+            yield member, why
 
 
-def _hidden_to_check(context: Context, table: MemberTable) -> list[Member]:
+def doubt_about(context: Context, member: Member) -> str:
+    """Say why a member that we cannot reach must prove that it is alive; empty if it need not.
+
+    It may have failed together with all members that could reach it.
+    """
+    if member.unwitnessed >= MOST_UNWITNESSED:
+        return "the member through which we heard of it has gone"
+    old = context.now.monotonic - member.since >= RENEWED_WITHIN
+    return "it did not renew its record" if old else ""
+
+
+def _hidden_to_check(context: Context, table: MemberList) -> list[Member]:
     """Return the members without an address that may be in doubt. Thousands of others are not."""
     hidden, old = table.at(None), context.now.monotonic - RENEWED_WITHIN
     gone = cache(partial(_is_gone, table))
     return [it for it in hidden if it.unwitnessed or it.since <= old or gone(it.record.witness)]
 
 
-def _is_gone(table: MemberTable, witness: str) -> bool:
+def _is_gone(table: MemberList, witness: str) -> bool:
     member = table.get(witness)
     return bool(witness) and (member is None or member.status is not Status.ACTIVE)
 
 
-def _name_witness(context: Context, table: MemberTable) -> None:
+def _name_witness(context: Context, table: MemberList) -> None:
     """Put a peer into our record, unless the present one responds. The next tick publishes it."""
     peers = [each.record.node_id for each in table.native() if each.responsive and each.url]
     if peers and context.me.witness not in peers:

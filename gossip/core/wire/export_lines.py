@@ -13,8 +13,7 @@ from gossip.core.errors import EntryFault
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.spelling import closest_match, suggestion
-from gossip.core.wire.decoding import CAUSES as CAUSES  # noqa: PLC0414  # for `formats`
-from gossip.core.wire.decoding import decode_entry
+from gossip.core.wire.decoding import CAUSES, decode_entry
 from gossip.core.wire.fields import MALFORMED, WireEntry
 
 FIELDS: Final = WireEntry.__struct_encode_fields__

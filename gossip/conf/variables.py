@@ -45,16 +45,26 @@ def suggest(name: str) -> str:
 
 def engine_digests(node: NodeSettings) -> Digests:
     """Return the digests of the engine's variables. Blocks, because it reads their files."""
-    return {
-        variable.name: {sha256(ascii(form).encode()).digest() for form in _forms(node, field)}
-        for field, variable in FIELDS.items()
-        if variable.engine
-    }
+    digests = {}
+    for field, variable in FIELDS.items():
+        if variable.engine:
+            digests[variable.name] = set(map(_digest, _forms(node, field)))
+            # Each machine may have a certificate of its own, and a web process needs no file.
+            if isinstance(file := getattr(node, field), Path) and field != "client_cert_file":
+                with suppress(OSError):
+                    if file.is_file():
+                        digests[f"{variable.name} content"] = {_digest(file.read_bytes().split())}
+    return digests
 
 
 def differing(ours: Digests, theirs: Digests) -> list[str]:
     """Return the variables that disagree. Another release may not know them all."""
-    return sorted(name for name in ours.keys() & theirs if ours[name].isdisjoint(theirs[name]))
+    names = (name for name in ours.keys() & theirs if ours[name].isdisjoint(theirs[name]))
+    return sorted({name.removesuffix(" content") for name in names})
+
+
+def _digest(form: object) -> bytes:
+    return sha256(ascii(form).encode()).digest()
 
 
 def _forms(node: NodeSettings, field: str) -> Iterator[object]:
@@ -63,15 +73,9 @@ def _forms(node: NodeSettings, field: str) -> Iterator[object]:
             # Loading drops the node's own URL, whose default depends on the port.
             for urls in value, (*value, node.gossip_public_url):
                 yield sorted({str(place(url)) for url in urls if url})
-        case Path() if field == "client_cert_file":
-            # Each machine may have a certificate of its own.
-            yield True
         case Path():
-            # Another machine may have the same file at another path.
-            yield str(value)
-            with suppress(OSError):
-                if value.is_file():
-                    yield value.read_bytes().split()
+            # Paths differ between machines, so only the content counts.
+            yield True
         case tuple():
             yield sorted(map(str, value))
         case Mapping():

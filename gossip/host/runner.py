@@ -71,6 +71,7 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.ports import DatabaseLost, Unavailable
 from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
+from gossip.stores.pinned_file import PinnedFile
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
 
@@ -261,6 +262,11 @@ class Runner:
         self, held: AsyncExitStack, until_won: AsyncExitStack, tag_follower: TagFollower
     ) -> RemoteNode:
         """Serve as a client of the process that runs the node, or without one."""
+        if not self._settings.embedded:
+            # The admin, and reads without a worker, must not open a file that has replaced ours.
+            file = PinnedFile(self._settings.database_alias)
+            file.enforce()
+            held.callback(file.release)
         node = await self._wait(connect.connect(self._settings))
         node.in_other_thread = connect.shared_node
         held.callback(registry.unregister, node)

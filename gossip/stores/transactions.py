@@ -7,7 +7,8 @@ that finds its connection broken, perhaps since long ago, is retried at once, on
 
 import sqlite3
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
+from pathlib import Path
 from typing import Any
 
 from django.db import Error as DatabaseFailure
@@ -92,7 +93,12 @@ class Transactions:
         """SQLite would leave the log of a lost file behind, and apply it to the next file there."""
         if (driver := connections[self._alias].connection) is not None:
             # Each retry of the journal comes here again.
-            with suppress(sqlite3.Error):
+            with suppress(OSError, sqlite3.Error):
+                # The log may have the only copy of acknowledged writes.
+                if Path(f"{self.file.path}-wal").exists():
+                    rescue = Path(f"{self.file.path}.lost")
+                    with closing(sqlite.Connection(rescue)) as copy:
+                        driver.backup(copy)
                 sqlite.empty_log(driver)
                 connections[self._alias].close()
 

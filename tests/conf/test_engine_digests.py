@@ -30,3 +30,13 @@ def test_only_what_changes_the_engine_differs(tmp_path, ours, theirs, names):
 
 def test_no_secret_variable_has_a_digest():
     assert not [each.name for each in FIELDS.values() if each.engine and each.secret]
+
+
+def test_two_containers_may_have_different_files_at_one_path(tmp_path):
+    node, digests = load({"GOSSIP_CLUSTER_KEYS_FILE": "keys"}, tmp_path), []
+    unmounted = engine_digests(node)
+    for content in "12":
+        (tmp_path / "keys").write_text(content)
+        digests.append(engine_digests(node))
+    assert differing(*digests) == ["GOSSIP_CLUSTER_KEYS_FILE"]
+    assert differing(unmounted, digests[0]) == []

@@ -53,6 +53,16 @@ def test_an_idle_node_notices_refuses_writes_and_exports_its_keys(tmp_path, lose
     assert_untouched(node.data_dir)
 
 
+def test_the_writes_in_the_log_of_a_replaced_file_stay_on_the_disk(tmp_path):
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        node.client.set("before", 1)
+        replace_file(node.data_dir)
+        node.stop()
+    (node.data_dir / f"{SQLITE_FILE}.lost").replace(node.data_dir / SQLITE_FILE)
+    with node:
+        assert node.client.data() == {"before": 1}
+
+
 def test_with_redis_no_standby_takes_over_another_file(tmp_path):
     with ScaledNode(tmp_path / "node", web=1, workers=2) as node:
         [client], active = node.clients, node.active
@@ -63,6 +73,7 @@ def test_with_redis_no_standby_takes_over_another_file(tmp_path):
         active.stop()
         assert standby.wait_ended() == 1
         assert "deleted or replaced" in standby.tail()
+        assert b"deleted or replaced" in client.read("unknown").body
     assert_untouched(node.data_dir)
 
 

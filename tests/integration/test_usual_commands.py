@@ -319,9 +319,7 @@ def test_the_readme_has_the_real_defaults():
 
 
 def test_pytest_without_the_packages_of_the_suite_says_what_to_install():
-    program = (
-        "import sys, pytest; sys.modules['pytest_asyncio'] = None; pytest.main(['--collect-only'])"
-    )
+    program = "import sys, pytest; sys.modules['django'] = None; pytest.main(['--collect-only'])"
     ended = subprocess.run(
         [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False
     )
@@ -332,16 +330,17 @@ def test_pytest_without_the_packages_of_the_suite_says_what_to_install():
 
 def test_a_plain_pytest_is_make_test_and_a_named_file_runs_whole():
     def collected(*words, without=()):
+        options = "--collect-only", "-q", "--assert=plain", "-p", "no:schemathesis"
         program = (
             f"import sys, pytest; sys.modules.update(dict.fromkeys({without}));"
-            f"sys.exit(pytest.main(['--collect-only', '-q', '-p', 'no:schemathesis', *{words}]))"
+            f"sys.exit(pytest.main([*{options}, *{words}]))"
         )
         return subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True)
 
     plain, quick = (re.findall(".*::.*", it) for it in (collected(), collected("-m", "quick")))
     assert len(plain) == len(quick) > 1_000
     file = "tests/stores/test_killed_migrations.py"
-    assert "postgres" in collected(file, without=("playwright",))
+    assert "postgres" in collected(file, without=("playwright", "schemathesis"))
 
 
 def test_manage_py_test_points_to_pytest(clone):

@@ -136,6 +136,8 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
 async def _refusal(settings: NodeSettings, theirs: Store, node: RemoteNode) -> str:
     """Return why this process must not use the worker with this store; empty if it may."""
     found = await store_check.compare(theirs, settings.database_alias, node.stored)
+    if found is Match.UNKNOWN and registry.has_own_node():
+        _log.warning("store_unchecked", detail="our database does not answer: trusting the worker")
     # A shell or a job needs no store.
     lacks_store = found is Match.UNUSED and registry.has_own_node()
     if found is not Match.OTHER and not lacks_store:

@@ -335,8 +335,7 @@ class NodeSettings:
     local_http: bool = variable(
         "GOSSIP_HTTP_ACCESS",
         parsers.mapping({"open": False, "local": True}),
-        "With `local`, other machines can reach only `/ws` and the probes of liveness and"
-        " readiness.",
+        "With `local`, other machines can reach only `/ws` and the health endpoints.",
         default="open",
     )
     api_tokens: frozenset[str] = variable(
@@ -355,7 +354,7 @@ class NodeSettings:
     tokens_file: Path | None = variable(
         "GOSSIP_TOKENS_FILE",
         parsers.optional(parsers.path()),
-        "TOML file of tokens with a scope; the node reads it again when it changes.",
+        "Token file in TOML, for tokens with a scope; the node reads it again when it changes.",
     )
     reads_need_token: bool = variable(
         "GOSSIP_READ_ACCESS",

@@ -111,7 +111,7 @@ def _compare_members(pair: Pair) -> None:
 
 
 def _header(other: Path) -> None:
-    print(f"| what | elapsed, {other.name} → here | processor time |\n|---|---|---|")
+    print(f"| what | elapsed, {other.name} → here | CPU time |\n|---|---|---|")
 
 
 def _row(what: str, unit: Unit, pair: Pair, load: Callable[[Cluster], Cost], rounds: int) -> None:

@@ -1,4 +1,4 @@
-"""Memory and processor time of an idle node, and its start."""
+"""Memory and CPU time of an idle node, and its start."""
 
 import time
 from statistics import median
@@ -34,7 +34,7 @@ CASE = Case(
     {
         "memory": Figure("memory", Unit.MEGABYTES, "resident; median of a cluster of five"),
         "cpu": Figure(
-            "processor time in a minute",
+            "CPU time in a minute",
             Unit.SECONDS,
             f"scaled from {IDLE_SECONDS} s; median of a cluster of five",
         ),

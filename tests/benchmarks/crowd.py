@@ -84,7 +84,7 @@ def _wait_until_listed(node: NodeProcess, count: int) -> None:
 
 
 def _idle(node: NodeProcess) -> float:
-    """Processor time in a second, once the node has made its snapshot of the new members."""
+    """CPU time in a second, once the node has made its snapshot of the new members."""
     time.sleep(IDLE_SECONDS + 1 if node.client.stats()["totalPeers"] > WATCHED else 1)
     return _spent(node, lambda: time.sleep(IDLE_SECONDS)) / IDLE_SECONDS
 
@@ -141,13 +141,13 @@ CASE = Case(
     crowd,
     {
         "change": Figure(
-            f"processor time of one tag change among {WATCHED:,} members",
+            f"CPU time of one tag change among {WATCHED:,} members",
             Unit.MILLISECONDS,
             f"blocking queries follow {SERVICES} Consul services, and one of them changes;"
             f" median of {CHANGES}",
         ),
         "few": Figure(
-            f"processor time in a second, idle with {FEW} members",
+            f"CPU time in a second, idle with {FEW} members",
             Unit.MILLISECONDS,
             f"mean of {IDLE_SECONDS} s",
         ),

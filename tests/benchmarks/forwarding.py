@@ -58,7 +58,6 @@ def measure() -> Values:
 _FIGURES = {
     "frames": Figure("frames that a node gets for a write", Unit.COUNT, "mean"),
     "time": Figure("a write is on all", Unit.MILLISECONDS, "median, in virtual time"),
-    "missed": Figure("nodes that no push reached", Unit.COUNT, "sum"),
 }
 CASE = Case(
     "A write in large simulated clusters",

@@ -128,7 +128,6 @@ async def _measure(cluster: Cluster) -> Values:
     values = {"write": median(cost.elapsed for cost in singles)}
     values["row"], values["cpu"] = await write(watchers, nodes, WRITES, IN_A_ROW)
     await asyncio.to_thread(cluster.wait_whole, PATIENCE)
-    values["lost"] = watchers.count("peer_removed")
     values["false"] = await _restart(watchers, cluster)
     for name, fail in ("frozen", NodeProcess.pause), ("killed", NodeProcess.kill):
         values[name] = median([await _fail(watchers, cluster, fail) for _ in range(VICTIMS)])
@@ -236,10 +235,7 @@ def _case(size: int, at_once: int, words: str, links: str) -> Case:
                 Unit.SECONDS,
                 "one client awaits each response; once",
             ),
-            "cpu": Figure("their processor time", Unit.SECONDS, "of all nodes together"),
-            "lost": Figure(
-                "running members listed as lost meanwhile", Unit.COUNT, "at all watchers"
-            ),
+            "cpu": Figure("their CPU time", Unit.SECONDS, "of all nodes together"),
             "killed": Figure("all suspect a crashed node", Unit.SECONDS, f"median of {VICTIMS}"),
             "frozen": Figure("all suspect a frozen node", Unit.SECONDS, "likewise"),
             "false": Figure(
@@ -264,7 +260,7 @@ MOST = Case(
         "start": Figure(
             "all start through one bootstrap peer", Unit.SECONDS, "three at a time; once"
         ),
-        "idle": Figure("processor time in an idle minute", Unit.SECONDS, "of all nodes together"),
+        "idle": Figure("CPU time in an idle minute", Unit.SECONDS, "of all nodes together"),
         "false": Figure("false suspicions at rest", Unit.COUNT, f"at all watchers, in {CALM} s"),
         "write": Figure("a write is on all", Unit.MILLISECONDS, "once"),
         "killed": Figure("all suspect a crashed node", Unit.SECONDS, "once"),

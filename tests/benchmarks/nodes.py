@@ -53,7 +53,7 @@ def start(node: NodeProcess, pause: float = TICK) -> float:
 
 
 def settle(node: NodeProcess, idle: float = 0.5) -> None:
-    """Wait until the node uses next to no processor time for a while."""
+    """Wait until the node uses next to no CPU time for a while."""
     used = -1.0
 
     def rests() -> bool:
@@ -72,7 +72,7 @@ def key_count(node: NodeProcess) -> int:
 
 
 def cpu(node: NodeProcess) -> float:
-    """Processor time of the node, with threads that have ended; more exact than `cpu_seconds`."""
+    """CPU time of the node, with threads that have ended; more exact than `cpu_seconds`."""
     clock = ctypes.c_int()
     if error := _LIBC.clock_getcpuclockid(node.pid, ctypes.byref(clock)):
         raise OSError(error, os.strerror(error))

@@ -1,7 +1,7 @@
 """What publishing costs while no consumer listens: `python -m tests.benchmarks.publishing`.
 
 Nodes that publish, as by default, run beside nodes that do not, or beside those of another
-checkout, and get their loads in turn. The figures are medians of the processor time of all
+checkout, and get their loads in turn. The figures are medians of the CPU time of all
 processes of a node, Redis included.
 """
 

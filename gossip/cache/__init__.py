@@ -1,4 +1,4 @@
-"""A backend of Django's cache whose content is the replicated state: see `docs/django/cache.md`.
+"""A backend of Django's cache whose content is the replicated state: see `docs/reference/cache.md`.
 
 CACHES = {"default": {…}, "gossip": {"BACKEND": "gossip.cache.GossipCache"}}
 """

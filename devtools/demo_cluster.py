@@ -12,6 +12,7 @@ import ctypes
 import http.client
 import json
 import os
+import secrets
 import signal
 import socket
 import subprocess
@@ -130,6 +131,8 @@ class DemoCluster:
     def __init__(self, port: int, directory: Path) -> None:
         self.ports = range(port, port + PORTS)
         self.directory = directory
+        self.user = os.environ.get("DJANGO_SUPERUSER_USERNAME") or "admin"
+        self.password = os.environ.get("DJANGO_SUPERUSER_PASSWORD") or secrets.token_hex(8)
         one, two, *web = self.ports
         self.nodes = [
             self._process(f"node-{number}", at, at) for number, at in enumerate((one, two), 1)
@@ -178,6 +181,8 @@ class DemoCluster:
             "GOSSIP_PUBLIC_URL": _endpoint(public),
             "GOSSIP_DATA_DIR": str(self.directory / name),
             "GOSSIP_BOOTSTRAP_PEERS": ",".join(_endpoint(each) for each in self.ports[:NODES]),
+            "DJANGO_SUPERUSER_USERNAME": self.user,
+            "DJANGO_SUPERUSER_PASSWORD": self.password,
         }
         if public == self.ports[NODES - 1]:
             settings["GOSSIP_DATA_DIR"] = str(self._scaled)
@@ -246,10 +251,14 @@ def _welcome(cluster: DemoCluster) -> str:
             zip(cluster.ports, (*cluster.nodes, *cluster.web), strict=True), start=1
         )
     )
+    # A password that the user has chosen may be in use elsewhere, so it stays off the screen.
+    chosen = os.environ.get("DJANGO_SUPERUSER_PASSWORD")
+    password = "in DJANGO_SUPERUSER_PASSWORD" if chosen else cluster.password
     return (
         f"\nThey are one cluster. Their status pages:\n{pages}"
         f"Node 3 is two web processes, a worker, pid {cluster.active.pid}, and one that stands by,"
         f" pid {cluster.standby.pid}.\n"
+        f"Each has an admin at /admin/, with the user {cluster.user} and the password {password}\n"
         "Write at one node, and read at another:\n"
         f"  curl -X POST http://localhost:{one}/gossip/data -H 'Content-Type: application/json'"
         """ -d '{"key": "greeting", "value": "hello"}'\n"""

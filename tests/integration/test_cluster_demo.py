@@ -97,6 +97,13 @@ def test_the_demo_runs_one_cluster_replaces_its_worker_and_cleans_up(temporary: 
         assert curl(write)["success"]
         eventually(lambda: curl(read) == {"success": True, "data": "hello"})
         assert len({client.node_id() for client in clients}) == 3
+        [login] = re.findall(r"user (\S+) and the password (\S+)", printed)
+        admins = [f"{url}admin/" for url in re.findall(r"(http://localhost:\d+/) ", printed)]
+        # One browser stays logged in at all nodes, though cookies ignore the port.
+        with httpx.Client(trust_env=False, timeout=60) as browser:
+            for admin in admins[:3]:
+                log_in(browser, admin, *login)
+            assert [browser.get(admin).status_code for admin in admins] == [200] * PORTS
         assert len(shown.processes()) == 7, "six and a Redis server"
         # This worker started the Redis server, and nothing else would stop it.
         (worker,) = re.findall(r"a worker, pid (\d+)", printed)
@@ -126,6 +133,12 @@ def test_the_demo_names_a_port_that_is_in_use(temporary: Path) -> None:
         assert f"{taken} cannot be bound (Address already in use)" in printed
         assert shown.program.wait(10) == 1
         assert list(temporary.iterdir()) == []
+
+
+def log_in(browser: httpx.Client, admin: str, user: str, password: str) -> None:
+    url = f"{admin}login/"
+    [token] = re.findall(r'csrfmiddlewaretoken" value="(\w+)', browser.get(url).text)
+    browser.post(url, data={"username": user, "password": password, "csrfmiddlewaretoken": token})
 
 
 def curl(command: str) -> Any:

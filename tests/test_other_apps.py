@@ -63,8 +63,6 @@ def test_an_app_that_would_cache_objects_in_the_state_gives_a_warning(
 def test_an_app_that_would_take_the_database_of_the_node_gives_a_warning(
     tmp_path: Path, app: str, chosen: object, warns: bool
 ) -> None:
-    # The check needs only the name of the app.
-    (tmp_path / f"{app}.py").touch()
     name = f"{app.upper()}_DATABASES"
     own = {"DATABASES": {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}}
     output = checked(tmp_path, app, own | ({name: chosen} if chosen else {}))

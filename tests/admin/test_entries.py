@@ -414,9 +414,3 @@ def test_a_node_that_has_not_caught_up_denies_no_key(client: Client) -> None:
     assert "Keys may be missing" in listed(client)[0]
     assert "Perhaps it was deleted" not in page_of_missing_key()
     assert client.get(f"{LIST}long/change/").status_code == 200
-
-
-def test_the_list_has_what_the_theme_unfold_needs_to_show_its_buttons(client: Client) -> None:
-    answer = client.get(LIST)
-    assert re.search(r'<select name="action"[^>]* x-model="action"', answer.content.decode())
-    assert answer.context["cl"].model_admin.show_add_link

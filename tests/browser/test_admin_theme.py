@@ -1,0 +1,53 @@
+"""The entries in the admin of a site that has the theme Unfold."""
+
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from tests.support.browser import Visit
+from tests.support.ports import free_port
+from tests.support.site import Instance, Server, copy
+from tests.support.warm import run
+
+pytestmark = pytest.mark.full
+
+THEME = """
+INSTALLED_APPS.insert(0, "unfold")
+# Without an icon, the browser logs an error.
+UNFOLD = {"SITE_FAVICONS": [{"rel": "icon", "href": "data:,"}]}
+"""
+PREPARE = """
+from django.core.management import call_command
+call_command("migrate")
+User.objects.create_superuser("operator", password="secret")
+"""
+
+
+def test_unfold_shows_the_buttons_that_add_and_delete(browser: Browser, tmp_path: Path) -> None:
+    site = copy(tmp_path / "site")
+    with (site / "shop/settings.py").open("a") as settings:
+        settings.write(THEME)
+    # Without the reloader, whose child would outlive the test.
+    shop = Instance(free_port(), site, Server.RUNSERVER)
+    runserver = shop.command()
+    shop.command = lambda: [*runserver, "--noreload"]
+    command = [sys.executable, "manage.py", "shell", "-c", PREPARE]
+    prepared = run(command, cwd=site, env=shop.environment(), within=60)
+    assert prepared.returncode == 0, prepared.stderr
+    with shop, closing(Visit(browser, shop.port)) as visit:
+        page = visit.open("admin/gossip/entryrow/", live=False)
+        page.locator("[name=username]").fill("operator")
+        page.locator("[name=password]").fill("secret")
+        page.get_by_role("button", name="Log in").click()
+        page.locator("a[href$='entryrow/add/']").first.click()
+        page.locator("[name=key]").fill("flags/sale")
+        page.locator("[name=value]").fill("true")
+        page.locator("[name=_save]").click()
+        page.locator(".action-select[value='flags/sale']").check()
+        page.locator("[name=action]").select_option("delete_selected")
+        page.locator("button[name=index]").click()
+        page.get_by_role("button", name="Delete them").click()
+        expect(page.get_by_text("1 entry was deleted")).to_be_visible()

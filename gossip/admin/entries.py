@@ -126,7 +126,7 @@ class EntryAdmin(LargeTableAdmin):
     list_per_page = 100
     list_filter = (changelist.AfterKeyFilter, *_BY_COLUMNS)
     lookups = tuple(each.parameter_name for each in list_filter)
-    list_display = ("shown_key", "preview", "listed_time", "listed_end", "writer", "listed_version")
+    list_display = ("shown_key", "preview", "listed_time", "listed_end", "writer")
     list_display_links = ("shown_key",)
     # Only the column with an index: any other would sort the whole table.
     sortable_by = ("shown_key",)
@@ -200,11 +200,6 @@ class EntryAdmin(LargeTableAdmin):
         if not entry.lasts(changelist.now()):
             return format_html("<em>{}</em>", "expired")
         return preview(entry.value, PREVIEW)
-
-    @admin.display(description="version")
-    def listed_version(self, row: EntryRow) -> int | None:
-        """Return the version for a list."""
-        return None if (entry := _listed(row)) is None else entry.version
 
     @admin.display(description="written")
     def listed_time(self, row: EntryRow) -> str | None:

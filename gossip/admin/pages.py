@@ -155,7 +155,7 @@ FORGET = AdminPage(
 REFUSED_INPUT = AdminPage(
     "refused", "Refused input", "now/refused/", refused, "gossip.view_noderow"
 )
-HISTORY = AdminPage("history", "What happened", "now/history/", history, "gossip.view_historyrow")
+HISTORY = AdminPage("history", "History", "now/history/", history, "gossip.view_historyrow")
 ASIDE = AdminPage(
     "aside", "Deferred updates", "now/aside/", aside, "gossip.view_entryrow", listed=False
 )

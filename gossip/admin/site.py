@@ -4,11 +4,12 @@ from http import HTTPStatus
 from math import ceil
 from typing import Any
 
+from django.apps import apps
 from django.conf import settings
 from django.contrib.admin import AdminSite, autodiscover
 from django.contrib.auth.decorators import login_not_required
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern, URLResolver
+from django.urls import URLPattern, URLResolver, reverse
 from django.utils.decorators import method_decorator
 
 from gossip.admin import pages, tables
@@ -74,16 +75,16 @@ class NodeAdminSite(AdminSite):
         return [*(page.pattern(self) for page in self.node_pages), *super().get_urls()]
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
-        """Return Django's list with our pages in front, and with one entry for members."""
+        """Return Django's list, with one section for the node's tables and pages in front."""
         listed = list(super().get_app_list(request, app_label))
-        if app_label is not None:
+        if app_label not in {None, "gossip"}:
             return listed
-        for app in listed:
-            # The page of members needs the same permission, and links to the stored ones.
-            if app["app_label"] == "gossip" and pages.MEMBERS.allowed(request):
-                app["models"] = [each for each in app["models"] if each["model"] is not PeerRow]
-        listed = [app for app in listed if app["models"]]
-        live = [
+        others = [app for app in listed if app["app_label"] != "gossip"]
+        lines = [line for app in listed if app["app_label"] == "gossip" for line in app["models"]]
+        if pages.MEMBERS.allowed(request):
+            # The page of members links to the stored ones.
+            lines = [line for line in lines if line["model"] is not PeerRow]
+        lines += [
             {
                 "name": page.title,
                 "object_name": page.name,
@@ -95,7 +96,14 @@ class NodeAdminSite(AdminSite):
             for page in self.node_pages
             if page.listed and page.allowed(request)
         ]
-        if not live:
-            return listed
-        head = {"name": "Now", "app_label": "now", "app_url": "", "has_module_perms": True}
-        return [{**head, "models": live}, *listed]
+        if not lines:
+            return others
+        # Django makes no section for a user who may see one of our pages but no table.
+        section = {
+            "name": apps.get_app_config("gossip").verbose_name,
+            "app_label": "gossip",
+            "app_url": reverse("admin:app_list", args=["gossip"], current_app=self.name),
+            "has_module_perms": True,
+            "models": sorted(lines, key=lambda line: line["name"]),
+        }
+        return [section, *others]

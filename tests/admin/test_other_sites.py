@@ -70,7 +70,7 @@ def test_a_lost_member_can_be_forgotten(client: Client, port: FakePort, name: st
 
 def test_the_other_live_pages_are_below_the_node(client: Client, port: FakePort, name: str) -> None:
     port.past.add(1, "peer_removed", "0xa", "node3")
-    assert "node3 is lost" in browse(client, name, "Node", "What happened")
+    assert "node3 is lost" in browse(client, name, "Node", "History")
     assert "did not take" in browse(client, name, "Node", "Refused input")
 
 

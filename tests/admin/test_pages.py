@@ -47,6 +47,7 @@ def test_a_silent_member_with_an_open_socket_is_not_called_connected(
 def table(page: str) -> list[dict[str, str]]:
     """Return the rows of the list, with the text of each cell under its heading."""
     listed = page.partition('class="plain"')[2]
+    listed = re.sub(r'<div class="quiet address">.*?</div>', "", listed)
     headings, *rows = (
         [strip_tags(cell).strip() for cell in re.findall(r"<t[hd]\b.*?</t[hd]>", row)]
         for row in re.findall(r"<tr>.*?</tr>", listed, re.DOTALL)
@@ -234,3 +235,27 @@ def test_the_pages_of_members_link_to_each_other(
     assert 'href="/admin/gossip/peerrow/">Stored members' in client.get("/admin/now/members/").text
     assert '<li><a href="/admin/now/members/">' in client.get("/admin/gossip/peerrow/").text
     assert client.get("/admin/gossip/").status_code == 200
+
+
+def sections(page: str) -> list[list[str]]:
+    """Return the sections of an index or a sidebar: of each its name, then its lines."""
+    return [
+        re.findall(r'(?:<caption|<th scope="row")[^>]*>\s*<a [^>]*>(.*?)</a>', section)
+        for section in re.findall(r"<caption>.*?</table>", page, re.DOTALL)
+    ]
+
+
+def test_the_node_has_one_section_before_the_users(client: Client) -> None:
+    ours = ["Gossip", "Entries", "History", "Members", "Node", "Refused input"]
+    [users] = sections(client.get("/admin/auth/").text)
+    assert sections(client.get("/admin/").text) == [ours, users]
+    assert sections(client.get("/admin/now/history/").text) == [ours, users]
+    assert sections(client.get("/admin/gossip/").text) == [ours]
+
+
+def test_the_section_is_there_for_a_user_who_may_see_a_page_but_no_table(client: Client) -> None:
+    client.force_login(user := User.objects.create(username="reader", is_staff=True))
+    assert sections(client.get("/admin/").text) == []
+    user.user_permissions.add(Permission.objects.get(codename="view_historyrow"))
+    for path in "/admin/", "/admin/gossip/":
+        assert sections(client.get(path).text) == [["Gossip", "History"]]

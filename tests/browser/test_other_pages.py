@@ -13,11 +13,18 @@ from tests.support.process import NodeProcess
 pytestmark = pytest.mark.full
 
 NAME, PASSWORD = "operator", "correct horse battery"
+POD = "billing-worker-7d9f8b6c5-x2k4q"
 
 
 @pytest.fixture(scope="module")
 def node(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    settings = {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
+    settings = {
+        "DJANGO_SUPERUSER_USERNAME": NAME,
+        "DJANGO_SUPERUSER_PASSWORD": PASSWORD,
+        "GOSSIP_NODE_NAME": POD,
+        "GOSSIP_REGION": "eu-central-1",
+        "GOSSIP_TAGS": "http=billing.example.com:8080",
+    }
     data_dir = tmp_path_factory.mktemp("pages") / "node"
     with NodeProcess(free_port(), data_dir, settings=settings) as node:
         yield node
@@ -74,10 +81,14 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
 
 def test_all_columns_of_the_entries_fit_on_a_laptop(visit: Visit, node: NodeProcess) -> None:
     node.client.request("PUT", "/gossip/data/services/billing/address?ttl=600", b'"10.0.0.7:8080"')
-    visit.page.set_viewport_size({"width": 1366, "height": 768})
     page = logged_in(visit, "admin/gossip/entryrow/")
-    expect(page.locator("td.field-writer").first).to_have_text(f"localhost:{node.port}")
+    expect(page.locator("td.field-writer").first).to_have_text(POD)
     assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
+
+
+def test_all_columns_of_the_members_fit_on_a_laptop(visit: Visit) -> None:
+    page = logged_in(visit, "admin/now/members/")
+    assert page.locator(".plain").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
 @pytest.mark.parametrize("path", ["now/members/", "now/history/"])

@@ -33,7 +33,7 @@ SERIES: Final = (
     Series("commit", "Slowest writes durable within", "ms"),
     Series("lag", "Timers late by", "ms"),
     Series("members", "Other members"),
-    Series("keys", "Keys"),
+    Series("keys", "Entries"),
 )
 
 

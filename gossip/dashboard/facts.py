@@ -60,7 +60,7 @@ def configuration() -> list[Fact]:
     return [
         Fact("Gossip interval", f"{node.interval:,} ms", "GOSSIP_INTERVAL"),
         Fact("Fanout", f"{node.fanout} per round", "GOSSIP_FANOUT"),
-        Fact("Write concern", f"on the disk of {copies}", "GOSSIP_COPIES"),
+        Fact("Copies", f"on the disk of {copies}", "GOSSIP_COPIES"),
         Fact("First start", _first_start(), "GOSSIP_FOUND_AFTER"),
         Fact("Who may join", texts.ADMISSION[node.admission], "GOSSIP_ADMISSION"),
         Fact(

@@ -18,9 +18,16 @@ TEXT: Final = 512
 PREFIX: Final = 6 * TEXT
 """The most characters of a prefix that are used. It allows for a key in which every character is
 escaped."""
-VIEWS: Final = ("overview", "members", "services", "keys", "history", "counters")
-"""The views of the page. A parameter selects one, because a path might belong to the site that
-includes the page."""
+VIEWS: Final = {
+    "overview": "Overview",
+    "members": "Members",
+    "services": "Services",
+    "keys": "Entries",
+    "history": "History",
+    "counters": "Counters",
+}
+"""The views of the page, with their titles. A parameter selects one, because a path might belong
+to the site that includes the page."""
 _IMPLIED: Final = {
     "prefix": "keys", "after": "keys",
     "member": "members", "status": "members", "sort": "members", "page": "members",

@@ -218,6 +218,7 @@ def _context(seen: Snapshot) -> dict[str, Any]:
     return {
         "query": seen.query,
         "views": queries.VIEWS,
+        "view_title": queries.VIEWS[view],
         "called": display_name(seen.node.me),
         "me": seen.node.me,
         "clock": clock(seen.now),

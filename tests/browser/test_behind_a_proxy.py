@@ -63,7 +63,7 @@ def visit(browser: Browser, proxy: Nginx, node: NodeProcess) -> Iterator[Visit]:
 
 def test_the_status_page_updates_itself_behind_a_proxy(visit: Visit, node: NodeProcess) -> None:
     page = visit.open("node1/")
-    page.get_by_label("Views").get_by_role("link", name="Keys").click()
+    page.get_by_label("Views").get_by_role("link", name="Entries").click()
     node.client.set("by/path", 1)
     page.get_by_role("link", name="by/").click()
     entry = page.locator("#entries .entry", has_text="by/path")

@@ -44,7 +44,7 @@ def test_a_token_in_the_url_opens_the_live_status_page(browser: Browser, node: N
     visit = Visit(browser, node.port)
     visit.page.goto(f"http://anybody:{TOKEN}@localhost:{node.port}/")
     visit.page.wait_for_selector("#live[data-state=live]")
-    go_to_keys = visit.page.get_by_label("Views").get_by_role("link", name="Keys")
+    go_to_keys = visit.page.get_by_label("Views").get_by_role("link", name="Entries")
     go_to_keys.click()
     visit.page.wait_for_selector("#prefix")
     write(node, "with-a-url")

@@ -385,7 +385,7 @@ def test_the_page_fits_desktops_and_phones(
         assert page.evaluate("document.documentElement.scrollWidth") == size["width"], page.url
         page.get_by_role("contentinfo").scroll_into_view_if_needed()
         expect(page.locator("#node-name")).to_be_in_viewport(ratio=1)
-        link = page.get_by_label("Views").get_by_role("link", name=view)
+        link = page.get_by_label("Views").get_by_role("link", name=VIEWS[view])
         link.click()
         expect(link).to_have_attribute("aria-current", "page")
         page.wait_for_load_state()
@@ -398,5 +398,5 @@ def test_the_page_supports_keyboards_and_screen_readers(visit: Open) -> None:
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
     for role in ("banner", "main", "contentinfo"):
         expect(page.get_by_role(role)).to_have_count(1)
-    for name in ("Other members", "Keys", "Quota", "Recent events", "This node", "Settings"):
+    for name in ("Other members", "Entries", "Quota", "Recent events", "This node", "Settings"):
         expect(page.get_by_role("region", name=re.compile(f"^{name}"))).to_have_count(1)

@@ -384,7 +384,9 @@ async def test_every_view_names_the_node_and_warns_of_problems(
     port.set_overview(me=msgspec.structs.replace(ME, name="node1"))
     text = await page(client, f"?view={view}")
     assert '<span id="node-name">node1</span>' in text
-    assert re.findall(r'aria-current="page">(\w+)', text) == [view.title()]
+    title = "Entries" if view == "keys" else view.title()
+    assert re.findall(r'aria-current="page">(\w+)', text) == [title]
+    assert view == "overview" or f"<title>{title} · " in text
     assert "Gossip-Stale" not in text
     port.stale = "minority"
     port.set_overview(reasons=("journal: full",))
@@ -413,7 +415,7 @@ async def test_the_overview_counts_members_and_encrypted_links(
         port.views[-1] = msgspec.structs.replace(port.views[-1], encryption=link)
     port.set_overview(reasons=("provisional: node2 is silent",))
     text = plain(await page(client))
-    for said in ("2 active, 1 suspected", "Encrypted links 1 of 2", "Keys 0 provisional"):
+    for said in ("2 active, 1 suspected", "Encrypted links 1 of 2", "Entries 0 provisional"):
         assert said in text, said
 
 
@@ -421,8 +423,8 @@ async def test_the_overview_counts_members_and_encrypted_links(
     ("changes", "said"),
     [
         ({"interval": 1_500, "fanout": 7}, "Gossip interval 1,500 ms Fanout 7 per round"),
-        ({"copies": 2}, "Write concern on the disk of 2 nodes"),
-        ({"copies": "all"}, "Write concern on the disk of all nodes"),
+        ({"copies": 2}, "Copies on the disk of 2 nodes"),
+        ({"copies": "all"}, "Copies on the disk of all nodes"),
         ({"bootstrap_peers": ()}, "First start bootstraps a new cluster"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": 5_000}, "bootstraps after 5 s"),
         ({"bootstrap_peers": ("ws://b/ws",), "found_after": 60_000}, "after 1 min Who"),

@@ -81,7 +81,7 @@ spec:
               app.kubernetes.io/name: gossipnode
       containers:
         - name: node
-          image: registry.example/gossipnode:0.7.0
+          image: registry.example/gossipnode:0.8.0
           ports:
             - name: http
               containerPort: 3001

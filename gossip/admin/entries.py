@@ -201,10 +201,13 @@ class EntryAdmin(LargeTableAdmin):
             return format_html("<em>{}</em>", "expired")
         return preview(entry.value, PREVIEW)
 
-    @admin.display(description="written")
+    @admin.display(description="written, version")
     def listed_time(self, row: EntryRow) -> str | None:
-        """Return `written` for a list."""
-        return None if (entry := _listed(row)) is None else self.written(entry)
+        """Return `written` above the version: a laptop has no room for another column."""
+        if (entry := _listed(row)) is None:
+            return None
+        version = format_html('<div class="mini quiet nowrap">{}</div>', entry.version)
+        return self.written(entry) + version
 
     @admin.display(description="written")
     def written(self, row: EntryRow | Entry) -> str:

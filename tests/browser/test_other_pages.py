@@ -81,8 +81,10 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
 
 def test_all_columns_of_the_entries_fit_on_a_laptop(visit: Visit, node: NodeProcess) -> None:
     node.client.request("PUT", "/gossip/data/services/billing/address?ttl=600", b'"10.0.0.7:8080"')
+    version = str(node.client.set("flag", 1))
     page = logged_in(visit, "admin/gossip/entryrow/")
     expect(page.locator("td.field-writer").first).to_have_text(POD)
+    expect(page.locator("#result_list")).to_contain_text(version)
     assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 

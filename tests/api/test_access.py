@@ -312,3 +312,22 @@ async def test_a_read_token_reads_and_cannot_write(
         refused = await client.request(method, f"/gossip/{path}", json=1)
         assert refused.status_code == 403
         assert "can only read" in refused.json()["message"]
+
+
+async def test_the_refusal_of_a_head_request_has_no_body(configure: Configure) -> None:
+    configure(api_tokens=TOKENS, reads_need_token=True)
+    # HTTPX would drop the body by itself.
+    refused = await ask(ApiHandler(), scope("HEAD", b"/gossip/data"))
+    assert (refused.status, refused.body) == (401, b"")
+
+
+async def test_settings_that_change_while_the_body_arrives_apply_to_the_write(
+    configure: Configure, client: httpx.AsyncClient
+) -> None:
+    async def body():
+        yield b'{"key": "k",'
+        configure(api_tokens=TOKENS)
+        yield b'"value": 1}'
+
+    headers = {"Content-Type": "application/json"}
+    assert (await client.post("/gossip/data", content=body(), headers=headers)).status_code == 401

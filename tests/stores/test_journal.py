@@ -69,7 +69,7 @@ async def opened(alias: str, answers: Answers, bound: int = module.BOUND) -> Dat
     """Open the journal of a new epoch."""
     life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
     return DatabaseJournal(
-        answers.took, answers.refused, epoch=life.epoch, alias=alias, bound=bound
+        answers.took, answers.refused, epoch=life.epoch, alias=alias, bound=bound, node_id="me"
     )
 
 
@@ -405,3 +405,30 @@ async def test_changes_of_known_members_and_the_history_share_a_later_transactio
             assert journal.backlog == 2
             urgent()
             await until(lambda: journal.backlog == 0)
+
+
+async def test_a_forgotten_member_that_returns_is_stored_as_promptly_as_a_new_one(
+    alias: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, "BOOKKEEPING", 3_600)
+    member = PeerRecord(node_id="a", gossip_endpoint="ws://a/ws")
+    async with running(alias) as (journal, _):
+        journal.store_peer(member)
+        journal.forget_peer("a")
+        await until(lambda: journal.backlog == 0)
+        journal.store_peer(member)
+        await until(lambda: journal.backlog == 0)
+
+
+async def test_a_learned_entry_waits_for_the_next_retry(
+    alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, "RETRY_FIRST", 3_600.0)
+    async with running(alias) as (journal, _):
+        with locked(file):
+            journal.store_entry(Entry("first", 1, b"1"))
+            await until(lambda: journal.error is not None)
+        journal.store_entry(Entry("second", 1, b"1"))
+        await asyncio.sleep(6 * module.GATHER)
+        assert await stored(alias) == {}
+    assert set(await stored(alias)) == {"first", "second"}

@@ -1,4 +1,5 @@
 import gc
+import sqlite3
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -7,6 +8,7 @@ from django.db import DatabaseError, connections
 from pytest_django import DjangoDbBlocker
 
 from gossip.stores.migrating import prepare_database
+from gossip.stores.sqlite import uri_to_read
 from tests.stores.databases import database_at
 
 
@@ -59,3 +61,9 @@ def test_the_database_of_a_host_project_keeps_its_rights(
     monkeypatch.delitem(connections.databases[alias]["OPTIONS"], "factory")
     prepare_database(alias=alias)
     assert file.stat().st_mode & 0o777 == 0o664
+
+
+def test_reading_a_missing_database_does_not_create_it(file: Path) -> None:
+    with pytest.raises(sqlite3.OperationalError, match="unable to open"):
+        sqlite3.connect(uri_to_read(file), uri=True).close()
+    assert not file.exists()

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 from redis.asyncio import Redis
+from structlog.testing import capture_logs
 
 from gossip.conf import NodeSettings, load
 from gossip.core.config import Config
@@ -25,6 +26,8 @@ from gossip.rpc.protocol import RemotePort
 from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.ports import DialRefused, Hub, TakenOver, Unavailable
+from gossip.stores.loading import begin_epoch
+from tests.stores.test_journal import execute
 from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
 from tests.support.valkey import Valkey
 
@@ -140,3 +143,14 @@ async def test_a_worker_that_has_lost_says_whether_to_a_worker_or_to_redis(
             election = LeaseElection(settings, redis, layer, "me")
             assert not await election.campaign()
             assert why in election.why_lost
+
+
+async def test_a_database_that_fails_for_a_while_does_not_count_as_a_takeover(alias: str) -> None:
+    life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
+    with capture_logs() as logs:
+        await asyncio.to_thread(execute, alias, "ALTER TABLE gossip_node RENAME TO away")
+        holds = asyncio.create_task(lease_election._epoch_holds(life.epoch, alias))
+        await until(lambda: bool(logs) or holds.done())
+    await asyncio.to_thread(execute, alias, "ALTER TABLE away RENAME TO gossip_node")
+    assert await holds
+    assert logs[0]["event"] == "epoch_unknown"

@@ -1,0 +1,30 @@
+"""Processes that share a data directory without Redis. None of them opens its port."""
+
+import pytest
+from structlog.testing import capture_logs
+
+from gossip.conf import load
+from gossip.host.workers.election import Role, by_lock
+from gossip.stores.lock import DirectoryTaken
+
+
+def candidate(directory, role, **variables):
+    return by_lock(load({"GOSSIP_DATA_DIR": str(directory), **variables}, directory), role)
+
+
+@pytest.mark.parametrize(("role", "warns"), [(Role.SERVER, True), (Role.WORKER, False)])
+async def test_a_worker_may_announce_another_port_without_a_warning(tmp_path, role, warns):
+    with capture_logs() as logs:
+        async with candidate(tmp_path, role, GOSSIP_PUBLIC_URL="ws://localhost:8000/ws") as only:
+            assert await only.campaign()
+    assert any(line["event"] == "port_differs" for line in logs) == warns
+
+
+async def test_a_web_server_takes_a_rungossip_on_a_chosen_port_for_another_node(tmp_path):
+    async with (
+        candidate(tmp_path, Role.SERVER, PORT="3002") as rungossip,
+        candidate(tmp_path, Role.WEB, PORT="8000") as web,
+    ):
+        assert await rungossip.campaign()
+        with pytest.raises(DirectoryTaken):
+            await web.campaign()

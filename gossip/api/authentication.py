@@ -30,5 +30,5 @@ class NodeToken(BaseAuthentication):
 
     def authenticate(self, request: Request) -> tuple[TokenUser, None] | None:
         # Only the view of `gossip.api.policies` has this attribute.
-        token = getattr((request.parser_context or {}).get("view"), "node_token", None)
+        token = getattr(request.parser_context.get("view"), "node_token", None)
         return (TokenUser(token.name), None) if token and token.is_enforced else None

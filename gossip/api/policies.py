@@ -87,5 +87,5 @@ def _despite_token(
     bare.META = {name: it for name, it in bare.META.items() if name != "HTTP_AUTHORIZATION"}
     # A cached property of `META`.
     del bare.headers
-    context = dict(request.parser_context or {})
+    context = dict(request.parser_context)
     return authenticate(Request(bare, request.parsers, parser_context=context))

@@ -81,6 +81,15 @@ def test_a_project_that_does_not_check_the_host_header_gives_an_error(settings: 
     assert ids(checks.host_header()) == ["gossip.E002"]
 
 
+@pytest.mark.parametrize("embedded", [False, True])
+def test_a_site_gets_no_warning_of_its_own_sessions_and_hosts(settings, monkeypatch, embedded):
+    monkeypatch.setattr(checks, "is_tested", lambda: False)
+    monkeypatch.setattr(checks, "has_added_app", lambda: True)
+    settings.GOSSIP = replace(settings.GOSSIP, embedded=embedded)
+    found = ids(checks.cookie_sessions() + checks.wildcard_host())
+    assert found == ([] if embedded else ["gossip.W012", "gossip.W013"])
+
+
 DURABLE = {
     "transaction_mode": "immediate",
     "init_command": "pragma journal_mode = wal; pragma synchronous(2)",

@@ -8,7 +8,7 @@ import pytest
 from gossip.core.effects import Effect, Notice
 from gossip.core.events import Fetched
 from gossip.core.limits import Limits
-from tests.support.core import Subject, mesh
+from tests.support.core import BOOTSTRAP, Subject, bootstrapped, mesh
 from tests.support.frames import Frame, exchange, heartbeat, legacy_join, message
 
 DEEP = json.loads("[" * 40 + "]" * 40)
@@ -54,6 +54,19 @@ def test_a_refused_frame_is_logged_with_its_field(frame: Frame | str, named: str
     [(peer, why)] = logged(subject.receive(1, frame))
     assert (peer, named in why) == ("not joined", True), why
     assert subject.statuses() == {}
+
+
+def test_a_peer_that_we_dialed_is_named_by_its_url_until_it_joins() -> None:
+    subject = bootstrapped()
+    subject.reach(1, BOOTSTRAP)
+    assert [peer for peer, _ in logged(subject.receive(1, "{"))] == [BOOTSTRAP]
+
+
+def test_a_key_full_of_escapes_does_not_make_a_long_line() -> None:
+    subject = Subject()
+    subject.joined(1, "p")
+    [(_, why)] = logged(subject.receive(1, pushing("p", key="\x01" * 600)))
+    assert len(why) == 300
 
 
 @pytest.mark.parametrize(

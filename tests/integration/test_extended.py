@@ -27,6 +27,7 @@ INSTALLED_APPS += ["shop"]
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 """,
     URLS: """
+from django.core.files.storage import default_storage
 from shop import views
 urlpatterns = [
     path("gossip/data/mine", views.later),
@@ -35,6 +36,7 @@ urlpatterns = [
     path("later", views.later),
     path("size", views.size),
     path("fault", lambda request: 1 / 0),
+    path("document", lambda request: default_storage.open("../secret")),
 ]
 """,
     ROUTING: """
@@ -142,6 +144,8 @@ def test_the_views_and_consumers_of_the_project_are_served(tmp_path, launch, pre
         assert web.get("/static/shop.css").status_code == 200
         assert web.get("/nowhere").json()["success"] is False
         assert web.get("/fault").json()["success"] is False
+        # Django's own message names a directory of the server.
+        assert web.get("/document").json()["message"] == "Bad request"
         # More than a peer may send before it has proved that it has the cluster key.
         with websocket(web, "/length") as link:
             link.send("x" * 100_000)

@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.process import ROOT, Launch
 from tests.support.project import Checkout
+from tests.support.shop import SEPARATE, Shop
 
 SETTINGS = "gossipnode/settings.py"
 APP = {SETTINGS: 'INSTALLED_APPS += ["shop"]', "shop/__init__.py": ""}
@@ -116,6 +117,17 @@ def test_the_owners_code_is_silent_and_has_tracebacks(tmp_path):
     output = checkout.manage("shell", "-v0", "-c", QUERY.format("missing"), status=1)
     assert "Traceback" in output
     assert "the database is" not in output
+
+
+def test_migrate_lists_nothing_at_verbosity_0(tmp_path):
+    assert "Applied" not in Shop(tmp_path).manage("migrate", "-v0")
+
+
+def test_migrate_fakes_no_table_in_the_owners_separate_database(tmp_path):
+    shop = Shop(tmp_path, SEPARATE)
+    shop.manage("migrate", "shop")
+    shop.manage("migrate", "shop", "zero", "--fake")
+    assert "already exists" in shop.manage("migrate", "shop", status=1)
 
 
 def test_only_an_open_cursor_keeps_a_forked_process_from_the_database(tmp_path):

@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+from dataclasses import replace
 from io import BytesIO
 from typing import Any
 
@@ -70,6 +71,29 @@ async def test_another_page_may_link_to_the_admin_but_not_load_it(
     answer = await ask(long_path(ApiHandler()), asked)
     assert answer.status == status
     assert answer.headers["cross-origin-resource-policy"] == "same-origin"
+
+
+async def test_the_admin_keeps_its_guard_below_a_forced_script_name(settings):
+    settings.FORCE_SCRIPT_NAME = "/shop"
+    asked = scope(
+        "GET",
+        b"/shop" + LOGIN,
+        headers={
+            "sec-fetch-site": "same-site",
+            "sec-fetch-mode": "no-cors",
+            "sec-fetch-dest": "script",
+        },
+    )
+    answer = await ask(long_path(ApiHandler()), asked)
+    assert (answer.status, b"may not use the admin" in answer.body) == (403, True)
+
+
+@pytest.mark.parametrize(("embedded", "status"), [(False, 400), (True, 404)])
+async def test_the_node_of_a_site_ignores_a_forwarded_host(settings, embedded, status):
+    settings.GOSSIP = replace(settings.GOSSIP, embedded=embedded)
+    settings.USE_X_FORWARDED_HOST = True
+    asked = scope("GET", b"/gossip/nowhere", headers={"x-forwarded-host": "shop.example"})
+    assert (await ask(ApiHandler(), asked)).status == status
 
 
 @pytest.mark.parametrize(

@@ -188,13 +188,17 @@ def test_one_silent_peer_that_refutes_through_others_is_no_split():
     assert len(forwarded_on(subject)) == 4
 
 
-def lacking(count, **changes):
-    """A node of a full mesh that has heard of so many further members through "p05"."""
+def lacking(count, through=5, **changes):
+    """A node of a full mesh that has heard of so many further members through one link."""
     subject = linked(meshed=True, **changes)
     far = (record(f"far{at}", capabilities=(NATIVE, MESH, EAGER)) for at in range(count))
-    deliver_rows(subject, *map(row, far), link=5)
+    deliver_rows(subject, *map(row, far), link=through)
     spoken(subject, 1.1, **PEERS)
     return subject
+
+
+def test_the_witness_of_a_whole_location_is_its_gateway():
+    assert all(link in forwarded_on(lacking(4, through=link)) for link in range(20, 25))
 
 
 @pytest.mark.parametrize(("far", "always"), [(3, False), (4, True)])

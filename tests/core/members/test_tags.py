@@ -178,6 +178,11 @@ def test_a_large_record_leaves_less_room_and_stays_valid_whatever_else_grows() -
     assert (last.tags, len(last.cluster_keys)) == (subject.own().tags, 32)
 
 
+def test_a_node_behind_nat_keeps_room_for_the_id_of_a_witness() -> None:
+    assert published(listening(**LARGE, tags={"a": "x"})) == {"a": "x"}
+    assert refusal(listening(**LARGE, gossip_endpoint=None), "a", "x") == "tags"
+
+
 def test_a_node_does_not_start_with_tags_that_its_record_has_no_room_for() -> None:
     with pytest.raises(ConfigurationError, match="GOSSIP_TAGS: the tags of this node may take"):
         Subject(tags={"a": "x" * ROOM}, **LARGE)

@@ -98,6 +98,22 @@ def test_a_node_founds_only_once_it_knows_the_members_that_its_peers_know() -> N
     assert not subject.node.caught_up
 
 
+def test_one_whole_pull_of_the_members_is_enough_to_found_although_a_later_one_fails() -> None:
+    subject = started(bootstrap=(endpoint("a"), endpoint("b")))
+    meet(subject, 1, "a", SEARCHING)
+    differs = {"set": "members", "root": root(2)}
+    assert pulls(subject.receive(1, exchange("", "root", **differs))) == [1]
+    subject.receive(1, exchange("", "sketch", cells=NO_CELLS, **differs))
+    subject.receive(1, page("", set="members"))
+    stay(subject, 5, 1)
+    subject.receive(1, exchange("", "root", **differs))
+    stay(subject, 10, 1)
+    assert (subject.refused["pull-timeout"], subject.node.caught_up) == (1, False)
+    meet(subject, 2, "b", SEARCHING)
+    stay(subject, 1, 1, 2)
+    assert subject.node.caught_up
+
+
 def test_a_node_does_not_found_while_a_member_that_it_never_reached_may_refute() -> None:
     subject = started(bootstrap=(endpoint("a"),))
     meet(subject, 1, "a", SEARCHING)

@@ -32,8 +32,11 @@ pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning")
 
 
 @pytest.fixture(autouse=True)
-def collected() -> Iterator[None]:
+def collected(caplog) -> Iterator[None]:
     yield
+    # The traceback of a logged error would keep its connections beyond this test.
+    for record in caplog.get_records("call"):
+        record.exc_info = None
     gc.collect()
 
 

@@ -25,7 +25,7 @@ CLEAN := env $(addprefix -u ,$(NODE_VARIABLES))
 .PHONY: help run cluster test test-full test-rest test-quick test-lowest test-newest coverage constraints check format bench soak prove-convergence prove-crash prove-detector prove-hostile prove-members prove-replacement prove-sizes prove-split prove-state prove-upgrade clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / && !/^test-quick/{printf "  make %-18s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
 
 run: venv-runtime ## Run a node here; it reads PORT, GOSSIP_BOOTSTRAP_PEERS and others. `PORT=… manage.py runserver` also reloads on edits
 	@exec $(BIN)/python manage.py rungossip
@@ -51,7 +51,7 @@ test-full: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## Run all tests; as root, inst
 test-rest: venv-dev $(PROGRAMS) $(FETCHED) uwsgi ## As test-full, but only the tests that make test leaves out
 	@$(PYTEST) $(ALL) -m "not quick" $(ARGS)
 
-test-quick: test
+test-quick: test ## The same as make test
 
 # The report follows failed tests too: measuring slows the nodes down, and takes memory.
 coverage: venv-dev ## Report the lines and branches that no test reaches; ARGS are passed to pytest

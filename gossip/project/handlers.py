@@ -55,9 +55,12 @@ class ProjectHandler(ASGIHandler):
             await send(message)
 
         with self._upload(scope, receive) as upload:
+            serving = asyncio.create_task(self._serve(scope, upload, sending))
             try:
-                await self._serve(scope, upload, sending)
+                await asyncio.shield(serving)
             except asyncio.CancelledError:
+                # A stopping server must not wait for a thread that hangs in the database.
+                serving.cancel()
                 if not responded:
                     await self.send_response(handler.stopping(scope), send)
                 raise

@@ -6,6 +6,7 @@ that finds its connection broken, perhaps since long ago, is retried at once, on
 """
 
 import sqlite3
+import time
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
@@ -43,6 +44,8 @@ class Transactions:
         """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
         self.file = PinnedFile(alias)
         self.file.enforce()
+        self._rescue = f"{self.file.path}.lost-{time.time_ns() // 1_000_000}"
+        """Where a lost file is saved. Each start has its own name, so it overwrites no other."""
         self._alias = alias
         self._epoch = epoch
         self._node_id = node_id
@@ -96,8 +99,7 @@ class Transactions:
             with suppress(OSError, sqlite3.Error):
                 # The log may have the only copy of acknowledged writes.
                 if Path(f"{self.file.path}-wal").exists():
-                    rescue = Path(f"{self.file.path}.lost")
-                    with closing(sqlite.Connection(rescue)) as copy:
+                    with closing(sqlite.Connection(self._rescue)) as copy:
                         driver.backup(copy)
                 sqlite.empty_log(driver)
                 connections[self._alias].close()

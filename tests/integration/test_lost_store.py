@@ -53,12 +53,14 @@ def test_an_idle_node_notices_refuses_writes_and_exports_its_keys(tmp_path, lose
     assert_untouched(node.data_dir)
 
 
-def test_the_writes_in_the_log_of_a_replaced_file_stay_on_the_disk(tmp_path):
-    with NodeProcess(free_port(), tmp_path / "node") as node:
-        node.client.set("before", 1)
-        replace_file(node.data_dir)
-        node.stop()
-    (node.data_dir / f"{SQLITE_FILE}.lost").replace(node.data_dir / SQLITE_FILE)
+def test_the_writes_in_the_log_of_each_replaced_file_stay_on_the_disk(tmp_path):
+    node = NodeProcess(free_port(), tmp_path / "node")
+    for key in ("before", "later"):
+        with node:
+            node.client.set(key, 1)
+            replace_file(node.data_dir)
+            node.stop()
+    min(node.data_dir.glob(f"{SQLITE_FILE}.lost*")).replace(node.data_dir / SQLITE_FILE)
     with node:
         assert node.client.data() == {"before": 1}
 

@@ -108,16 +108,22 @@ def _no_node_in_memory() -> None:
 
 
 @pytest.fixture(scope="session")
-def server() -> Iterator[Valkey]:
+def redis_server() -> Iterator[Valkey]:
     """A Redis of this process's own. A test that stops it must start it again."""
     with valkey() as running:
         yield running
 
 
 @pytest.fixture
+def server(redis_server: Valkey) -> Valkey:
+    """That Redis, emptied: a node would take the address that another test left for its worker."""
+    redis_server.flush()
+    return redis_server
+
+
+@pytest.fixture
 async def redis(server: Valkey) -> AsyncIterator[Redis]:
-    """A client of that Redis, which is empty."""
-    server.flush()
+    """A client of that Redis."""
     async with open_redis(server.url) as client:
         yield client
 

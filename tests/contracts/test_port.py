@@ -132,7 +132,6 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
     async def epoch_holds(epoch: int, alias: str) -> bool:
         return True
 
-    server.flush()
     async with AsyncExitStack() as held:
         # A worker that renews its lease late asks its database, and this one has none.
         patch = held.enter_context(pytest.MonkeyPatch.context())

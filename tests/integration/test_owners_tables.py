@@ -178,7 +178,6 @@ def test_offline_acknowledges_only_rows_that_stay(tmp_path, settings, status):
 @pytest.mark.full
 @pytest.mark.parametrize("layout", ["daphne", "worker", "redis"])
 def test_three_servers_share_one_postgres(tmp_path, layout, server):
-    server.flush()
     with postgres() as ours, ExitStack() as running:
         shared = USER | {"DATABASE_URL": ours.url("postgres"), "DJANGO_SECRET_KEY": "k" * 64}
         settings = f"{SEPARATE}\n{SAME_COOKIES}"
@@ -305,7 +304,6 @@ def test_nobody_is_told_to_drop_the_tables_that_the_node_uses(tmp_path):
 
 @pytest.mark.full
 def test_a_node_on_several_machines_fails_over_after_the_move(tmp_path, postgres_server, server):
-    server.flush()
     name = postgres_server.new_database()
     web = of_0_7(tmp_path, DATABASE_URL=postgres_server.url(name))
     copy = postgres_server.url(postgres_server.new_database(f"TEMPLATE {name}"))

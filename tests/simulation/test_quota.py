@@ -66,6 +66,14 @@ def test_peers_fill_a_node_to_half_above_its_quota_and_it_fetches_again_with_roo
     assert [value(small, key) for key in lacking[10:]] == [LARGE] * 5
 
 
+def test_a_node_that_has_everything_again_is_not_behind_although_it_is_full() -> None:
+    cluster = uneven()
+    small = cluster.hosts["n001"]
+    write_all(cluster, "n000", KEYS[12:], None)
+    cluster.wait_for(lambda: small.node.stale is None, within=30, every=1)
+    assert (denied(small, KEYS), words(small)) == (KEYS[12:], ["quota"])
+
+
 def test_a_node_that_lacks_room_completes_no_newcomer() -> None:
     cluster = uneven(3)
     new = cluster.hosts["n002"]
@@ -165,15 +173,18 @@ def test_a_complete_node_that_lacks_room_stays_ready() -> None:
     assert (node.ready, node.caught_up, node.stale) == (True, True, "behind")
 
 
+@pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("size", [2, 3])
-def test_a_full_node_knows_that_it_lacks_keys_after_their_holder_has_gone(size: int) -> None:
-    cluster = Cluster(1, size)
+def test_a_full_node_knows_that_it_lacks_keys_after_their_holder_has_gone(size, seed) -> None:
+    cluster = Cluster(seed, size)
     _, small, *_ = hosts = list(cluster.hosts.values())
     for host in hosts[1:]:
         host.config = replace(host.config, max_state_bytes=QUOTA)
     cluster.start(apart=5.0)
     write_all(cluster, "n000", KEYS)
-    cluster.run(30)
+    for _ in range(60):
+        assert {host.node.stale for host in hosts[1:]} == {"behind"}
+        cluster.run(0.5)
     cluster.stop("n000")
     cluster.run(300)
     assert (small.node.stale, small.node.ready) == ("behind", True)

@@ -178,7 +178,7 @@ class CatchUp:
         sync = link.sync("data")
         met, sync.was_complete = not sync.was_complete, True
         if theirs.equals(self._state.root):
-            self._replica.quota.clear_shortfall()
+            self._replica.quota.on_equal_peer()
         self._on(Trigger.SOURCE)
         fuller = theirs.n > 2 * len(self._state) and not self._replica.quota.has_shortfall
         if met and self._together < ESTABLISHED and fuller:

@@ -13,6 +13,7 @@ from math import inf
 from gossip.core.context import Context
 from gossip.core.errors import WriteRefused
 from gossip.core.health import Problem
+from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 
 _WITH_TOMBSTONES = 1.5
@@ -40,6 +41,8 @@ class Quota:
         self.limit = context.config.max_state_bytes
         """Bytes."""
         self._refused_at = -inf
+        self._refused: Entry | None = None
+        """The last entry that did not fit."""
 
     def start(self) -> None:
         """Restore a stored shortfall, and raise a default quota above an inherited state.
@@ -102,14 +105,14 @@ class Quota:
             f" {len(state) - state.live} remembered deletes {state.tombstone_size}"
         )
 
-    def try_admit(self, growth: int) -> bool:
+    def try_admit(self, entry: Entry, growth: int) -> bool:
         """Return whether a peer's entry fits, and note a shortfall if it does not."""
         if growth <= 0 or (
             self._values + growth <= self.limit * _FOR_PEERS
             and self._state.size + growth <= self.limit * _FOR_PEERS_WITH_TOMBSTONES
         ):
             return True
-        self._refused_at = self._context.now.monotonic
+        self._refused, self._refused_at = entry, self._context.now.monotonic
         return False
 
     @property
@@ -117,9 +120,12 @@ class Quota:
         """Whether we lack entries of peers, because they did not fit."""
         return self._context.now.monotonic - self._refused_at < _SHORTFALL_FOR
 
-    def clear_shortfall(self) -> None:
-        """Note that we lack nothing any more."""
-        self._refused_at = -inf
+    def on_equal_peer(self) -> None:
+        """End the shortfall, since we equal a peer that says that it has everything."""
+        # A peer that is as full as we are may lack the same entries, and not have said so yet.
+        refused = self._refused
+        if refused is None or not refused.supersedes(self._state.get(refused.key)):
+            self._refused, self._refused_at = None, -inf
 
     def reasons(self) -> Iterator[str]:
         """The health reason about a state that is nearly too large, or too large."""

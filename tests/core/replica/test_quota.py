@@ -7,9 +7,12 @@ import pytest
 from gossip.core.context import Context
 from gossip.core.errors import WriteRefused
 from gossip.core.events import Instant
+from gossip.core.replica.entries import Entry
 from gossip.core.replica.quota import Quota
 from gossip.core.replica.state import StateMap
 from tests.support.core import config
+
+ENTRY = Entry("key", 1, b"1")
 
 
 @pytest.fixture
@@ -37,17 +40,17 @@ def test_uncommitted_writes_take_room(context: Context, tombstones: int, advice:
 @pytest.mark.parametrize(("values", "tombstones"), [(1400, 100), (650, 1000)])
 def test_entries_of_peers_have_a_margin(context: Context, values: int, tombstones: int) -> None:
     quota = filled(context, values, tombstones)
-    assert quota.try_admit(100)
+    assert quota.try_admit(ENTRY, 100)
     assert not quota.has_shortfall
-    assert not quota.try_admit(101)
+    assert not quota.try_admit(ENTRY, 101)
     assert quota.has_shortfall
 
 
 def test_an_overfull_state_takes_only_what_does_not_grow_it(context: Context) -> None:
     quota = filled(context, 2000)
     quota.check_write("k", 0, pending=0)
-    assert quota.try_admit(0)
-    assert not quota.try_admit(1)
+    assert quota.try_admit(ENTRY, 0)
+    assert not quota.try_admit(ENTRY, 1)
 
 
 @pytest.mark.parametrize(
@@ -57,7 +60,7 @@ def test_a_shortfall_ends_unless_the_node_is_full_or_cut_off(
     context: Context, values: int, cut_off: bool, kept: bool
 ) -> None:
     quota = filled(context, values)
-    quota.try_admit(1000)
+    quota.try_admit(ENTRY, 1000)
     for seconds in (119.0, 120.0):
         context.now = Instant(seconds, 0)
         quota.tick(cut_off=cut_off)
@@ -78,10 +81,11 @@ def test_health_warns_from_four_fifths(context: Context, values: int, tombstones
     assert "80%" in next(filled(context, values, tombstones).reasons())
 
 
-def test_a_shortfall_can_be_cleared_early(context: Context) -> None:
+def test_an_equal_peer_ends_a_shortfall_that_was_restored(context: Context) -> None:
+    context.remember(shortfall=True, complete=True)
     quota = filled(context, 0)
-    quota.try_admit(2000)
-    quota.clear_shortfall()
+    quota.start()
+    quota.on_equal_peer()
     assert not quota.has_shortfall
 
 

@@ -119,8 +119,8 @@ def test_a_founder_that_was_cut_off_for_an_hour_keeps_its_writes_and_catches_up(
     cluster.wait_for(lambda: cluster.visible("own", b"1"), within=20, every=1)
 
 
-def joined_by_a_fuller_stranger(after: float) -> Cluster:
-    cluster = Cluster(1, 4, conditions=FAR)
+def joined_by_a_fuller_stranger(after: float, seed: int = 1) -> Cluster:
+    cluster = Cluster(seed, 4, conditions=FAR)
     cluster.start("n000", "n001", "n002", apart=3.0)
     cluster.write("n000", "own", b"1")
     cluster.run(after)
@@ -140,11 +140,19 @@ def test_no_joining_node_makes_an_established_one_unready() -> None:
     assert cluster.equal()
 
 
-def test_young_nodes_whose_fuller_stranger_died_go_on_when_one_of_them_restarts() -> None:
-    cluster = joined_by_a_fuller_stranger(after=10)
-    cluster.wait_for(lambda: all(host.node.catching_up for host in cluster.up[:3]), within=5)
+def left_by_a_fuller_stranger(seed: int) -> Cluster:
+    cluster = joined_by_a_fuller_stranger(after=10, seed=seed)
+    cluster.wait_for(lambda: cluster.up[0].node.catching_up, within=5)
+    cluster.run(1)
     cluster.kill("n003")
     cluster.run(CATCH_UP_TIMEOUT + 20)
+    return cluster
+
+
+def test_young_nodes_whose_fuller_stranger_died_go_on_when_one_of_them_restarts() -> None:
+    # They need no restart if one took another as its source before that had met the stranger.
+    clusters = map(left_by_a_fuller_stranger, range(20))
+    cluster = next(it for it in clusters if not all(host.node.ready for host in it.up))
     assert [host.node.unready for host in cluster.up] == ["behind"] * 3
     cluster.kill("n001")
     cluster.restart("n001")

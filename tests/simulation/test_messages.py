@@ -112,7 +112,8 @@ def test_frames_that_are_lost_doubled_and_overtaken(seed: int) -> None:
 def test_messages_go_round_a_link_that_is_cut_in_silence() -> None:
     talk = Talk(formed(5))
     talk.cluster.partition(["n001"], ["n004"])
-    chatter(talk, ["n001"], rounds=12, apart=0.5)
+    # A probe must first miss the link, and the gap takes up to three seconds more.
+    chatter(talk, ["n001"], rounds=24, apart=0.5)
     assert talk.judge() > 0
     talk = Talk(talk.cluster)
     chatter(talk, ["n001"], rounds=5, apart=0.5)

@@ -73,6 +73,8 @@ def test_a_partition_cuts_hosts_off_from_given_others_or_from_all(
 ) -> None:
     cluster = formed(3)
     Partition(("n000",), others=others).apply(cluster)
+    # Otherwise a round could bring the write by way of n002.
+    cluster.partition(["n001"], ["n002"])
     Write("n000", "key", b"1").apply(cluster)
     Run(0.5).apply(cluster)
     assert (cluster.get("n002", "key") is not None) is reached

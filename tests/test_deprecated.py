@@ -25,6 +25,16 @@ def test_a_distribution_has_its_total() -> None:
     assert [warning.filename for warning in got] == [__file__]
 
 
+def test_an_entry_moves_with_its_lifetime() -> None:
+    moved = services.Entry("key", 1_000, b"1", expires_at=1_500).moved_to(3_000)
+    assert (moved.version, moved.timestamp, moved.expires_at) == (3_000, 3_000, 3_500)
+
+
+def test_the_variables_are_at_their_former_place() -> None:
+    former, present = map(import_module, ("gossip.variables", "gossip.conf.variables"))
+    assert former.VARIABLES is present.VARIABLES
+
+
 def test_a_former_limit_has_its_last_value() -> None:
     with pytest.deprecated_call(match="limits nothing"):
         assert (services.LIMITS.frames_per_second, services.LIMITS.news) == (50_000, 8)

@@ -27,6 +27,12 @@ def nobody_listens() -> bool:
     return eventually(lambda: services.listener_counts().watching == 0)
 
 
+async def test_a_coroutine_replies_to_the_asker(node: MemoryNode) -> None:
+    node.deliver("b", "sign", 1)
+    await services.areply(Message("b", "sign", b"1", reply="answers"), 2)
+    assert node.sent[-1] == Message(ME, "answers", b"2", "b")
+
+
 def test_a_thread_hears_its_topics_and_gaps_and_replies(node: MemoryNode) -> None:
     with services.listen("sign", wait=20) as messages:
         node.deliver("b", "other", 0)

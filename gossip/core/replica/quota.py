@@ -43,6 +43,8 @@ class Quota:
         self._refused_at = -inf
         self._refused: Entry | None = None
         """The last entry that did not fit."""
+        self._offered_at = -inf
+        """When that entry came. Unlike `_refused_at`, no tick renews it."""
 
     def start(self) -> None:
         """Restore a stored shortfall, and raise a default quota above an inherited state.
@@ -112,7 +114,8 @@ class Quota:
             and self._state.size + growth <= self.limit * _FOR_PEERS_WITH_TOMBSTONES
         ):
             return True
-        self._refused, self._refused_at = entry, self._context.now.monotonic
+        self._refused = entry
+        self._offered_at = self._refused_at = self._context.now.monotonic
         return False
 
     @property
@@ -123,8 +126,10 @@ class Quota:
     def on_equal_peer(self) -> None:
         """End the shortfall, since we equal a peer that says that it has everything."""
         # A peer that is as full as we are may lack the same entries, and not have said so yet.
+        # But an entry that nobody offers any more may be gone from all nodes.
         refused = self._refused
-        if refused is None or not refused.supersedes(self._state.get(refused.key)):
+        offered = self._context.now.monotonic - self._offered_at < _SHORTFALL_FOR
+        if not (offered and refused and refused.supersedes(self._state.get(refused.key))):
             self._refused, self._refused_at = None, -inf
 
     def reasons(self) -> Iterator[str]:

@@ -89,6 +89,16 @@ def test_an_equal_peer_ends_a_shortfall_that_was_restored(context: Context) -> N
     assert not quota.has_shortfall
 
 
+def test_an_equal_peer_counts_once_the_refused_entry_is_no_longer_offered(context: Context) -> None:
+    quota = filled(context, 1500)
+    quota.try_admit(ENTRY, 1)
+    for seconds, lacks in (119.0, True), (120.0, False):
+        context.now = Instant(seconds, 0)
+        quota.tick(cut_off=False)
+        quota.on_equal_peer()
+        assert quota.has_shortfall == lacks
+
+
 def test_old_tombstones_may_take_a_quarter(context: Context) -> None:
     assert filled(context, 0).for_old_tombstones == 250
 

@@ -176,7 +176,8 @@ def _two_sites(trial: Trial) -> None:
         for name in west:
             cluster.kill(name, dark=True)
     cluster.partition(east, west)
-    cluster.run(_WITNESSED)
+    # A node doubts a far member behind NAT only after it has suspected that member's witness.
+    cluster.run(_WITNESSED + (30 if trial.hidden else 0))
     trial.ask()
     cluster.heal()
 

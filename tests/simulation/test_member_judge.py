@@ -6,7 +6,6 @@ import pytest
 
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
-from gossip.sim.host import Host
 from tests.simulation.clusters import crowd
 from tests.simulation.member_faults import FAULTS, RIGHT, SHORTAGES, Trial, prove
 from tests.simulation.member_judge import MemberJudge, MemberReport
@@ -188,14 +187,12 @@ def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion(
     cluster.run(0.2)
     side = with_its_peers()
     cluster.partition(side - {max(side)}, reset=False)
-    cluster.wait_for(lambda: failed_probes(cluster.hosts["n007"]) > 0, within=20, every=0.005)
+    # Its own probe fails, unless the verdict of another node comes first.
+    node = cluster.hosts["n007"].node
+    cluster.wait_for(lambda: node.status_of(max(side)) == "suspected", within=20, every=0.005)
     cluster.heal()
     cluster.run(5)
     assert trial.judge.findings == {}
-
-
-def failed_probes(host: Host) -> int:
-    return host.node.overview(host.clock()).stats.probes_failed
 
 
 @pytest.mark.full

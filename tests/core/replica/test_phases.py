@@ -360,6 +360,11 @@ def test_a_complete_node_says_behind_until_it_has_what_did_not_fit() -> None:
     assert announced(subject.wait(1.0)) == [("fetching", "")]
     assert (subject.node.ready, subject.node.stale) == (True, "behind")
     subject.receive(1, exchange("a", "root", root=root(0, 0)))
+    assert subject.node.stale == "behind"
+    smaller, theirs = Entry(LARGE.key, LARGE.version + 1, b"1"), StateMap()
+    theirs.merge(smaller)
+    subject.receive(1, sync("a", smaller))
+    subject.receive(1, exchange("a", "root", root=root(1, int(theirs.root.sum, 16))))
     assert announced(subject.wait(1.0)) == [("complete", "")]
 
 

@@ -103,7 +103,7 @@ format: venv-dev ## Format, and repair what lint can repair
 # The nodes run in a plain installation. Libraries import optional packages that they find, so a
 # node takes more memory beside the tools for development.
 PLAIN := .venv-plain
-bench: venv-dev ## Measure for about an hour, and write docs/benchmarks.md
+bench: venv-dev ## Measure for up to an hour, and write docs/benchmarks.md
 	@$(MAKE) --no-print-directory venv-runtime PYTHON=$(BIN)/python VENV=$(PLAIN)
 	@$(CLEAN) $(BIN)/python -m tests.benchmarks --python $(PLAIN)/bin/python --write docs/benchmarks.md
 

@@ -2,7 +2,7 @@
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic
@@ -83,10 +83,13 @@ def ignoring_all(ask: Callable[[], object]) -> None:
 def test_a_node_stops_in_time_while_its_store_hangs(
     node: NodeProcess, postgres_server: Postgres
 ) -> None:
-    browser = Browser(node)
+    def log_in() -> None:
+        with closing(Browser(node)) as browser:
+            browser.log_in()
+
     with hanging(postgres_server):
         # A login queries the database from another thread.
-        for ask in (lambda: node.client.post("under-way", 1), browser.log_in):
+        for ask in (lambda: node.client.post("under-way", 1), log_in):
             threading.Thread(target=ignoring_all, args=(ask,), daemon=True).start()
         eventually(lambda: "gossip_writes_waiting 1" in node.client.get("/metrics").body.decode())
         node.stop(within=6)

@@ -18,9 +18,9 @@ from weakref import WeakValueDictionary
 from gossip import services
 from gossip.cache.encoding import encode
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
-from gossip.services import Absent, Entry, OneOf, UnknownKey, WriteRefused
+from gossip.services import Absent, Entry, OneOf, WriteRefused
 from gossip.services.batches import abatch_checked
-from gossip.services.data import aset_checked
+from gossip.services.data import adelete_existing, aset_checked
 
 EXPIRED: Final = -1
 ATTEMPTS: Final = 150
@@ -44,12 +44,12 @@ async def store(key: str, text: bytes, millis: int | None, copies: Copies | None
 
 
 async def delete(key: str, copies: Copies | None, only_if: OneOf | None = None) -> bool:
-    """Delete a key. Returns whether it had a value."""
-    try:
-        await services.adelete(key, only_if=only_if, copies=copies)
-    except UnknownKey:
-        return False
-    return True
+    """Delete a key, and return whether it had a value.
+
+    This writes no tombstone for a missing key. Sites invalidate many keys that were never cached,
+    and each tombstone would cost a write on every node and displace the records of real deletes.
+    """
+    return await adelete_existing(key, only_if, copies)
 
 
 async def batch(writes: list[KeyWrite], copies: Copies | None) -> None:

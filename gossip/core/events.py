@@ -136,7 +136,12 @@ class Resumed(Event, frozen=True):
 
 
 class KeyWrite(msgspec.Struct, frozen=True, gc=False):
-    """A write of one key (`value` is JSON from `values.normalise`), or its delete (None)."""
+    """A write of one key (`value` is JSON from `values.normalise`), or its delete (None).
+
+    Web processes send this structure to their worker, which may run another release during an
+    upgrade. The receiver ignores fields that it doesn't know and uses the default for fields that
+    are missing. Therefore, don't change the meaning or the default of a field.
+    """
 
     key: str
     value: bytes | None
@@ -144,7 +149,21 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
     lifetime: int | None = None
     """Milliseconds until the entry expires, or `KEEP_EXPIRY`; None: it does not."""
     skip_absent: bool = False
-    """Whether a delete leaves a key without a value alone, instead of writing a tombstone."""
+    """If true, deleting a key that has no value adds no entry to the reply. It doesn't write a
+    tombstone either, unless `tombstone_absent` is set."""
+    tombstone_absent: bool = False
+    """If true, a delete that `skip_absent` omits from the reply still writes a tombstone. Workers
+    up to release 0.8.0 ignore this field, so they send the same reply without writing one."""
+
+    @classmethod
+    def delete(cls, key: str, only_if: Condition | None = None) -> "KeyWrite":
+        """Return the write for a client's request to delete a key.
+
+        An unconditional delete writes a tombstone even if the key is missing, because an earlier
+        write may still be on its way from another node. A conditional delete applies only to the
+        entry that this node has.
+        """
+        return cls(key, None, only_if, skip_absent=True, tombstone_absent=only_if is None)
 
 
 def batch_size(writes: Iterable[KeyWrite | Entry]) -> int:

@@ -297,7 +297,8 @@ class NodePort(Protocol):
     ) -> Written[list[Entry]]:
         """Like `write`, for different keys within `Limits`: all of them or none, in one commit.
 
-        Returns their entries in order; a delete that was skipped has none.
+        Returns the new entries in order. There is no entry for a delete with `skip_absent` whose
+        key had no value, even if the delete wrote a tombstone.
         """
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:

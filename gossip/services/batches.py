@@ -54,6 +54,8 @@ async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> li
     Returns the entry of each write, in order; None for the delete of a key without a value. Other
     nodes may see the writes one by one. `copies` and the errors are those of `aset`; `key` of an
     `EntryFault` or a `WriteRefused` names the write that caused it, if one did.
+
+    As with `adelete`, an unconditional delete writes a tombstone even if the key has no value.
     """
     return (await abatch_counted(writes, copies)).result
 
@@ -109,7 +111,8 @@ async def adelete_prefix(
     """Delete the keys with this prefix, which must not be empty. Returns how many had a value.
 
     A dry run only counts them. This takes several batches: after an error some keys are deleted,
-    and a key that is written meanwhile may stay. Raises what `aentries` and `abatch` raise.
+    and a key that is written meanwhile may stay. So does a key that hasn't reached this node yet.
+    Raises what `aentries` and `abatch` raise.
     """
     count, copies = 0, checked_copies(copies)
     keys: list[str] = []
@@ -196,7 +199,7 @@ def _checked_write(write: Write) -> KeyWrite:
         return KeyWrite(key, value_text(write.value), only_if, lifetime(write.ttl))
     if write.ttl is not None:
         raise EntryFault("ttl", "a delete has no ttl")
-    return KeyWrite(key, None, only_if, skip_absent=True)
+    return KeyWrite.delete(key, only_if)
 
 
 def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Entry]:

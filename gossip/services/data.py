@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator, Iterable, Iterator
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
-from gossip.core.errors import EntryFault, WriteUnanswered
-from gossip.core.events import Copies
+from gossip.core.errors import EntryFault, WriteRefused, WriteUnanswered
+from gossip.core.events import Copies, KeyWrite
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import Written
@@ -174,7 +174,36 @@ async def adelete(
     if_version: int | None = None,
     copies: Copies | None = None,
 ) -> Entry:
-    """Delete a key. Returns the tombstone. Raises `UnknownKey`, and what `aset` raises."""
+    """Delete a key on every node.
+
+    An unconditional delete writes a tombstone even if this node has no value for the key, so it
+    also removes a value that was just set on another node and hasn't arrived yet. It still raises
+    `UnknownKey` in that case. A conditional delete writes nothing if the key has no value.
+
+    Args:
+        key: The key to delete.
+        only_if: A condition that this node's entry must satisfy.
+        if_version: The version that this node's entry must have.
+        copies: The number of nodes that must store the tombstone, including this one, or `"all"`.
+            The default is `GOSSIP_COPIES`.
+
+    Returns:
+        The tombstone, after it has been stored.
+
+    Raises:
+        UnknownKey: The key had no value on this node.
+        WriteRefused: Nothing was deleted, for example because the condition wasn't met.
+        WriteUnconfirmed: The key was deleted, but too few nodes confirmed that in time.
+        WriteUnanswered: The node didn't respond, so the key may or may not have been deleted.
+        Unavailable: The node can't tell yet whether the key has a value.
+        NoEngine: This process has no node.
+
+    Examples:
+        Delete a key that may not exist:
+
+            with contextlib.suppress(services.UnknownKey):
+                await services.adelete("sessions/42")
+    """
     return (await adelete_counted(key, checked_condition(only_if, if_version), copies)).result
 
 
@@ -195,6 +224,15 @@ async def adelete_counted(key: str, only_if: Condition | None, copies: object) -
     checked = _text(key), checked_condition(only_if), checked_copies(copies)
     port = serving_port()
     return await write(port, _delete(port, *checked))
+
+
+async def adelete_existing(key: str, only_if: Condition | None, copies: Copies | None) -> bool:
+    """Delete a key only if it has a value on this node, and return whether it had one.
+
+    Unlike `adelete`, this writes nothing for a missing key. The arguments must already be valid.
+    """
+    port = serving_port()
+    return await write(port, _delete_existing(port, key, only_if, copies)) is not None
 
 
 def aslices(
@@ -301,9 +339,35 @@ def _if_live(entry: Entry | None) -> Entry | None:
 async def _delete(
     port: NodePort, key: str, only_if: Condition | None, copies: Copies | None
 ) -> Written[Entry]:
+    if (written := await _delete_existing(port, key, only_if, copies)) is not None:
+        return written
+    if only_if is None:
+        await _delete_missing(port, key, copies)
+    raise UnknownKey(key)
+
+
+async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> None:
+    """Write a tombstone for a key that has no value here, in case a write is on its way."""
+    try:
+        checked_key(key)
+    except EntryFault:
+        # No node can have a value for an invalid key.
+        return
+    try:
+        await port.batch([KeyWrite.delete(key)], copies)
+    except WriteRefused as refusal:
+        # Only its owner can delete an owned key. Other nodes just report that the key is missing.
+        if refusal.reason != "owner":
+            raise
+
+
+async def _delete_existing(
+    port: NodePort, key: str, only_if: Condition | None, copies: Copies | None
+) -> Written[Entry] | None:
+    """Delete a key. Return None without writing anything if the key has no value here."""
     try:
         if _if_live(await port.get(key)) is None:
-            raise UnknownKey(key)
+            return None
     except Unsure as error:
         # A delete is how an operator gets rid of a damaged key that no peer has.
         if error.reason != "damaged":

@@ -133,7 +133,7 @@ class Clients:
         era = int(self._world.scheduler.now / _ERA)
         copies = rng.choice(_COPIES) if self.copies else 1
         if kind == "batch":
-            batch = [self._set_or_delete(f"deleted/{era}/{number}") for number in range(3)]
+            batch = [self._set_or_delete(host, f"deleted/{era}/{number}") for number in range(3)]
             if rng.random() < 0.3:
                 # A condition that fails refuses the writes before it too.
                 batch.append(KeyWrite(rng.choice(_SETTINGS), self._value(), Absent()))
@@ -153,12 +153,18 @@ class Clients:
                 host, [KeyWrite(key, self._value(), None, 1_000 * rng.choice(_TTLS))], copies
             )
         elif kind == "deleted":
-            self._send(host, [self._set_or_delete(key)], copies)
+            self._send(host, [self._set_or_delete(host, key)], copies)
         else:
             self._send(host, [KeyWrite(key, self._value())], copies)
 
-    def _set_or_delete(self, key: str) -> KeyWrite:
-        return KeyWrite(key, None if self._rng.random() < 0.5 else self._value())
+    def _set_or_delete(self, host: Host, key: str) -> KeyWrite:
+        deletes = self._rng.random() < 0.5
+        if deletes and host.node.get(key) is None:
+            # A node skips the tombstone of a missing key once tombstones take 40 % of its quota.
+            # That delete may be lost, so don't send it if the node could be near the limit.
+            overview = host.node.overview(host.clock())
+            deletes = overview.state_bytes < 0.3 * overview.max_state_bytes
+        return KeyWrite.delete(key) if deletes else KeyWrite(key, self._value())
 
     def _send(self, host: Host, batch: list[KeyWrite], copies: Copies) -> None:
         def read_everywhere() -> None:

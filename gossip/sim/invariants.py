@@ -62,7 +62,11 @@ class Ledger:
         asked, batch = self._open.pop(reply.request, (None, ()))
         if asked != host:
             raise InvariantBroken(f"{host} answered twice, or what it was not asked: {reply!r}")
-        one = bool(reply.entries) == (reply.refused is None)
+        # The reply has no entry for the delete of a missing key. The consistency checker verifies
+        # that such a delete took effect.
+        answered = {entry.key for entry in reply.entries}
+        batch = tuple(each for each in batch if each.value is not None or each.key in answered)
+        one = bool(reply.entries) == (reply.refused is None and bool(batch))
         _require(one, "neither or both of two answers", reply)
         self.answers += 1
         if reply.refused is not None:

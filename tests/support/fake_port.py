@@ -178,8 +178,9 @@ class FakePort:
     ) -> Written[list[Entry]]:
         await self._commit()
         entries = [entry for entry in map(self._written, writes) if entry is not None]
+        omitted = {each.key for each in writes if each.skip_absent and self._is_absent(each.key)}
         self.hold(*entries)
-        return Written(entries, self._copies(copies))
+        return Written([each for each in entries if each.key not in omitted], self._copies(copies))
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
         await self._commit()
@@ -200,14 +201,18 @@ class FakePort:
         if self.refusal is not None:
             raise self.refusal
 
+    def _is_absent(self, key: str) -> bool:
+        return (stored := self._entries.get(key)) is None or not stored.lasts(NOW)
+
     def _written(self, write: KeyWrite) -> Entry | None:
         stored = self._entries.get(write.key)
         if write.only_if is not None and not write.only_if.holds(stored, NOW):
             raise WriteRefused("condition", "it is not so", write.key)
-        if write.skip_absent and (stored is None or not stored.lasts(NOW)):
+        if write.skip_absent and self._is_absent(write.key):
             if self.catching_up:
                 raise WriteRefused("behind", "this node is catching up", write.key)
-            return None
+            if not write.tombstone_absent:
+                return None
         version = NOW if stored is None else max(NOW, stored.version + 2)
         expires_at = None if write.lifetime is None else NOW + write.lifetime
         if write.lifetime == KEEP_EXPIRY:

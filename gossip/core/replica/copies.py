@@ -55,7 +55,8 @@ class _PendingWrite(msgspec.Struct, kw_only=True):
     """A batch that needs copies."""
 
     request: RequestId
-    written: tuple[Entry, ...]
+    results: tuple[Entry, ...]
+    """The entries that the client receives in the reply."""
     copied: tuple[Entry, ...]
     """The written entries, and those that we hold for the other keys of the batch."""
     wanted: int | set[str]
@@ -99,10 +100,13 @@ class CopyRequests:
 
     # Before the commit
 
-    def admit(self, event: WriteRequested, written: tuple[Entry, ...]) -> tuple[Entry, ...]:
+    def admit(
+        self, event: WriteRequested, written: tuple[Entry, ...], results: tuple[Entry, ...]
+    ) -> tuple[Entry, ...]:
         """Return the entries to commit for a batch. Raises `WriteRefused` if it cannot get copies.
 
-        Call `committed` or `failed` when that commit ends.
+        `written` has all new entries, and `results` has those that belong in the reply. Call
+        `committed` or `failed` when that commit ends.
         """
         wanted = self._require_all() if event.copies == "all" else self._require_count(event.copies)
         copied = (*written, *self._unchanged(event, written))
@@ -111,7 +115,7 @@ class CopyRequests:
             raise WriteRefused("overloaded", f"more than {most} bytes would wait for copies")
         self._bytes += weight
         self._committing[event.request] = _PendingWrite(
-            request=event.request, written=written, copied=copied, wanted=wanted
+            request=event.request, results=results, copied=copied, wanted=wanted
         )
         return copied
 
@@ -256,7 +260,7 @@ class CopyRequests:
                     f"; {abbreviate(sorted(write.refused), self._display_name)} could not store it"
                 )
         reply = Reply(
-            write.request, write.written, detail=detail, copies=copies, confirmed=write.enough
+            write.request, write.results, detail=detail, copies=copies, confirmed=write.enough
         )
         self._context.emit(reply)
 

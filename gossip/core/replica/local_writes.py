@@ -8,10 +8,15 @@ needs copies is acknowledged later: see `copies`.
 A write always beats the entry that it replaces: it gets a higher version than the one that this
 node holds, whatever the clock says. So a version from the future is overwritten like any other, and
 no version is ever changed because of a clock. An imported entry keeps its own version instead.
+
+An unconditional delete writes a tombstone even if the key has no value on this node, because an
+earlier write may still be on its way from another node. The reply omits that tombstone, which tells
+the client that the key was missing. See `KeyWrite.delete`.
 """
 
 from collections.abc import Iterable
-from typing import NamedTuple
+
+import msgspec
 
 from gossip.core.context import Context
 from gossip.core.effects import Commit, Reply
@@ -29,14 +34,20 @@ _NEW_ONLY = (Absent(), All((Absent(),)))
 """The conditions of a write that must not replace a value."""
 
 
-class _Batch(NamedTuple):
+class _Batch(msgspec.Struct):
     """Writes that wait for their commit."""
 
-    entries: tuple[Entry, ...]
-    growth: int
-    """The bytes by which they grow the state."""
     began: float
     """Monotonic seconds."""
+    entries: list[Entry] = []
+    results: list[Entry] = []
+    """The entries that the client receives in the reply."""
+    growth: int = 0
+    """The bytes by which values and imported entries grow the state."""
+    tombstone_growth: int = 0
+    """The bytes by which the tombstones of missing keys grow the state."""
+    skipped_key: str | None = None
+    """A missing key whose tombstone didn't fit in the quota, if there is one."""
 
 
 class LocalWrites:
@@ -55,22 +66,27 @@ class LocalWrites:
         """The greatest waiting entry of each key."""
         self._pending_entries = 0
         self._pending_growth = 0
+        self._pending_tombstone_growth = 0
 
     def begin(self, event: WriteRequested) -> None:
         """Begin a batch. `committed` or `failed` ends it, unless it gets its reply at once."""
         request, plain = event.request, event.copies == 1
         try:
-            entries, growth = self._new_entries(event.writes)
-            stored = entries if plain else self._copies.admit(event, entries)
+            batch = self._new_batch(event)
+            entries = tuple(batch.entries)
+            stored = entries if plain else self._copies.admit(event, entries, tuple(batch.results))
         except WriteRefused as refusal:
             self._refuse(request, refusal)
             return
+        if batch.skipped_key is not None:
+            self._replica.quota.warn_of_skipped_tombstone(batch.skipped_key)
         if plain and not entries:
             self._context.emit(Reply(request))
             return
-        self._pending[request] = _Batch(entries, growth, self._context.now.monotonic)
+        self._pending[request] = batch
         self._pending_entries += len(entries)
-        self._pending_growth += growth
+        self._pending_growth += batch.growth
+        self._pending_tombstone_growth += batch.tombstone_growth
         for entry in entries:
             if entry.supersedes(self._pending_keys.get(entry.key)):
                 self._pending_keys[entry.key] = entry
@@ -79,11 +95,11 @@ class LocalWrites:
     def committed(self, requests: Iterable[RequestId]) -> None:
         """Merge, push and acknowledge batches that are durable, in the order of the commits."""
         batches = {each: self._settle(each) for each in requests if each in self._pending}
-        self._replica.adopt([entry for entries in batches.values() for entry in entries])
-        for request, entries in batches.items():
-            self._context.stats.writes += len(entries)
+        self._replica.adopt([entry for batch in batches.values() for entry in batch.entries])
+        for request, batch in batches.items():
+            self._context.stats.writes += len(batch.entries)
             if not self._copies.committed(request):
-                self._context.emit(Reply(request, entries))
+                self._context.emit(Reply(request, tuple(batch.results)))
 
     def failed(self, requests: Iterable[RequestId], detail: str) -> None:
         """Refuse batches that were not stored. Nobody has seen them."""
@@ -93,15 +109,16 @@ class LocalWrites:
                 self._copies.failed(request)
                 self._refuse(request, WriteRefused("journal", detail))
 
-    def _settle(self, request: RequestId) -> tuple[Entry, ...]:
-        entries, growth, began = self._pending.pop(request)
-        self._replica.broadcaster.pacer.committed(self._context.now.monotonic - began)
-        self._pending_entries -= len(entries)
-        self._pending_growth -= growth
-        for entry in entries:
+    def _settle(self, request: RequestId) -> _Batch:
+        batch = self._pending.pop(request)
+        self._replica.broadcaster.pacer.committed(self._context.now.monotonic - batch.began)
+        self._pending_entries -= len(batch.entries)
+        self._pending_growth -= batch.growth
+        self._pending_tombstone_growth -= batch.tombstone_growth
+        for entry in batch.entries:
             if self._pending_keys.get(entry.key) is entry:
                 del self._pending_keys[entry.key]
-        return entries
+        return batch
 
     def _refuse(self, request: RequestId, refusal: WriteRefused) -> None:
         self._context.stats.writes_refused += 1
@@ -109,29 +126,53 @@ class LocalWrites:
 
     # Validation. It changes nothing, and raises `WriteRefused`.
 
-    def _new_entries(self, writes: tuple[KeyWrite | Entry, ...]) -> tuple[tuple[Entry, ...], int]:
-        """Return the entries of a batch, and the bytes that they add."""
-        self._check_node(len(writes))
+    def _new_batch(self, event: WriteRequested) -> _Batch:
+        self._check_node(len(event.writes))
         # Our clock may disagree with the majority's. Check expiries by the earlier time, and set
         # them by the later one, so that no lease ends early: neither ours nor another node's.
         earlier, later = sorted((self._context.now.wall, self._clocks.majority_time()))
-        entries: list[Entry] = []
-        total = 0
-        for write in writes:
+        batch = _Batch(self._context.now.monotonic)
+        for write in event.writes:
             held = self._latest(write.key)
             if isinstance(write, Entry):
-                entry = self._imported(write)
-            else:
-                entry = self._written(write, held, earlier, later)
-            if entry is None:
+                if (entry := self._imported(write)) is not None:
+                    self._add(batch, entry, size_of(entry) - size_of(held))
                 continue
-            # The quota never refuses a delete. It may refuse an imported tombstone of a new key.
-            if entry is write or not entry.deleted:
-                growth = max(0, size_of(entry) - size_of(held))
-                self._replica.quota.check_write(entry.key, growth, self._pending_growth + total)
-                total += growth
-            entries.append(entry)
-        return tuple(entries), total
+            if write.only_if is not None:
+                self._check_condition(write.key, write.only_if, held, earlier)
+            if write.skip_absent and self._is_absent(write.key, held, earlier):
+                self._add_missing_key(batch, write, held, later)
+            else:
+                entry = self._written(write, held, later)
+                # The quota never refuses the delete of a key that may have a value.
+                self._add(batch, entry, 0 if entry.deleted else size_of(entry) - size_of(held))
+        if batch.skipped_key is not None and event.copies != 1:
+            raise self._replica.quota.missing_key_refusal(batch.skipped_key)
+        return batch
+
+    def _add(self, batch: _Batch, entry: Entry, growth: int) -> None:
+        """Add an entry to the batch and to its reply, unless the quota refuses the growth."""
+        self._replica.quota.check_write(entry.key, growth, self._pending_growth + batch.growth)
+        batch.growth += max(0, growth)
+        batch.entries.append(entry)
+        batch.results.append(entry)
+
+    def _add_missing_key(
+        self, batch: _Batch, delete: KeyWrite, held: Entry | None, later: int
+    ) -> None:
+        """Add the tombstone of a key without a value to the batch, but not to its reply."""
+        # Peers would reject our tombstone for a key that belongs to another node.
+        if not (delete.tombstone_absent and self._replica.owners.may_write(delete.key)):
+            return
+        tombstone = self._written(delete, held, later)
+        # A tombstone that replaces an older tombstone or an expired value needs no more room.
+        if held is None:
+            growth = batch.tombstone_growth + size_of(tombstone)
+            if not self._replica.quota.fits_missing_key(self._pending_tombstone_growth + growth):
+                batch.skipped_key = delete.key
+                return
+            batch.tombstone_growth = growth
+        batch.entries.append(tombstone)
 
     def _check_node(self, count: int) -> None:
         if self._context.stopping:
@@ -160,15 +201,8 @@ class LocalWrites:
                 return None
         return entry
 
-    def _written(
-        self, write: KeyWrite, held: Entry | None, earlier: int, later: int
-    ) -> Entry | None:
-        """Return the entry of a write; None for a delete that has nothing to do."""
+    def _written(self, write: KeyWrite, held: Entry | None, later: int) -> Entry:
         key, owners = write.key, self._replica.owners
-        if write.only_if is not None:
-            self._check_condition(key, write.only_if, held, earlier)
-        if write.skip_absent and self._is_absent(key, earlier):
-            return None
         if not owners.may_write(key):
             raise WriteRefused("owner", f"{key!r} belongs to the node whose id is in it", key)
         version = max(later, self._version_above(held))
@@ -194,9 +228,9 @@ class LocalWrites:
             why = "has a value" if only_if in _NEW_ONLY else "does not have the expected version"
             raise WriteRefused("condition", f"{key!r} {why}", key)
 
-    def _is_absent(self, key: str, wall: int) -> bool:
-        """Whether the key has no value, however the commits under way end."""
-        if key in self._pending_keys or not Absent().holds(self._replica.get(key), wall):
+    def _is_absent(self, key: str, latest: Entry | None, wall: int) -> bool:
+        """Return whether the key has no value, both now and after the pending commits."""
+        if not (Absent().holds(latest, wall) and Absent().holds(self._replica.get(key), wall)):
             return False
         reason = self._replica.unsure(key)
         if reason == "behind":

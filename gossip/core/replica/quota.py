@@ -5,12 +5,16 @@ beside the quota, and may also use what the values leave free. So an operator wh
 write others at once. Entries from peers may exceed both bounds by a margin: nodes accept writes
 concurrently, and must still converge. An update that does not grow the state is always accepted.
 Nothing is evicted to make room, since a dropped tombstone would revive its key.
+
+Deleting a key that the node doesn't have adds a tombstone without freeing anything. Such tombstones
+may use only a part of the extra room, so that they can't fill the space for values.
 """
 
 from collections.abc import Iterator
 from math import inf
 
 from gossip.core.context import Context
+from gossip.core.effects import NoticeKind
 from gossip.core.errors import WriteRefused
 from gossip.core.health import Problem
 from gossip.core.replica.entries import Entry
@@ -23,6 +27,11 @@ _FOR_PEERS, _FOR_PEERS_WITH_TOMBSTONES = 1.5, 1.75
 tombstones together."""
 _OLD_TOMBSTONES = 0.25
 """Fraction of the quota that tombstones past their grace may take."""
+_FOR_MISSING_KEYS = 0.4
+"""The fraction of the quota that all tombstones may take before deletes of missing keys stop adding
+more. It is below the tombstones' extra room of 0.5, because other nodes add some concurrently."""
+_SKIP_WARNING_INTERVAL = 60.0
+"""The minimum number of seconds between two warnings about skipped tombstones."""
 _WARNING = 0.8
 """Fraction of the quota from which health warns."""
 _ABOVE_INHERITED = 1.5
@@ -45,6 +54,7 @@ class Quota:
         """The last entry that did not fit."""
         self._offered_at = -inf
         """When that entry came. Unlike `_refused_at`, no tick renews it."""
+        self._skip_warned_at = -inf
 
     def start(self) -> None:
         """Restore a stored shortfall, and raise a default quota above an inherited state.
@@ -98,6 +108,35 @@ class Quota:
             f"the state would grow beyond GOSSIP_MAX_STATE_BYTES ({self.limit} bytes):"
             f" {self._usage_text()}; {advice}, or raise the setting on all nodes",
             key,
+        )
+
+    def fits_missing_key(self, growth: int) -> bool:
+        """Return whether deletes of missing keys may add `growth` bytes of tombstones."""
+        return self._state.tombstone_size + growth <= self.limit * _FOR_MISSING_KEYS
+
+    def missing_key_refusal(self, key: str) -> WriteRefused:
+        """Return the error for a delete that needs copies of a tombstone that doesn't fit."""
+        detail = f"the delete of {key!r} can't be copied to other nodes. {self._no_room_text()}"
+        return WriteRefused("quota", detail, key)
+
+    def warn_of_skipped_tombstone(self, key: str) -> None:
+        """Log that the tombstone of a missing key didn't fit, at most once a minute."""
+        now = self._context.now.monotonic
+        if now - self._skip_warned_at >= _SKIP_WARNING_INTERVAL:
+            self._skip_warned_at = now
+            detail = (
+                "The delete wrote no tombstone, so the key survives if it was just set on another"
+                f" node. {self._no_room_text()}. This warning is logged at most once a minute."
+            )
+            self._context.notice(NoticeKind.TOMBSTONE_SKIPPED, key, detail)
+
+    def _no_room_text(self) -> str:
+        hours = self._context.config.tombstone_grace / 3600
+        return (
+            "This node doesn't have the key, and tombstones have reached"
+            f" {_FOR_MISSING_KEYS:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit} bytes). Raise that"
+            f" setting on all nodes, or wait until earlier deletes are {hours:.3g} h old"
+            " (GOSSIP_TOMBSTONE_GRACE)"
         )
 
     def _usage_text(self) -> str:

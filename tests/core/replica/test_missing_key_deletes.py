@@ -1,0 +1,106 @@
+"""Tests for deleting a key that has no value on the node that receives the request."""
+
+import pytest
+
+from gossip.core.effects import Effect, Notice, NoticeKind, StoreEntry
+from gossip.core.events import CommitFailed, KeyWrite, Started
+from gossip.core.replica.conditions import Absent
+from gossip.core.replica.entries import Entry
+from tests.core.replica.test_batches import shown, written
+from tests.support.core import Subject, commits, mesh, pushed, replies
+from tests.support.frames import WALL, entry, sync
+
+QUOTA = 10_100
+"""Eight tombstones with one-letter keys fit in 40 % of this quota."""
+
+
+def deletes(keys: str) -> list[KeyWrite]:
+    return [KeyWrite.delete(key) for key in keys]
+
+
+def committed_keys(effects: list[Effect]) -> str:
+    return "".join(each.key for each in commits(effects))
+
+
+def warnings(effects: list[Effect]) -> list[Notice]:
+    notices = [each for each in effects if isinstance(each, Notice)]
+    return [each for each in notices if each.kind is NoticeKind.TOMBSTONE_SKIPPED]
+
+
+@pytest.mark.parametrize(
+    "held",
+    [(), (entry("k", 5, None),), (Entry("k", 5, b"1", WALL - 1, 5),)],
+    ids=["unknown", "deleted", "expired"],
+)
+def test_delete_of_missing_key_beats_earlier_write_that_arrives_later(held) -> None:
+    subject = mesh()
+    subject.hold(*held)
+    effects = written(subject, KeyWrite.delete("k"))
+    assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
+    assert shown(effects) == []
+    assert pushed(effects, 1) == ["k"]
+    subject.receive(1, sync("a", entry("k", subject.wall - 1)))
+    assert subject.value("k") is None
+
+
+@pytest.mark.parametrize(
+    "delete",
+    [KeyWrite.delete("k", Absent()), KeyWrite("k", None, skip_absent=True)],
+    ids=["conditional", "cache"],
+)
+def test_conditional_and_cache_deletes_of_missing_key_write_nothing(delete) -> None:
+    effects = written(Subject(), delete)
+    assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
+    assert commits(effects) == []
+
+
+def test_concurrent_deletes_of_missing_key_all_report_missing() -> None:
+    subject = Subject()
+    requests = [subject.begin_batch(delete)[0] for delete in deletes("kk")]
+    assert [reply.entries for reply in replies(subject.commit(*requests))] == [(), ()]
+
+
+def test_peer_tombstone_for_missing_key_is_stored_without_notifying_watchers() -> None:
+    effects = mesh().receive(1, sync("a", entry("k", WALL, None)))
+    assert [each.notified for each in effects if isinstance(each, StoreEntry)] == [True]
+    assert shown(effects) == []
+
+
+def test_delete_of_damaged_key_notifies_watchers() -> None:
+    subject = Subject(started=False)
+    subject.handle(Started(incarnation=WALL, damaged=("k",)))
+    assert shown(written(subject, KeyWrite.delete("k"))) == [("k", None)]
+
+
+def test_tombstones_of_missing_keys_leave_whole_quota_for_values() -> None:
+    subject = Subject(max_state_bytes=QUOTA)
+    assert committed_keys(written(subject, *deletes("abcdefghijklmnopqrstuvwxyz"))) == "abcdefgh"
+    values = [KeyWrite(key, b"1") for key in "ABCDEFGHIJKLMNOPQRST"]
+    assert len(committed_keys(written(subject, *values))) == 20
+
+
+def test_pending_tombstones_count_against_limit_until_commit_fails() -> None:
+    subject = Subject(max_state_bytes=QUOTA)
+    request, _ = subject.begin_batch(*deletes("abcdefg"))
+    assert committed_keys(written(subject, *deletes("xy"))) == "x"
+    subject.handle(CommitFailed((request,), "the disk is full"))
+    assert committed_keys(written(subject, *deletes("yz"))) == "yz"
+
+
+def test_known_keys_are_deleted_when_tombstone_limit_is_reached() -> None:
+    subject = Subject(max_state_bytes=QUOTA)
+    subject.hold(entry("v"))
+    written(subject, *deletes("abcdefgh"))
+    assert committed_keys(written(subject, *deletes("avz"))) == "av"
+
+
+def test_skipped_tombstone_is_logged_once_per_minute() -> None:
+    subject = Subject(max_state_bytes=QUOTA)
+    assert warnings(written(subject, *deletes("abcdefgh"))) == []
+    [warning] = warnings(written(subject, *deletes("x")))
+    assert warning.subject == "x"
+    assert "GOSSIP_MAX_STATE_BYTES" in warning.detail
+    subject.wait(59)
+    assert warnings(written(subject, *deletes("y"))) == []
+    subject.wait(2)
+    assert [each.subject for each in warnings(written(subject, *deletes("z")))] == ["z"]

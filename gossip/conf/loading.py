@@ -254,6 +254,11 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
             f"this process listens on port {node.port}, and a worker announces {DEFAULT_PORT} by"
             " default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"
         )
+    if node.tls_cert_file and (node.gossip_public_url or "").startswith("ws://"):
+        yield (
+            f"GOSSIP_PUBLIC_URL is {node.gossip_public_url}, but GOSSIP_TLS_CERT_FILE is set, so"
+            " the port accepts only TLS: change the URL to wss://, or peers can't connect"
+        )
     if is_loopback(node.host):
         return
     urls = {"GOSSIP_PUBLIC_URL": node.gossip_public_url}

@@ -40,26 +40,46 @@ _KEY_FAULTS: Final = {
 _log = get_logger()
 
 
+class _Validity(NamedTuple):
+    """The period in which a certificate is valid."""
+
+    start: datetime
+    end: datetime
+
+    @property
+    def warning(self) -> str:
+        """A phrase such as "expires on ...", or an empty string if no renewal is due."""
+        now, (start, end) = datetime.now(UTC), self
+        if now < start:
+            return f"is not valid before {start:%Y-%m-%d at %H:%M} UTC"
+        if end - now <= min((end - start) * WARN_SHARE, WARN_BEFORE):
+            verb = "expires" if now < end else "expired"
+            return f"{verb} on {end:%Y-%m-%d at %H:%M} UTC; renew it"
+        return ""
+
+
 class _Loaded(NamedTuple):
     """A context, and the certificates that it presents: its own, then those of the issuers."""
 
     context: ssl.SSLContext
     chain: "list[x509.Certificate]"
+    authority: _Validity | None = None
+    """The validity of the certificate authority in `GOSSIP_CA_FILE` that expires last.
+
+    The expiry of the others is not reported. While a certificate authority is being replaced, the
+    file holds both the old and the new one, and public bundles often include expired ones.
+    """
 
     @property
     def warning(self) -> str:
         """Why clients refuse the chain, or soon will; empty if all is well."""
-        now = datetime.now(UTC)
         # One that is invalid matters more than one that only expires soon.
         invalid = [each for each in self.chain if not _is_valid(each)]
         for certificate in invalid or self.chain:
-            which = "it" if certificate is self.chain[0] else "an issuer in it"
-            start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-            if now < start:
-                return f"{which} is not valid before {start:%Y-%m-%d at %H:%M} UTC"
-            if end - now <= min((end - start) * WARN_SHARE, WARN_BEFORE):
-                verb = "expires" if now < end else "expired"
-                return f"{which} {verb} on {end:%Y-%m-%d at %H:%M} UTC; renew it"
+            validity = _Validity(certificate.not_valid_before_utc, certificate.not_valid_after_utc)
+            if warning := validity.warning:
+                which = "it" if certificate is self.chain[0] else "an issuer in it"
+                return f"{which} {warning}"
         return ""
 
     @property
@@ -97,9 +117,13 @@ class FollowedTls:
         return self._files.content.context
 
     def problems(self) -> tuple[str, ...]:
-        """Return why changed files are not used, and whether the certificate expires soon."""
-        warning = self._files.content.warning
-        found = self._files.problem, warning and f"{self._name}: {warning}"
+        """Return why changed files are not used, and whether a certificate expires soon."""
+        loaded = self._files.content
+        found = [self._files.problem]
+        if warning := loaded.warning:
+            found.append(f"{self._name}: {warning}")
+        if loaded.authority is not None and (warning := loaded.authority.warning):
+            found.append(f"the certificate authority in GOSSIP_CA_FILE {warning}")
         return tuple(Problem.CERTIFICATE.reason(problem) for problem in found if problem)
 
     async def follow(self) -> None:
@@ -177,13 +201,17 @@ def _load_for_server(certificate: Path, key: Path | None) -> _Loaded:
 
 
 def _load_for_peers(authorities: Path | None, certificate: Path | None) -> _Loaded:
-    context = (
-        _context_with_authorities(authorities) if authorities else ssl.create_default_context()
-    )
+    if authorities:
+        context = _read_certificates(authorities, named_file("GOSSIP_CA_FILE", authorities))
+        authority = _longest_validity(context)
+        # A context that is created with a file does not load the system's authorities.
+        context.load_default_certs()
+    else:
+        context, authority = ssl.create_default_context(), None
     if certificate is None:
-        return _Loaded(context, [])
+        return _Loaded(context, [], authority)
     _load_client_certificate(certificate, context)
-    return _Loaded(context, _chain(certificate))
+    return _Loaded(context, _chain(certificate), authority)
 
 
 def _chain(file: Path) -> "list[x509.Certificate]":
@@ -215,11 +243,20 @@ def _refuse_wrong_order(file: Path, name: str) -> None:
             raise ConfigurationError(f"{name}: {why}") from None
 
 
-def _context_with_authorities(authorities: Path) -> ssl.SSLContext:
-    context = _read_certificates(authorities, named_file("GOSSIP_CA_FILE", authorities))
-    # A context that is created with a file does not load the system's authorities.
-    context.load_default_certs()
-    return context
+def _longest_validity(context: ssl.SSLContext) -> _Validity | None:
+    """Return the validity of the context's certificate authority that expires last.
+
+    This asks OpenSSL, because `cryptography` warns about some roots in the usual public bundles.
+    """
+
+    def parse(time: object) -> datetime:
+        return datetime.fromtimestamp(ssl.cert_time_to_seconds(str(time)), UTC)
+
+    periods = (
+        _Validity(parse(each["notBefore"]), parse(each["notAfter"]))
+        for each in context.get_ca_certs()
+    )
+    return max(periods, key=lambda period: period.end, default=None)
 
 
 def _read_certificates(file: Path, name: str) -> ssl.SSLContext:

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+import certifi
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -210,6 +211,49 @@ def test_the_last_tenth_of_a_lifetime_is_reported_but_at_most_thirty_days(
     file = certified("localhost", tmp_path, age=age, left=left)
     found = [problem.partition(" on 20")[0] for problem in server_tls(file, None).problems()]
     assert found == ([f"certificate: GOSSIP_TLS_CERT_FILE={file}: it {verb}"] if verb else [])
+
+
+async def health_problems(tls: PeerTls) -> tuple[str, ...]:
+    async with following(tls):
+        # The task registers with the health check as soon as it runs.
+        await asyncio.sleep(0)
+        return process_problems()
+
+
+def year_old_authority(hours_left: int) -> bytes:
+    now, key = dt.datetime.now(dt.UTC), ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name.from_rfc4514_string("CN=authority")
+    times = ((now + dt.timedelta(hours=at)).replace(tzinfo=None) for at in (-365 * DAY, hours_left))
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, *times)
+    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+    return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+
+
+@pytest.mark.parametrize(
+    ("hours_left", "warning"),
+    [
+        ([300 * DAY], None),
+        ([10 * DAY], "expires"),
+        ([-DAY], "expired"),
+        ([10 * DAY, 300 * DAY], None),
+        ([300 * DAY, -DAY], None),
+        ([-DAY, 10 * DAY], "expires"),
+    ],
+)
+async def test_ca_file_expiry_is_reported_unless_file_has_a_newer_authority(
+    tmp_path: Path, hours_left: list[int], warning: str | None
+) -> None:
+    bundle = tmp_path / "authorities.pem"
+    bundle.write_bytes(b"".join(map(year_old_authority, hours_left)))
+    found = [problem.partition(" on 20")[0] for problem in await health_problems(PeerTls(bundle))]
+    expected = f"certificate: the certificate authority in GOSSIP_CA_FILE {warning}"
+    assert found == ([expected] if warning else [])
+
+
+async def test_public_ca_bundle_loads_without_warnings() -> None:
+    with capture_logs() as logs:
+        assert await health_problems(PeerTls(Path(certifi.where()))) == ()
+    assert logs == []
 
 
 def chain(folder: Path, own: tuple[int, int], issuer: tuple[int, int], order: int = 1) -> Path:

@@ -108,8 +108,9 @@ REASONS = (
     Explanation(
         "certificate",
         "A certificate needs attention",
-        "A TLS certificate of this node expires soon or has expired, or its files have changed and"
-        " cannot be used. The node goes on with the certificate that it has.",
+        "A TLS certificate of this node, or the certificate authority in GOSSIP_CA_FILE, expires"
+        " soon or has expired. Or the files have changed and cannot be used, in which case the node"
+        " keeps using the certificate that it has.",
         "Renew the certificate, or correct the file that is named here. This node reads the files"
         " again by itself.",
     ),
@@ -206,10 +207,11 @@ REASONS = (
     Explanation(
         "refused",
         "This node cannot join its cluster",
-        "This node is new, and it and a bootstrap peer refuse each other. A cluster is there, so"
-        " this node starts no new one and is not ready.",
-        "Give it the keys and the name of that cluster, and an id of its own. The logs of both"
-        " nodes name the cause.",
+        "This node is new, and a bootstrap peer has answered, but the two can't connect. Either"
+        " they refuse each other, or the peer redirects to a URL that doesn't work from here. This"
+        " node doesn't start a second cluster, and is not ready.",
+        "Give this node the cluster keys and the name of that cluster, and an ID of its own. If a"
+        " redirect failed, correct GOSSIP_PUBLIC_URL on the peer. The logs show the cause.",
     ),
     Explanation(
         "slow",

@@ -27,11 +27,14 @@ from gossip.core.links import SETTLED
 from gossip.core.members.member import Member
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
+from gossip.core.members.redirects import Redirects
 from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.wire import addresses
 
 MAX_BACKOFF = 300.0
 """The most seconds between two dials of an address that fails, however large the cluster."""
+OURSELVES = "this node itself answers there"
+"""The cause that is reported for a URL that leads back to this node."""
 _MAX_CAUSES = 8
 """Causes of failures remembered for one URL, so that each is reported only once."""
 _STORED_TRIES = 5
@@ -86,6 +89,7 @@ class DialScheduler:
         """URLs that led to this node itself: how often, and until when we pause their dials."""
         self.refused = BoundedDict[str, str](_MAX_URLS)
         """URLs at which one end refused the other, and no node has joined since; with the cause."""
+        self.redirects = Redirects(context)
         self._in_flight: dict[str, bool] = {}
         """URLs that are being dialed, each with whether the new link replaces older ones."""
         self._members: dict[str, float] = {}
@@ -215,6 +219,14 @@ class DialScheduler:
         if not self._is_paused(url) and url != self._config.gossip_endpoint:
             self._add(url, AddressSource.HINT, node_id, loopback=loopback)
 
+    def follow_redirect(self, source: str, target: str, node_id: str, *, loopback: bool) -> None:
+        """Dial `target`, the public URL to which the node at `source` has redirected us."""
+        self.redirects.received(source, target, node_id)
+        if self._is_paused(target) or target == self._config.gossip_endpoint:
+            self._report_failed_redirect(target, OURSELVES)
+        else:
+            self._add(target, AddressSource.HINT, node_id, loopback=loopback)
+
     def is_hint(self, url: str) -> bool:
         """Whether we dial it only because a peer named it."""
         return url in self._targets and self._targets[url].kind is AddressSource.HINT
@@ -243,6 +255,7 @@ class DialScheduler:
 
         `reported`: another notice reports it.
         """
+        self._report_failed_redirect(url, cause)
         target = self._targets.get(url)
         if target is None:
             return
@@ -259,13 +272,26 @@ class DialScheduler:
         wait = backoff(config.dial_backoff, target.failures, longest)
         target.failures += 1
         target.due = context.now.monotonic + context.rng.uniform(0, wait)
+        self._record_cause(url, cause, reported=reported)
+
+    def _report_failed_redirect(self, url: str, cause: str) -> None:
+        """If a redirect led to this URL, report the failure for the URL that redirected us."""
+        if (redirect := self.redirects.failed(url, cause)) is not None:
+            self._record_cause(redirect.source, redirect.failure)
+
+    def _record_cause(self, url: str, cause: str, *, reported: bool = False) -> None:
+        """Remember why a URL failed. For a bootstrap URL, log each distinct cause once."""
+        target = self._targets.get(url)
+        if target is None:
+            return
         if target.kind is AddressSource.BOOTSTRAP and cause not in target.causes and not reported:
-            context.notice(NoticeKind.BOOTSTRAP_SILENT, url, f"{cause}; retrying")
+            self._context.notice(NoticeKind.BOOTSTRAP_SILENT, url, f"{cause}; retrying")
         target.causes = [*(held for held in target.causes if held != cause), cause][-_MAX_CAUSES:]
 
     def joined(self, url: str, node_id: str) -> None:
         """Note that a node joined there. A bootstrap URL is dialed again later, to find others."""
         self.refused.pop(url, None)
+        self.redirects.joined(url)
         target = self._targets.get(url)
         if target is None:
             return
@@ -328,8 +354,16 @@ class DialScheduler:
         return self._without_peers(self._config.bootstrap)
 
     def refusals(self) -> list[tuple[str, str]]:
-        """The URLs at which a node and this one do not admit each other, each with the cause."""
-        return [(url, self.refused[url]) for url in self._without_peers(self.refused)]
+        """Return the URLs at which a node answered that we can't join, each with the cause.
+
+        Either one of the two nodes doesn't admit the other, or the node redirected us to a URL
+        that doesn't work.
+        """
+        causes = {url: self.refused[url] for url in self._without_peers(self.refused)}
+        for redirect in self.redirects.unresolved():
+            if redirect.cause and redirect.target not in causes:
+                causes[redirect.source] = redirect.failure
+        return list(causes.items())
 
     def _without_peers(self, urls: Iterable[str]) -> list[str]:
         peers = filter(None, (self._table.get(link.peer or "") for link in self._links.best()))

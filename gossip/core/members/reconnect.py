@@ -12,7 +12,7 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.health import Problem
 from gossip.core.links import SETTLED, Link
-from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler, backoff
+from gossip.core.members.dial_scheduler import MAX_BACKOFF, OURSELVES, DialScheduler, backoff
 from gossip.core.members.member import Member, Observation, Status
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.overlay import UNREACHABLE_INTERVAL
@@ -29,7 +29,6 @@ _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
 """Only a node that runs closes with these."""
-_OURSELVES = "this node itself answers there"
 CLOSE_REASONS = {
     None: "the connection broke before a join",
     CloseCode.SILENT: "it accepts connections, but does not join",
@@ -154,8 +153,9 @@ class Reconnector:
 
         A node that we reached through a redirect may not redirect us again: that could loop.
         """
-        if not (self._links.linked(node_id) or self._dials.is_hint(link.dialed or "")):
-            self._dials.hint(url, node_id, loopback=link.loopback)
+        source = link.dialed or ""
+        if not (self._links.linked(node_id) or self._dials.is_hint(source)):
+            self._dials.follow_redirect(source, url, node_id, loopback=link.loopback)
         self._context.close(link, CloseCode.ELSEWHERE, "dialed elsewhere")
 
     def joined(self, link: Link, node_id: str) -> None:
@@ -230,13 +230,13 @@ class Reconnector:
     def _on_own_url(self, url: str) -> None:
         """Note that this URL leads to this node itself."""
         if url not in self._dials.own_urls:
-            self._context.notice(NoticeKind.OWN_URL, url, _OURSELVES)
+            self._context.notice(NoticeKind.OWN_URL, url, OURSELVES)
         self._dials.led_back(url)
         # Other nodes may be behind this name too. While we are alone, finding them is urgent.
         if self._table.active():
             self._dials.joined(url, self._config.node_id)
         else:
-            self._dials.failed(url, _OURSELVES, reported=True)
+            self._dials.failed(url, OURSELVES, reported=True)
 
     def _on_not_admitted(self, url: str) -> None:
         """Dial the members at this address less and less often, since they do not admit us."""

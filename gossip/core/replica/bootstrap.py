@@ -4,6 +4,7 @@ Theory of operation. A node that has met no peer with the state checks its boots
 first row that matches decides:
 
     one refuses us, or we refuse it    a cluster is there: do not found
+    its redirect leads nowhere         a cluster may be there: do not found (see `redirects`)
     a peer is fetching                 it has found a cluster: wait for it
     all are linked, and none waits     found, once we know that all members are new
     some are silent                    be provisional, and found after `found_after`
@@ -95,7 +96,9 @@ class Bootstrap:
         joining = any(link.dialed is not None and not link.joined for link in links)
         if joining and waited < LONGEST_SEARCH:
             return Trigger.UNDECIDED
-        if waited >= self._context.config.found_after:
+        # A node that has redirected us is not silent. Connecting to its public URL may take longer
+        # than `found_after`, so wait until that attempt succeeds or fails.
+        if waited >= self._context.config.found_after and not self._dials.redirects.unresolved():
             return Trigger.FOUND
         return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
 

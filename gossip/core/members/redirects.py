@@ -1,0 +1,81 @@
+"""Remembers redirects that have not led to a connection yet.
+
+With a cluster key, a node authenticates only on a connection to its public URL. If we reach it at
+any other address, it redirects us to that URL. The URL may not work from here, for example because
+of a mapped port, or a certificate for another name. The redirect still proves that a node is
+running, and that node may have data. So `bootstrap` doesn't start a new cluster while a redirect is
+remembered here.
+"""
+
+from typing import Final
+
+import msgspec
+
+from gossip.core.bounded import BoundedDict
+from gossip.core.context import Context
+
+REMEMBERED_FOR: Final = 30.0
+"""The seconds for which a redirect counts after we last received it.
+
+A new node tries each bootstrap URL several times in this period, so a peer that is still running
+repeats its redirect in time. A redirect from a node that has vanished expires, and therefore can't
+block a new cluster for ever.
+"""
+_MOST_REDIRECTS: Final = 100
+
+
+class Redirect(msgspec.Struct, kw_only=True):
+    """A node's request that we connect to its public URL instead of the address that we used."""
+
+    source: str
+    """The URL at which the node answered."""
+    target: str
+    """The public URL that the node announced."""
+    node_id: str
+    expires: float
+    """The time at which the redirect stops counting, in monotonic seconds."""
+    cause: str = ""
+    """Why the last attempt to connect to `target` failed. It is empty until an attempt fails."""
+
+    @property
+    def failure(self) -> str:
+        """A description of the failure, to be shown next to `source`."""
+        return f"it redirects to its GOSSIP_PUBLIC_URL {self.target}, which failed: {self.cause}"
+
+
+class Redirects:
+    """The recent redirects, by the URL that they point to."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._by_target = BoundedDict[str, Redirect](_MOST_REDIRECTS)
+
+    def received(self, source: str, target: str, node_id: str) -> None:
+        """Record that the node at `source` redirected us to `target`."""
+        now = self._context.now.monotonic
+        earlier = self._by_target.get(target)
+        # Keep the cause during a retry, so that the health check reports it without interruption.
+        cause = earlier.cause if earlier is not None and now < earlier.expires else ""
+        self._by_target[target] = Redirect(
+            source=source, target=target, node_id=node_id, expires=now + REMEMBERED_FOR, cause=cause
+        )
+
+    def failed(self, url: str, cause: str) -> Redirect | None:
+        """Record a failed connection attempt, and return the redirect that led to it, if any."""
+        redirect = self._by_target.get(url)
+        if redirect is None or not self._is_unresolved(redirect):
+            return None
+        redirect.cause = cause
+        return redirect
+
+    def joined(self, url: str) -> None:
+        """Forget the redirect to this URL, because a connection to it has succeeded."""
+        self._by_target.pop(url, None)
+
+    def unresolved(self) -> list[Redirect]:
+        """Return the recent redirects from nodes to which we still have no connection."""
+        return list(filter(self._is_unresolved, self._by_target.values()))
+
+    def _is_unresolved(self, redirect: Redirect) -> bool:
+        is_recent = self._context.now.monotonic < redirect.expires
+        return is_recent and not self._context.links.linked(redirect.node_id)

@@ -1,0 +1,82 @@
+"""A new node doesn't start a second cluster when a bootstrap peer redirects it to a broken URL."""
+
+import pytest
+from msgspec.structs import replace
+
+from gossip.core.effects import NoticeKind
+from gossip.core.members.admission_rules import Admission
+from gossip.core.members.redirects import REMEMBERED_FOR
+from gossip.sim.cluster import Cluster, url_of
+from tests.simulation.observations import denied, value, words
+from tests.support.meeting import KEY, rules
+
+PUBLIC_URL = "ws://public.example:3000/ws"
+
+
+def peer_with_broken_url(**new_node_settings):
+    """Return a cluster in which n000 has data and announces `PUBLIC_URL`, and the new node n001.
+
+    The new node isn't started. It has no public URL, so that n000 can't connect to it instead.
+    """
+    cluster = Cluster(1, 3, settings={"admission": rules(Admission.REQUIRE, KEY)})
+    peer, new = cluster.hosts["n000"], cluster.hosts["n001"]
+    peer.config = replace(peer.config, gossip_endpoint=PUBLIC_URL, bootstrap=())
+    settings = {"gossip_endpoint": None, "bootstrap": (url_of("n000"),)} | new_node_settings
+    new.config = replace(new.config, **settings)
+    cluster.start("n000")
+    cluster.wait_for(lambda: peer.node.ready, within=5)
+    cluster.write("n000", "setting", b'"chosen"')
+    return cluster, new
+
+
+def assert_unready_because_of_redirect(new):
+    assert (new.node.ready, denied(new, ["setting"]), words(new)[0]) == (False, [], "refused")
+    assert f"{PUBLIC_URL}, which failed: " in new.node.overview(new.clock()).reasons[0]
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [{}, {"bootstrap": (url_of("n000"), PUBLIC_URL)}, {"gossip_endpoint": PUBLIC_URL}],
+    ids=["unknown host", "also a bootstrap URL", "same public URL on both nodes"],
+)
+def test_failed_redirect_keeps_new_node_unready(settings):
+    cluster, new = peer_with_broken_url(**settings)
+    cluster.start("n001")
+    cluster.run(300)
+    assert_unready_because_of_redirect(new)
+
+
+def test_redirect_that_times_out_blocks_bootstrap_even_with_short_found_after():
+    cluster, new = peer_with_broken_url(found_after=1.0)
+    cluster.world.network.register(PUBLIC_URL, "n002")
+    cluster.partition(["n002"])
+    cluster.start("n001")
+    cluster.run(100)
+    assert_unready_because_of_redirect(new)
+
+
+def test_failed_redirect_is_logged_once():
+    cluster, _ = peer_with_broken_url()
+    cluster.start("n001")
+    cluster.run(100)
+    [logged] = cluster.notices(NoticeKind.BOOTSTRAP_SILENT)
+    assert f"{PUBLIC_URL}, which failed: no answer" in logged.notice.detail
+
+
+def test_new_node_joins_when_redirect_target_starts_working():
+    cluster, new = peer_with_broken_url()
+    cluster.start("n001")
+    cluster.run(100)
+    cluster.world.network.register(PUBLIC_URL, "n000")
+    cluster.wait_for(lambda: new.node.ready, within=15)
+    assert value(new, "setting") == b'"chosen"'
+
+
+def test_redirect_from_vanished_node_stops_blocking_bootstrap():
+    cluster, new = peer_with_broken_url()
+    cluster.start("n001")
+    cluster.run(100)
+    assert not new.node.ready
+    cluster.kill("n000")
+    limit = REMEMBERED_FOR + new.config.found_after + 5
+    cluster.wait_for(lambda: new.node.ready, within=limit, every=1)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any, Final, Generic, TypeVar
 
 from gossip.conf.cluster_key import reveals_key
-from gossip.conf.parsers import InvalidValue, Parser
+from gossip.conf.parsers import AUTO, InvalidValue, Parser
 from gossip.core.errors import ConfigurationError
 from gossip.utils.secrecy import without_secrets
 
@@ -45,7 +45,13 @@ class Variable(Generic[T_co]):
     @property
     def shown_default(self) -> str:
         """What applies if the variable is not set, as text for people."""
-        return f"`{self.default}` {self.unit}".strip() if self.default else self.unset
+        unit = f"(or {self.unit})" if self.default == AUTO else self.unit
+        return f"`{self.default}` {unit}".strip() if self.default else self.unset
+
+    def is_set(self, environ: Mapping[str, str]) -> bool:
+        """Return whether the variable has a value. A default of `auto` doesn't count as one."""
+        text = text_of(environ, self.name)
+        return bool(text) and not (self.default == AUTO and text == AUTO)
 
     def read(self, environ: Mapping[str, str], port: int | None = None) -> T_co:
         """Return its value or its default. Raises `ConfigurationError`."""

@@ -53,7 +53,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     values = {field: _absolute(each.read(texts, port), cwd) for field, each in FIELDS.items()}
     if not text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
         values["bootstrap_peers"] = OLD_BOOTSTRAP_PEERS.read(environ)
-    given = {field for field, each in FIELDS.items() if text_of(environ, each.name)}
+    given = {field for field, each in FIELDS.items() if each.is_set(environ)}
     node = NodeSettings(
         **values,
         host_given="host" in given,
@@ -207,6 +207,21 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     yield from _url_warnings(environ, node)
     yield from _exposure_warnings(node)
     yield from _token_warnings(node)
+
+
+def fixed_limits(node: NodeSettings) -> Iterator[str]:
+    """Yield a description, for the startup log, of each limit that is a number and not `auto`."""
+    if node.suspicion_timeout_given:
+        yield (
+            f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so a member must be silent for"
+            f" at least {node.suspicion_timeout / 1000:g} s before it is suspected"
+            f" (about {2 * node.probe_interval / 1000:g} s if the variable is unset)"
+        )
+    if node.max_ttl_given:
+        yield (
+            f"GOSSIP_MAX_TTL is {node.max_ttl}, so writes and messages stop after that many hops"
+            " (as many as the cluster needs if the variable is unset)"
+        )
 
 
 def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:

@@ -30,6 +30,8 @@ Network: TypeAlias = ipaddress.IPv4Network | ipaddress.IPv6Network
 HostRule: TypeAlias = str | Network
 """A host name in lower case, or a network that the address must lie in."""
 
+AUTO = "auto"
+
 _HOST_NAME = re.compile(r"(?!-)[a-z0-9_-]{1,63}(?<!-)(\.(?!-)[a-z0-9_-]{1,63}(?<!-))*", re.ASCII)
 _URL = re.compile(r"(?P<scheme>\w+://)(?P<host>[^/:?#@\[\]]+)(?P<rest>.*)", re.DOTALL)
 # The syntax of a bearer token in a header (RFC 6750).
@@ -326,6 +328,13 @@ def either(word: str, other: Parser[T]) -> Parser[T | None]:
     """A word that stands for None, or what the other parser takes."""
     return Parser(
         lambda text: None if text == word else other.parse(text), f"{word}, or {other.allowed}"
+    )
+
+
+def auto(value: T, other: Parser[T]) -> Parser[T]:
+    """Return a parser that reads `auto` as `value`, and passes any other string to `other`."""
+    return Parser(
+        lambda text: value if text == AUTO else other.parse(text), f"{AUTO}, or {other.allowed}"
     )
 
 

@@ -106,27 +106,27 @@ class NodeSettings:
     )
     max_ttl: int = variable(
         "GOSSIP_MAX_TTL",
-        parsers.integer(1, 255),
-        "The most hops that a write or message travels. If it is not set, nodes use as many as"
+        parsers.auto(5, parsers.integer(1, 255)),
+        "The most hops that a write or message travels. With `auto`, nodes use 5, or as many as"
         " their cluster needs.",
-        default="5",
+        default=parsers.AUTO,
         unit="hops",
         engine=True,
     )
     heartbeat_interval: int = variable(
         "GOSSIP_HEARTBEAT_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two heartbeats to all peers. If it is not set, only legacy nodes get them.",
+        "Time between two heartbeats to all peers.",
         default="10000",
         unit="ms",
         engine=True,
     )
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
-        parsers.integer(_SHORTEST_TIME, _DAY),
-        "How long a member must be silent before it is suspected. If it is not set, that takes"
+        parsers.auto(30_000, parsers.integer(_SHORTEST_TIME, _DAY)),
+        "How long a member must be silent before it is suspected. With `auto`, that takes"
         " only seconds, and a silent connection is closed after 30 seconds.",
-        default="30000",
+        default=parsers.AUTO,
         unit="ms",
         engine=True,
     )
@@ -469,8 +469,9 @@ class NodeSettings:
     max_ttl_given: bool = False
     heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False
-    """Whether these three were set. Setting one changes how the node behaves, even if the value
-    equals the default: see `Config`."""
+    """Whether these three variables were set to a number. A fixed hop limit or suspicion timeout
+    changes how the node behaves, even if it equals the number that `auto` stands for (see
+    `Config`)."""
     offline: str = ""
     """In offline mode (no peers, no writes), the data directory whose copy is served."""
     embedded: bool = False
@@ -597,7 +598,6 @@ class NodeSettings:
             max_ttl=self.max_ttl,
             max_ttl_is_set=self.max_ttl_given,
             heartbeat_interval=self.heartbeat_interval / 1000,
-            heartbeat_interval_is_set=self.heartbeat_interval_given,
             suspicion_timeout=self.suspicion_timeout / 1000,
             suspicion_timeout_is_set=self.suspicion_timeout_given,
             cleanup_timeout=self.cleanup_timeout / 1000,

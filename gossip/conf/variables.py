@@ -80,6 +80,10 @@ def _forms(node: NodeSettings, field: str) -> Iterator[object]:
             yield sorted(map(str, value))
         case Mapping():
             yield sorted(value.items())
+        case _ if field == "heartbeat_interval":
+            # Only the value matters. Release 0.8 also includes whether the variable was set, so
+            # provide both forms to match either of its digests.
+            yield from ((str(value), given) for given in (False, True))
         case _:
             yield str(value), getattr(node, f"{field}_given", None)
 

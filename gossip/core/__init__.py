@@ -7,6 +7,9 @@ the same seed gives the same trace.
 
     node                     builds the components, and dispatches each event to one of them
     events, effects          the inputs and the outputs of a node
+    rounds                   compares the data with random peers at each gossip interval
+    heartbeats               sends a heartbeat to each peer at each heartbeat interval
+    health_sweep             checks the members and the links once a second
     frames                   decrypts, decodes and deduplicates incoming frames
     exchanges                dispatches the point-to-point messages between native nodes
     context                  what the components share: time, timers, the effect queue

@@ -48,13 +48,14 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     max_ttl_is_set: bool = False
     """Whether the operator set it. It is then a maximum: see `hops_left`."""
     heartbeat_interval: float = 10.0
-    """`GOSSIP_HEARTBEAT_INTERVAL`: time between heartbeats to legacy nodes, and the longest
-    wait for the `join` of a node that we dialed."""
+    """`GOSSIP_HEARTBEAT_INTERVAL`: the time between two heartbeats to each peer. It is also the
+    longest wait for the `join` of a node that we dialed."""
     heartbeat_interval_is_set: bool = False
-    """Whether the operator set it. Native peers then get heartbeats too."""
+    """This has no effect, because nodes always send heartbeats. It is still accepted so that
+    simulator scenarios that were written for release 0.8 keep working."""
     suspicion_timeout: float = 30.0
-    """`GOSSIP_SUSPICION_TIMEOUT`: silence after which a link is closed. After half of it, a native
-    peer is pinged."""
+    """`GOSSIP_SUSPICION_TIMEOUT`: the silence after which a link is closed, but no sooner than
+    after two seconds. A native peer is pinged after half of that time."""
     suspicion_timeout_is_set: bool = False
     """Whether the operator set it. A shorter silence then makes no member suspected."""
     cleanup_timeout: float = 60.0

@@ -94,6 +94,7 @@ class Context:
             name=config.name,
             software=config.software,
             cluster_keys=config.admission.key_names,
+            heartbeat=round(config.heartbeat_interval * 1000),
         )
         """Our own record; `OwnRecord` completes and signs it."""
         self.updates = 0

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from gossip.core.context import Context
+from gossip.core.heartbeats import Heartbeats
 from gossip.core.links import Link
 from gossip.core.members.failure_detector import FailureDetector
 from gossip.core.members.member_table import MemberTable
@@ -30,6 +31,7 @@ class Exchanges:
         copy_responder: CopyResponder,
         posts: UserMessages,
         failure_detector: FailureDetector,
+        heartbeats: Heartbeats,
         topology: Topology,
         missing: MissingMembers,
     ) -> None:
@@ -41,6 +43,7 @@ class Exchanges:
         self._copy_responder = copy_responder
         self._posts = posts
         self._failure_detector = failure_detector
+        self._heartbeats = heartbeats
         self._topology = topology
         self._missing = missing
 
@@ -72,7 +75,8 @@ class Exchanges:
             case messages.Ping() as ping:
                 self._failure_detector.on_ping(link, ping)
             case messages.Ack() as ack:
-                self._on_ack(link, ack)
+                self._heartbeats.on_ack(link)
+                self._failure_detector.on_ack(link, ack)
             case messages.Eager(chosen):
                 link.chosen_by_peer = chosen
             case messages.LinkRequest():
@@ -86,14 +90,8 @@ class Exchanges:
             case _:
                 self._context.refuse("exchange")
 
-    def _on_ack(self, link: Link, ack: messages.Ack) -> None:
-        if link.heartbeat_pending:
-            link.heartbeat_pending = False
-            self._table.beat(link, None)
-        self._failure_detector.on_ack(link, ack)
-
     def _on_round(self, link: Link, gossip_round: Round) -> None:
-        self._table.beat(link, gossip_round.timestamp)
+        self._table.read_clock(link, gossip_round.timestamp)
         for about, root in ("data", gossip_round.root), ("members", gossip_round.mroot):
             if root is not None:
                 self._sets[about].on_root(link, root)

@@ -103,8 +103,10 @@ class Link(msgspec.Struct, kw_only=True):
     """Monotonic seconds when it last was the only route of user messages."""
     has_trailer: bool = False
     """We sent a trailer on this link, which says how many frames of messages we have sent."""
+    heartbeat_slot: int | None = None
+    """The part of the heartbeat interval in which we send our heartbeat on this link."""
     heartbeat_pending: bool = False
-    """We sent a ping with our heartbeat: the next ack counts as the peer's heartbeat."""
+    """Whether we sent a ping with our last heartbeat, and count the next ack as a heartbeat."""
     probe_failed_at: float = -inf
     """Monotonic seconds when a probe last timed out."""
     timing: LinkTiming = msgspec.field(default_factory=LinkTiming)

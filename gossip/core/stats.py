@@ -75,7 +75,8 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     silent_since: int | None = None
     """Milliseconds of wall time since when a suspected or lost member has been silent."""
     heartbeat_count: int
-    """Heartbeats or rounds received from it."""
+    """The number of heartbeats received from the member. If it sends fewer heartbeats than this
+    node does, its responses to the pings that accompany our heartbeats are counted too."""
     linked: bool
     """Whether we have a link to it now."""
     neighbours: tuple[str, ...] = ()

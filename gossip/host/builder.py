@@ -14,6 +14,7 @@ from django.db import connections
 from gossip.admin.auth import make_first_user
 from gossip.conf import NodeSettings
 from gossip.conf.admission_files import AdmissionFiles, startup_warnings
+from gossip.conf.loading import fixed_limits
 from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
@@ -89,6 +90,8 @@ class EngineBuilder:
         prepare_tables(settings)
         identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
+        if fixed := "; ".join(fixed_limits(settings)):
+            _log.info("fixed_limits", detail=fixed)
         # The files may have changed while this process stood by.
         files.latest()
         for warning in startup_warnings(settings, identity, files.rules):

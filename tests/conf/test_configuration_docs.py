@@ -25,8 +25,9 @@ def test_the_manual_describes_every_variable_as_the_code_does() -> None:
 
 def test_the_example_file_contains_every_variable_with_its_default() -> None:
     lines = re.findall(r"^#([A-Z0-9_]+)=(.*)$", EXAMPLE, re.MULTILINE)
+    # Earlier releases refuse `auto`, so the file leaves those variables empty.
     assert lines == [
-        (variable.name, variable.default.replace("<PORT>", "3001"))
+        (variable.name, variable.default.replace("<PORT>", "3001").replace("auto", ""))
         for variable in VARIABLES
         if not variable.name.startswith("P2P_")
     ]

@@ -10,6 +10,7 @@ import pytest
 from gossip import __version__
 from gossip.conf import NodeSettings, default_quota, load
 from gossip.conf.cluster_key import new_key, write_key
+from gossip.conf.loading import fixed_limits
 from gossip.conf.memory_limit import memory_limit
 from gossip.conf.variables import VARIABLES, describe_variables
 from gossip.core.config import Config
@@ -100,7 +101,6 @@ def test_the_core_gets_the_operators_settings() -> None:
         max_ttl=6,
         max_ttl_is_set=True,
         heartbeat_interval=1.5,
-        heartbeat_interval_is_set=True,
         suspicion_timeout=2.0,
         suspicion_timeout_is_set=True,
         cleanup_timeout=2.5,
@@ -245,9 +245,10 @@ def test_integers_at_their_bounds_are_accepted(name: str, field: str, low: int, 
 
 @pytest.mark.parametrize(("name", "low", "high"), [(row[0], row[2], row[3]) for row in INTEGERS])
 def test_an_integer_one_past_its_bounds_is_refused(name: str, low: int, high: int) -> None:
+    word = "auto, or " if name in {"GOSSIP_MAX_TTL", "GOSSIP_SUSPICION_TIMEOUT"} else ""
     for number in (low - 1, high + 1):
         assert refusal(**{name: str(number)}) == (
-            f"{name}='{number}' must be an integer from {low} to {high}"
+            f"{name}='{number}' must be {word}an integer from {low} to {high}"
         )
 
 
@@ -290,7 +291,20 @@ def test_one_time_alone_moves_only_a_default_that_contradicts_it(
     core = settings(**{name: value}).core("0x1", "0x2")
     assert (core.heartbeat_interval, core.suspicion_timeout, core.cleanup_timeout) == seconds
     assert core.suspicion_timeout_is_set == (name == "GOSSIP_SUSPICION_TIMEOUT")
-    assert core.heartbeat_interval_is_set == (name == "GOSSIP_HEARTBEAT_INTERVAL")
+
+
+def test_auto_is_equivalent_to_unset_variable() -> None:
+    node = settings(GOSSIP_MAX_TTL="auto", GOSSIP_SUSPICION_TIMEOUT="auto")
+    assert node.core("0x1", "0x2") == settings().core("0x1", "0x2")
+    assert (node.max_ttl, node.suspicion_timeout) == (5, 30_000)
+    assert list(fixed_limits(node)) == []
+
+
+def test_fixed_limits_are_described_even_if_equal_to_former_defaults() -> None:
+    timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
+    assert "silent for at least 30 s" in timeout
+    assert "about 2 s if the variable is unset" in timeout
+    assert hops.startswith("GOSSIP_MAX_TTL is 5,")
 
 
 @pytest.mark.parametrize("url", ["ws://h/ws", "wss://h.example:8443/a/ws", "ws://[::1]:3001/ws"])

@@ -29,7 +29,7 @@ from tests.support.core import (
     replies,
     sent,
 )
-from tests.support.frames import WALL, join, record, row, sync
+from tests.support.frames import WALL, join, key_of, message, record, row, sync, wire
 from tests.support.members import GONE, death, deliver_rows, later, listening, suspicion, verdict
 
 # Start and stop
@@ -60,6 +60,26 @@ def test_a_stopping_node_sends_its_last_writes_before_it_leaves() -> None:
     assert (ours["key"], ours["expiresAt"]) == (ME, subject.wall + GONE)
     assert verdict(ours) == (WALL + 1, 0)
     assert closed(effects) == {1: 1000, 2: 1000}
+
+
+def test_stopping_node_sends_leave_to_current_peers_and_sync_to_earlier_releases() -> None:
+    subject = Subject()
+    subject.joined(1, "a", heartbeat=10_000)
+    subject.joined(2, "earlier")
+    subject.wait(1.0)
+    effects = subject.handle(StopRequested())
+    assert (kinds(effects, 1), kinds(effects, 2)) == (["leave"], ["rows"])
+    assert [sent(effects, 1)[0]["data"]["row"]] == sent(effects, 2)[0]["data"]["entries"]
+
+
+def test_leave_from_native_peer_is_ignored_without_valid_signed_row() -> None:
+    subject = mesh()
+    forged = row(later("b", left=WALL + GONE), key=key_of("a"))
+    for data in {"reason": "shutdown"}, {"row": wire(forged)}:
+        subject.receive(1, message("leave", "a", data, 0))
+    assert subject.statuses() == {"a": "active", "b": "active"}
+    subject.receive(1, message("leave", "a", {"row": wire(row(later("a", left=WALL + GONE)))}, 0))
+    assert subject.statuses() == {"a": "inactive", "b": "active"}
 
 
 def test_a_stopping_node_sends_a_leave_to_legacy_nodes() -> None:

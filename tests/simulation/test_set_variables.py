@@ -113,7 +113,7 @@ def test_a_write_stops_after_the_most_hops_and_repair_does_the_rest(most: int) -
 
 def test_a_node_with_a_heartbeat_interval_counts_every_peer_and_is_counted() -> None:
     rare = {"interval": 3600.0}
-    often = rare | {"heartbeat_interval": 0.5, "heartbeat_interval_is_set": True}
+    often = rare | {"heartbeat_interval": 0.5}
     cluster = Cluster(1, 3, settings=rare)
     cluster.hosts["n000"].config = Cluster(1, 3, settings=often).hosts["n000"].config
     cluster.start(apart=0.1)

@@ -25,7 +25,7 @@ _WINDOW = 60_000
 """Milliseconds for which a reading still counts after the next one has come. Clocks hardly drift in
 that time."""
 _MOST_READINGS = 16
-"""Readings kept for a link. Those of a minute fit, unless the peer sends rounds more often."""
+"""Readings kept for a link. Those of a minute fit, unless the peer sends its time more often."""
 
 
 class Clocks:

@@ -245,15 +245,20 @@ class MemberTable(MemberList):
             self._store(member)
 
     def beat(self, link: Link, timestamp: int | None) -> None:
-        """Note a heartbeat or round of the member at the other end, and its clock."""
+        """Count a heartbeat from a peer, and record the peer's clock."""
         if (member := self._members.get(link.peer or "")) is not None:
             member.heartbeats += 1
             self.clocks.observe(member, timestamp)
 
     def read_clock(self, link: Link, timestamp: int | None) -> None:
-        """Note the clock of the member at the other end, from its `join`."""
+        """Record a peer's clock from the timestamp of its `join` or its gossip round."""
         if (member := self._members.get(link.peer or "")) is not None:
             self.clocks.observe(member, timestamp)
+
+    def heartbeat_interval_of(self, link: Link) -> int:
+        """Return the heartbeat interval that a peer announces in milliseconds, or 0 if none."""
+        member = self._members.get(link.peer or "")
+        return 0 if member is None else member.record.heartbeat
 
     def unlinked(self, member: Member) -> None:
         """Note that the last link to a member is gone: from now on its row decides its status."""
@@ -272,6 +277,11 @@ class MemberTable(MemberList):
 
         Of two suspicions the one that ends first counts: the clock of the other node may be ahead.
         """
+        if member.unreachable and not doubt_about(self._context, member):
+            # Other nodes can reach this member, so our failure to connect says nothing about it.
+            # Don't let `suspicion_timeout` run, or it would have expired before a real outage.
+            member.mark_alive(self._context.now.monotonic)
+            return
         if not proven and self._start_or_await_timeout(member):
             member.postpone_suspicion(why)
             self.index(member.record.node_id)
@@ -297,10 +307,12 @@ class MemberTable(MemberList):
 
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
         """`wait`: give it as much time to refute the verdict as the other nodes will."""
-        ends = self.verdicts.end_of_suspicion()
+        # Use the peers' time if our clock is behind. Otherwise they could discard the suspicion as
+        # expired, and the member would never learn that it has to refute it.
+        begin = max(self._context.now.wall, self.clocks.peer_median())
+        ends = self.verdicts.end_of_suspicion(begin)
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
-        alive = member.unreachable and not doubt_about(self._context, member)
-        if over or alive or (member.until is not None and member.until <= ends):
+        if over or (member.until is not None and member.until <= ends):
             self.changed(member, why)
             return
         if member.record.native:
@@ -409,6 +421,20 @@ class MemberTable(MemberList):
             links = self._context.rng.sample(links, SPARSE_DEGREE)
         # Peers always forward a row: its member may not be linked to all, as after a partition.
         self.broadcaster.push(row, links, self._most_hops(), text)
+
+    def leave(self) -> None:
+        """Send the signed row that announces this node's departure to all native peers.
+
+        The row travels in a `leave` message. Release 0.8 and earlier would treat that message as
+        coming from a legacy node, and forget our address. Those peers, which announce no heartbeat
+        interval, receive the row in an ordinary `sync` message instead.
+        """
+        context, row = self._context, self.own.leave()
+        links = [link for link in context.links.native() if self.heartbeat_interval_of(link)]
+        for link in links:
+            self.broadcaster.unqueue(link, [row])
+        self.broadcaster.flush()
+        context.send(links, context.encoder.signed_leave(row, self._most_hops()))
 
     def drop(self, member: Member) -> None:
         """Remove a member from the list. Its row stays until it expires."""

@@ -66,8 +66,11 @@ class OwnRecord:
         """Our row as we last wrote it."""
         return self._broadcaster.state.get(self._config.node_id)
 
-    def publish(self, incarnation: int, left: int | None = None) -> None:
-        """Sign and spread our own record; `incarnation` is later than any before."""
+    def publish(self, incarnation: int, left: int | None = None) -> Entry:
+        """Sign our record, queue it for our peers, and return the new row.
+
+        `incarnation` must be greater than any that this node has used before.
+        """
         context = self._context
         record = msgspec.structs.replace(
             context.me, node_key=self._key.public, incarnation=incarnation, left=left
@@ -82,12 +85,17 @@ class OwnRecord:
         delta = to_delta(own, self.row)
         self._broadcaster.state.merge(own)
         self._push(own, delta)
+        return own
 
-    def leave(self) -> None:
-        """Publish that this node leaves. Others list that for a while, and remember it longer."""
+    def leave(self) -> Entry:
+        """Publish a record that announces this node's departure, and return the new row.
+
+        Other nodes list this node as inactive for `cleanup_timeout`, and keep the row for a further
+        `lost_for`.
+        """
         kept = self._config.cleanup_timeout + self._config.lost_for
         left = self._context.now.wall + round(kept * 1000)
-        self.publish(self._context.me.incarnation + 1, left=left)
+        return self.publish(self._context.me.incarnation + 1, left=left)
 
     def renew(self) -> None:
         """Publish a later record as soon as we may, if one is due.

@@ -25,6 +25,9 @@ START_TIMEOUT = 2.0
 """Seconds after a start for which a node waits for its first dials."""
 _START_POLL_INTERVAL = 0.025
 """Seconds between two checks whether the first dials have finished."""
+_DIALS_PER_TIMEOUT = 15
+"""The longest pause between two dials is this fraction of a fixed suspicion timeout. With a timeout
+of 30 seconds, a failed member is dialed about once a second."""
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
@@ -101,6 +104,11 @@ class Reconnector:
             if node_id == but or self._links.linked(node_id):
                 continue
             member.failures += 1
+            if member.record.native:
+                # Record the failure even if another node suspects the member before we do. Its
+                # refutation then tells us that it is alive but unreachable from here, and we don't
+                # accuse it again.
+                member.observe(Observation.ACCUSATION)
             # Perhaps only our packet was lost, or we were too slow to take the response.
             stalled = self._context.now.monotonic - self._context.stalled_at < RECONNECT_TIMEOUT
             if not refused and member.failures < (MOST_PATIENCE if stalled else 2):
@@ -109,14 +117,17 @@ class Reconnector:
             if not self._is_between_keys(member):
                 self._table.suspect(member, why, proven=proven, maybe_partitioned=not proven)
             if member.pending_suspicion or member.status not in (Status.ACTIVE, Status.LOST):
-                config = self._config
-                # While a configured `suspicion_timeout` runs, redial quickly: a long pause between
-                # two dials would count as the member's silence.
-                longest = (
-                    config.dial_backoff if member.pending_suspicion else config.dial_backoff_max
-                )
-                wait = backoff(config.dial_backoff, member.failures, longest)
-                self._dials.again(node_id, self._context.rng.uniform(0, wait))
+                self._dials.again(node_id, self._redial_delay(member))
+
+    def _redial_delay(self, member: Member) -> float:
+        """Return a random delay, in seconds, before the next dial to a member that is silent."""
+        config, longest = self._config, self._config.dial_backoff_max
+        if member.pending_suspicion:
+            # The pause between two dials counts towards the member's silence, so it must be short
+            # compared with the suspicion timeout.
+            share = config.suspicion_timeout / _DIALS_PER_TIMEOUT
+            longest = min(longest, max(config.dial_backoff, share))
+        return self._context.rng.uniform(0, backoff(config.dial_backoff, member.failures, longest))
 
     def _is_between_keys(self, member: Member) -> bool:
         """Whether we share no cluster key with a member, but a third one shares one with both.

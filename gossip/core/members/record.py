@@ -68,6 +68,9 @@ class PeerRecord(
     """If nobody can dial it: the id of one of its peers (see `witnesses`)."""
     founders: str = ""
     """While it offers to found a cluster: a hash of the members that it knows (see `bootstrap`)."""
+    heartbeat: int = 0
+    """The node's heartbeat interval, in milliseconds. It is 0 for release 0.8 and earlier, which by
+    default send no heartbeats to native peers, and don't understand a signed `leave`."""
     incarnation: int = 0
     """Of two records of a node, the one with the greater number is the later."""
     started: int = 0

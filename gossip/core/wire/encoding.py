@@ -96,10 +96,18 @@ class Encoder:
         ttl = self._config.hops_left(self._config.max_ttl)
         return self._frame(b"leave", b'{"reason":"shutdown"}', ttl)
 
+    def signed_leave(self, row: Entry, hops: int) -> bytes:
+        """Return the `leave` frame for native peers, which contains our last signed row."""
+        return self._frame(b"leave", b'{"row":%b}' % encode_entry(row), hops=hops)
+
     def heartbeat(self, ttl: int = 1) -> bytes:
-        """A heartbeat. Legacy nodes expect that they may forward it once."""
+        """Return a `heartbeat` frame.
+
+        Legacy nodes read its `data`, and expect to forward it once. Native peers do neither, so
+        their frame has a `ttl` of 0 and empty `data`.
+        """
         now, updates = self._stamp()
-        data = {"timestamp": now, "status": "active", "version": updates}
+        data = {"timestamp": now, "status": "active", "version": updates} if ttl else {}
         return self._frame(b"heartbeat", to_json(data), ttl)
 
     def gossip(self, entry: bytes, hops: int | None) -> bytes:

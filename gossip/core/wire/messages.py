@@ -89,7 +89,10 @@ class PeerList(Body, frozen=True):
 
 
 class Leave(Body, frozen=True):
-    """The sender leaves the cluster. Native nodes say so in their row."""
+    """The sender leaves the cluster."""
+
+    rows: "Entries"
+    """The signed row that announces the departure. It is empty if the sender is a legacy node."""
 
 
 class Entries(Body, frozen=True):
@@ -102,7 +105,7 @@ class Entries(Body, frozen=True):
 
 
 class Heartbeat(Body, frozen=True):
-    """The sender is alive. Native nodes ping each other instead."""
+    """The sender is alive."""
 
     timestamp: int | None
     """Milliseconds of the sender's clock."""

@@ -270,13 +270,13 @@ def test_the_old_row_of_a_node_that_became_a_legacy_one_is_forgotten() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_only_legacy_nodes_get_heartbeats() -> None:
+def test_heartbeat_ttl_is_one_for_legacy_peers_and_zero_for_native_peers() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.legacy(2, "p")
     effects = subject.wait(11.0)
-    assert "heartbeat" in kinds(effects, 2)
-    assert "heartbeat" not in kinds(effects, 1)
+    for link, ttl in (1, 0), (2, 1):
+        assert {it["ttl"] for it in sent(effects, link) if it["type"] == "heartbeat"} == {ttl}
     assert subject.receive(2, heartbeat("p", ttl=1)) == []
     assert subject.receive(1, join("a")) == []
 

@@ -84,7 +84,7 @@ def test_a_slow_response_makes_no_node_busy_if_its_peer_would_have_announced_it(
 
 def test_a_silent_peer_gets_few_pings_before_its_link_closes() -> None:
     subject = Subject()
-    subject.joined(1, "a")
+    subject.joined(1, "a", heartbeat=10_000)
     effects = subject.wait(32)
     assert [frame["data"] for frame in sent(effects, 1)].count({"x": "ping"}) == 2
     assert closed(effects) == {1: CloseCode.SILENT}

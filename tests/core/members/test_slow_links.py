@@ -17,7 +17,7 @@ def linked(*peers: str) -> Subject:
     """A node that probes its peers, on links 1, 2 …"""
     subject = Subject(probe_interval=1.0)
     for link, peer in enumerate(peers, 1):
-        subject.joined(link, peer)
+        subject.joined(link, peer, heartbeat=10_000)
     return subject
 
 

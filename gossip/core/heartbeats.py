@@ -1,0 +1,101 @@
+"""Heartbeats: each peer receives one `heartbeat` message per `GOSSIP_HEARTBEAT_INTERVAL`.
+
+A heartbeat shows that its sender is alive, and carries the sender's current time. Legacy nodes
+detect failures only by missing heartbeats. Native nodes also probe each other, which is much faster
+(see `members.failure_detector`).
+
+Sending all heartbeats together would fill a slow uplink for seconds. Our acks would wait behind
+them, and peers would suspect this node. So the interval is divided into time slots, and each native
+peer is assigned to one slot for as long as its link is open.
+"""
+
+from collections import Counter
+from collections.abc import Callable
+
+from gossip.core.context import Context, next_due
+from gossip.core.links import Link
+from gossip.core.members.member_table import MemberTable
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.messages import Heartbeat, Ping
+
+_MOST_SLOTS = 10
+"""The number of slots in an interval. With the default interval, a slot then lasts exactly as long
+as the pause between two health sweeps, so sending heartbeats never wakes up an idle process."""
+_SHORTEST_SLOT = 0.1
+"""The minimum length of a slot, in seconds. A very short interval has fewer slots."""
+
+
+class Heartbeats:
+    """Sends heartbeats to all peers, and counts the heartbeats of native peers."""
+
+    def __init__(
+        self, context: Context, table: MemberTable, send_to_legacy: Callable[[], None]
+    ) -> None:
+        self._context = context
+        self._table = table
+        self._send_to_legacy = send_to_legacy
+        interval = context.config.heartbeat_interval
+        self._slots = max(1, min(_MOST_SLOTS, int(interval / _SHORTEST_SLOT)))
+        self._slot_length = interval / self._slots
+        self._slot = 0
+        self._due = 0.0
+        self.sent = 0
+        """The number of intervals in which this node had a peer to send a heartbeat to."""
+
+    def start(self, first_sweep: float) -> None:
+        """Schedule the first slot.
+
+        Args:
+            first_sweep: The delay until the first health sweep, in seconds. The slots are aligned
+                with the sweeps.
+        """
+        context, delay = self._context, first_sweep % self._slot_length
+        # Nodes that start together must not all send their heartbeats at the same moment.
+        self._slot = context.rng.randrange(self._slots)
+        self._due = context.now.monotonic + delay
+        context.set_timer("heartbeat", delay, self._begin_slot)
+
+    def _begin_slot(self) -> None:
+        context, now = self._context, self._context.now.monotonic
+        self._due = next_due(self._due, self._slot_length, now)
+        context.set_timer("heartbeat", self._due - now, self._begin_slot)
+        self._slot = (self._slot + 1) % self._slots
+        if self._slot == 0 and context.links.best():
+            self.sent += 1
+            self._send_to_legacy()
+        links = context.links.native()
+        self._assign_slots(links)
+        due = [link for link in links if link.heartbeat_slot == self._slot]
+        if writable := [link for link in due if link.blocked_since is None]:
+            self._send(writable)
+
+    def _assign_slots(self, links: list[Link]) -> None:
+        """Assign each new link to the slot that has the fewest links."""
+        if new := [link for link in links if link.heartbeat_slot is None]:
+            used = Counter(link.heartbeat_slot for link in links)
+            for link in new:
+                link.heartbeat_slot = min(range(self._slots), key=used.__getitem__)
+                used[link.heartbeat_slot] += 1
+
+    def _send(self, links: list[Link]) -> None:
+        """Send a heartbeat on these links, and ping peers that send heartbeats less often.
+
+        Such a peer has a longer interval, or runs release 0.8 or earlier. Every release responds to
+        a ping, so the peer's `lastSeen` and `heartbeatCount` still advance at our interval.
+        """
+        context = self._context
+        context.send(links, context.encoder.heartbeat(ttl=0))
+        for link in links:
+            if not 0 < self._table.heartbeat_interval_of(link) <= context.me.heartbeat:
+                link.heartbeat_pending = True
+                context.send([link], framed(Ping()))
+
+    def on_heartbeat(self, link: Link, heartbeat: Heartbeat) -> None:
+        """Count a heartbeat from a native peer, and record the peer's clock."""
+        self._table.beat(link, heartbeat.timestamp)
+
+    def on_ack(self, link: Link) -> None:
+        """Count an ack as a heartbeat if it responds to the ping that we sent with ours."""
+        if link.heartbeat_pending:
+            link.heartbeat_pending = False
+            self._table.beat(link, None)

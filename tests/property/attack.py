@@ -1,6 +1,7 @@
 """A node with small limits, peers that attack it with mutated frames, and what must hold."""
 
 import gc
+import inspect
 from collections import deque
 from collections.abc import Iterator
 from random import Random
@@ -23,7 +24,10 @@ from gossip.core.legacy.state_sync import OWN_RECORD
 from gossip.core.limits import Limits
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.node import Node
+from gossip.core.replica.anti_entropy import _Pull
+from gossip.core.replica.digests import CELLS, PARTS
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.state import StateMap
 from gossip.core.wire.addresses import api_url, gossip_url
 from gossip.core.wire.decoding import decode_entry
 from gossip.core.wire.encoding import encode_entry
@@ -178,11 +182,20 @@ class Attack:
         # This includes its own row, and the old rows of legacy nodes that were native.
         assert len(table) <= 2 * LIMITS.members + 1
         assert set(self._subject.statuses().values()) <= {"active", "suspected", "inactive", "lost"}
+        for each in state, table:
+            _check_summary(each)
+        # A pull that is in progress refers directly to the summary of its set.
+        sets = [state, table, state.summary, table.summary, *node.entries(), *table.entries()]
         text, bounds = 0, dict[int, int]()
-        for item in _reachable(node, but=[state, table, *node.entries(), *table.entries()]):
+        for item in _reachable(node, but=sets):
             if isinstance(item, DueQueue):
                 # Its heap keeps outdated items until it is worth rebuilding.
                 bounds[id(item._heap)] = 2 * BOUND + _SPARE
+            elif isinstance(item, _Pull):
+                # A pull lists the ranges of the set that differ, and their number is fixed.
+                variables = inspect.getgeneratorlocals(item.requests)
+                for name in variables.keys() & {"differing", "large", "ranges", "requested"}:
+                    bounds[id(variables[name])] = PARTS * CELLS
             elif isinstance(item, dict | list | set | deque | tuple):
                 # A ring of readings, one for each tick, has a bound of its own.
                 bound = getattr(item, "maxlen", None) or bounds.get(id(item), BOUND)
@@ -190,6 +203,14 @@ class Attack:
             elif isinstance(item, str | bytes):
                 text += len(item)
         assert text < TEXT
+
+
+def _check_summary(state: StateMap) -> None:
+    """Assert that a set's summary has a fixed number of buckets, and one item per entry."""
+    summary = state.summary
+    assert len(summary._keys) == len(summary._packed) == len(summary._sums) == PARTS
+    assert sum(map(len, summary._keys)) == summary.count == len(state)
+    assert sum(map(len, summary._packed)) == 8 * summary.count
 
 
 def _check_entry(entry: Entry) -> None:

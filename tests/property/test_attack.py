@@ -1,7 +1,13 @@
 """A short run of the attack of `make prove-hostile`."""
 
+from gossip.core.replica.digests import PARTS, Root
+from gossip.core.wire.encoding import framed
+from gossip.core.wire.fields import pack
+from gossip.core.wire.messages import Cells
 from tests.property.attack import Attack
 from tests.property.handshakes import attack_first_joins, attack_handshakes
+from tests.support.core import kinds
+from tests.support.frames import exchange, root
 
 
 def test_a_node_survives_thousands_of_mutated_frames() -> None:
@@ -13,6 +19,16 @@ def test_a_node_survives_thousands_of_mutated_frames() -> None:
     assert stats.messages_received > 300
     assert stats.entries_applied > 20
     assert len(stats.refused) > 15
+
+
+def test_size_check_accepts_pull_in_which_every_bucket_differs() -> None:
+    attack = Attack(101)
+    subject = attack._subject
+    subject.joined(1, "a")
+    subject.receive(1, exchange("a", "round", root=root(300)))
+    effects = subject.receive(1, framed(Cells(cells=pack([1] * PARTS), root=Root(300, "1"))))
+    assert "page-req" in kinds(effects, 1)
+    attack.check_bounds()
 
 
 def test_no_mutated_handshake_leads_to_a_link_in_the_clear() -> None:

@@ -13,6 +13,7 @@ from typing import Any, Final
 from gossip.conf.fields import text_of, variable_error
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, suggest
+from gossip.core.config import SHORTEST_IDLE_TIMEOUT
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.admission_rules import Admission
 from gossip.core.wire.addresses import names_loopback, place
@@ -207,6 +208,12 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     yield from _url_warnings(environ, node)
     yield from _exposure_warnings(node)
     yield from _token_warnings(node)
+    if node.suspicion_timeout < SHORTEST_IDLE_TIMEOUT * 1000:
+        yield (
+            f"GOSSIP_SUSPICION_TIMEOUT={node.suspicion_timeout} is in milliseconds, and is shorter"
+            " than the node can apply: it closes a silent connection after"
+            f" {SHORTEST_IDLE_TIMEOUT:g} seconds at the earliest"
+        )
 
 
 def fixed_limits(node: NodeSettings) -> Iterator[str]:

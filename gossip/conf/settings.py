@@ -107,8 +107,8 @@ class NodeSettings:
     max_ttl: int = variable(
         "GOSSIP_MAX_TTL",
         parsers.auto(5, parsers.integer(1, 255)),
-        "The most hops that a write or message travels. With `auto`, nodes use 5, or as many as"
-        " their cluster needs.",
+        "The maximum number of hops that a write or message travels. With `auto`, the limit is at"
+        " least 5 and grows with the cluster.",
         default=parsers.AUTO,
         unit="hops",
         engine=True,
@@ -116,7 +116,7 @@ class NodeSettings:
     heartbeat_interval: int = variable(
         "GOSSIP_HEARTBEAT_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two heartbeats to all peers.",
+        "Time between two heartbeats that the node sends to each peer.",
         default="10000",
         unit="ms",
         engine=True,
@@ -124,8 +124,8 @@ class NodeSettings:
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
         parsers.auto(30_000, parsers.integer(_SHORTEST_TIME, _DAY)),
-        "How long a member must be silent before it is suspected. With `auto`, that takes"
-        " only seconds, and a silent connection is closed after 30 seconds.",
+        "How long a member must be silent before it is suspected. With `auto`, a member is"
+        " suspected after about two seconds, and a silent connection is closed after 30.",
         default=parsers.AUTO,
         unit="ms",
         engine=True,

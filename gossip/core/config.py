@@ -10,6 +10,12 @@ from gossip.core.limits import Limits
 from gossip.core.members.admission_rules import Rules
 from gossip.core.members.record import NodeKey
 
+SWEEP_INTERVAL = 1.0
+"""The time between two health sweeps."""
+SHORTEST_IDLE_TIMEOUT = 2 * SWEEP_INTERVAL
+"""The minimum silence after which a link is closed. One sweep pings a silent peer, and only the
+next sweep can find that the peer didn't respond."""
+
 
 class Config(msgspec.Struct, frozen=True, kw_only=True):
     """The settings of one node."""

@@ -7,6 +7,7 @@ idle process has to wake up only once for all of them.
 
 from collections.abc import Callable, Sequence
 
+from gossip.core.config import SHORTEST_IDLE_TIMEOUT, SWEEP_INTERVAL
 from gossip.core.context import CloseCode, Context, next_due
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
@@ -17,12 +18,6 @@ from gossip.core.members.reconnect import Reconnector
 from gossip.core.members.slow_links import SlowLinks
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ping
-
-SWEEP_INTERVAL = 1.0
-"""The time between two sweeps, in seconds."""
-SHORTEST_IDLE_TIMEOUT = 2 * SWEEP_INTERVAL
-"""The minimum silence, in seconds, after which a link is closed. One sweep pings a silent peer, and
-only the next sweep can find that the peer didn't respond."""
 
 
 class HealthSweep:

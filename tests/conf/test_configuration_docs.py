@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load
-from gossip.conf.variables import VARIABLES
+from gossip.conf.variables import VARIABLES, differing, engine_digests
 
 ROOT = Path(__file__).parents[2]
 MANUAL = (ROOT / "docs" / "reference" / "settings.md").read_text()
@@ -37,3 +37,18 @@ def test_the_example_file_contains_every_variable_with_its_default() -> None:
 def test_each_line_of_the_example_file_can_be_uncommented(name: str) -> None:
     uncommented = re.findall(rf"^#{name}=(.*)$", EXAMPLE, re.MULTILINE)[0]
     assert load({name: uncommented}, Path("/")).warnings == ()
+
+
+def test_uncommenting_example_file_changes_no_engine_setting() -> None:
+    uncommented = dict(re.findall(r"^#(\w+)=(.*)$", EXAMPLE, re.MULTILINE))
+    digests = (engine_digests(load(environ, Path("/"))) for environ in ({}, uncommented))
+    assert differing(*digests) == []
+
+
+def test_shipped_files_set_neither_hop_limit_nor_suspicion_timeout() -> None:
+    """A number would make failure detection slower, and earlier releases refuse `auto`."""
+    files = [ROOT / ".env.example", *(ROOT / "docs" / "deployment").rglob("*")]
+    texts = [file.read_text() for file in files if file.is_file()]
+    assert len(texts) > 1
+    assignment = re.compile(r"GOSSIP_(?:MAX_TTL|SUSPICION_TIMEOUT)(?:=\S|:|\n\s*value:).*")
+    assert [found for text in texts for found in assignment.findall(text)] == []

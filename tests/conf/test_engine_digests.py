@@ -1,5 +1,7 @@
 """Which settings of two processes count as different."""
 
+from hashlib import sha256
+
 import pytest
 
 from gossip.conf import load
@@ -20,12 +22,34 @@ A, B = "ws://localhost:3001/ws", "ws://localhost:3002/ws"
         ({KEYS: "old"}, {KEYS: "new"}, [KEYS]),
         ({}, {KEYS: "new", PEERS: B}, ["GOSSIP_ADMISSION", PEERS, KEYS]),
         ({}, {"GOSSIP_MAX_TTL": "5"}, ["GOSSIP_MAX_TTL"]),
+        ({}, {"GOSSIP_MAX_TTL": "auto", "GOSSIP_SUSPICION_TIMEOUT": "auto"}, []),
+        ({}, {"GOSSIP_HEARTBEAT_INTERVAL": "10000"}, []),
+        ({}, {"GOSSIP_HEARTBEAT_INTERVAL": "5000"}, ["GOSSIP_HEARTBEAT_INTERVAL"]),
     ],
 )
 def test_only_what_changes_the_engine_differs(tmp_path, ours, theirs, names):
     for name, content in {"old": "1", "copy": "1\n", "new": "2"}.items():
         (tmp_path / name).write_text(content)
     assert differing(*(engine_digests(load(it, tmp_path)) for it in (ours, theirs))) == names
+
+
+@pytest.mark.parametrize(
+    ("name", "ours", "theirs"),
+    [
+        ("GOSSIP_MAX_TTL", "", b"('5', False)"),
+        ("GOSSIP_MAX_TTL", "auto", b"('5', False)"),
+        ("GOSSIP_MAX_TTL", "5", b"('5', True)"),
+        ("GOSSIP_SUSPICION_TIMEOUT", "", b"('30000', False)"),
+        ("GOSSIP_SUSPICION_TIMEOUT", "auto", b"('30000', False)"),
+        ("GOSSIP_SUSPICION_TIMEOUT", "30000", b"('30000', True)"),
+        ("GOSSIP_HEARTBEAT_INTERVAL", "", b"('10000', False)"),
+        ("GOSSIP_HEARTBEAT_INTERVAL", "10000", b"('10000', True)"),
+    ],
+)
+def test_digests_match_those_of_release_0_8(tmp_path, name, ours, theirs):
+    """`theirs` is what release 0.8 hashes: the value, and whether the variable was set."""
+    digests = engine_digests(load({name: ours}, tmp_path))
+    assert differing(digests, {name: {sha256(theirs).digest()}}) == []
 
 
 def test_no_secret_variable_has_a_digest():

@@ -300,6 +300,12 @@ def test_auto_is_equivalent_to_unset_variable() -> None:
     assert list(fixed_limits(node)) == []
 
 
+def test_suspicion_timeout_below_two_seconds_causes_warning() -> None:
+    [warning] = settings(GOSSIP_SUSPICION_TIMEOUT="30").warnings
+    assert warning.startswith("GOSSIP_SUSPICION_TIMEOUT=30 is in milliseconds")
+    assert settings(GOSSIP_SUSPICION_TIMEOUT="2000").warnings == ()
+
+
 def test_fixed_limits_are_described_even_if_equal_to_former_defaults() -> None:
     timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
     assert "silent for at least 30 s" in timeout

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from gossip.core.effects import NoticeKind
-from gossip.sim.cluster import Cluster
+from gossip.sim.cluster import Cluster, url_of
 from tests.simulation.clusters import suspected_by_all
 
 PATIENT = {"suspicion_timeout": 30.0, "suspicion_timeout_is_set": True}
@@ -73,6 +73,37 @@ def test_a_refused_connection_shows_a_crash_at_once() -> None:
     cluster = four(PATIENT)
     cluster.kill(LAST)
     cluster.wait_for(lambda: suspected_by_all(cluster, LAST), within=0.5)
+
+
+def test_crashed_member_is_dialed_about_once_a_second_during_suspicion_timeout() -> None:
+    cluster = four(PATIENT)
+    # Without its name, each dial fails immediately but isn't refused, as with a stopped container.
+    del cluster.world.network._names[url_of(LAST)]
+    cluster.kill(LAST)
+    cluster.run(5)
+    before = [host.node.stats.dials for host in cluster.up]
+    cluster.run(20)
+    for host, earlier in zip(cluster.up, before, strict=True):
+        assert 10 <= host.node.stats.dials - earlier <= 40
+    cluster.wait_for(lambda: suspected_by_all_others(cluster), within=7, every=0.1)
+
+
+@pytest.mark.parametrize("timeout", [0.03, 0.5])
+def test_very_short_suspicion_timeout_keeps_healthy_connections_open(timeout: float) -> None:
+    short = {"suspicion_timeout": timeout, "heartbeat_interval": timeout / 3}
+    cluster = Cluster(1, 3, settings=PATIENT | short)
+    cluster.start(apart=0.3)
+    cluster.run(4)
+    opened = [host.node.stats.links_opened for host in cluster.up]
+    cluster.run(8)
+    assert [host.node.stats.links_opened for host in cluster.up] == opened
+    assert not suspicions(cluster)
+    assert cluster.complete()
+
+
+def test_scenario_settings_of_release_0_8_are_still_accepted() -> None:
+    cluster = four({"heartbeat_interval": 1.0, "heartbeat_interval_is_set": True})
+    assert min(view.heartbeat_count for view in cluster.hosts[LAST].node.members()) >= 5
 
 
 def test_members_that_helpers_reach_are_not_suspected_while_their_link_lasts() -> None:

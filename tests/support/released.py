@@ -23,6 +23,8 @@ RELEASE_0_6 = "ac0d5f89"
 """Version 0.6.0, whose bootstrap peers send no node on to other members."""
 RELEASE_0_7 = "3c807c46"
 """Version 0.7.0, which keeps the tables of its owner in the node's database."""
+RELEASE_0_8 = "9ef602de"
+"""Version 0.8.0, which by default sends neither `heartbeat` nor `leave` to native peers."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:

@@ -1,0 +1,17 @@
+"""A node logs at startup whether its hop limit or suspicion timeout is fixed."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.ports import free_ports
+from tests.support.process import NodeProcess
+
+
+@pytest.mark.parametrize(("timeout", "lines"), [("auto", 0), ("30000", 1)])
+def test_fixed_suspicion_timeout_is_logged_once(tmp_path: Path, timeout: str, lines: int) -> None:
+    settings = {"GOSSIP_SUSPICION_TIMEOUT": timeout, "GOSSIP_MAX_TTL": "auto"}
+    with NodeProcess(free_ports(1)[0], tmp_path / "node", settings=settings) as node:
+        logged = [line for line in node.output.read_text().splitlines() if "fixed_limits" in line]
+    assert len(logged) == lines
+    assert all("GOSSIP_SUSPICION_TIMEOUT is 30000" in line for line in logged)

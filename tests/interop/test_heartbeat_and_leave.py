@@ -1,0 +1,56 @@
+"""Earlier releases accept and relay a record with a heartbeat interval, and see a departure."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support import released
+from tests.support.ports import free_ports
+from tests.support.process import NodeProcess
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+RELEASES = ["FORMAT_2", *(f"RELEASE_0_{minor}" for minor in range(2, 9))]
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_earlier_release_relays_record_and_departure_of_current_node(
+    tmp_path: Path, release: str
+) -> None:
+    ports = free_ports(3)
+    old = NodeProcess(ports[0], tmp_path / "old")
+    # The checks of Django 6.1 open the database before the oldest releases have created it.
+    old.data_dir.mkdir(mode=0o700, exist_ok=True)
+    (old.data_dir / "gossip.sqlite3").touch()
+    released.run_from(old, released.checkout(tmp_path / "code", getattr(released, release)))
+    # The two current nodes can't connect to each other, so the old node has to relay their rows.
+    settings = {
+        "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{old.port}/ws",
+        "GOSSIP_PUBLIC_URL": "none",
+        "GOSSIP_HEARTBEAT_INTERVAL": "500",
+    }
+    staying, leaving = (
+        NodeProcess(port, tmp_path / str(port), settings=dict(settings)) for port in ports[1:]
+    )
+    try:
+        for node in old, staying, leaving:
+            node.start()
+            node.wait_ready(60)
+        old_id, leaving_id = old.client.node_id(), leaving.client.node_id()
+
+        def seen_as(status: str) -> bool:
+            return all(each.client.statuses().get(leaving_id) == status for each in (old, staying))
+
+        def heartbeats(node: NodeProcess, node_id: str) -> int:
+            peers = node.client.get("/gossip/peers").json["peers"]
+            return next(peer["heartbeatCount"] for peer in peers if peer["nodeId"] == node_id)
+
+        eventually(lambda: seen_as("active"), within=30)
+        eventually(lambda: heartbeats(old, leaving_id) >= 3 and heartbeats(leaving, old_id) >= 3)
+        assert leaving.stop() == 0
+        eventually(lambda: seen_as("inactive"))
+        assert staying.client.statuses()[old_id] == "active"
+    finally:
+        for node in old, staying, leaving:
+            node.kill()

@@ -1,17 +1,21 @@
 """Simulated clients: they read, watch and write at every node, and record it in the history.
 
-They make only the calls that the HTTP interface makes, so the history holds what real clients would
-see.
+They use the nodes only through `gossip.sim.services`, so the history contains what real clients
+would see. Polls and watchers behave like clients of the HTTP API, which accept stale responses.
+Writers behave like callers of `gossip.services`, which raises an exception instead.
 """
 
 import random
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import partial
 from itertools import count
 
 from gossip.core.events import Copies, KeyWrite
-from gossip.core.replica.conditions import Absent
+from gossip.core.replica.conditions import Absent, AtVersion
+from gossip.core.replica.entries import Entry
 from gossip.sim.history import HealthChecked, Read, Watching
 from gossip.sim.host import Host
+from gossip.sim.services import Unsure
 from gossip.sim.world import World
 
 _POLL_INTERVAL = 2.0
@@ -22,6 +26,9 @@ _TTLS = (10, 60, 60, 3_600, 30 * 86_400)
 _COPIES: tuple[Copies, ...] = (1, 2, 2, 3, "all")
 _SETTINGS = tuple(f"setting/{number}" for number in range(3))
 """Keys that clients write only if they are absent, as programs do with their defaults."""
+_PAUSES = (0.0, 1.5, 5.0)
+"""Seconds between two related requests of one client. The checker treats writes within a second of
+each other as concurrent, so it takes a longer pause to prove that the second one was lost."""
 
 
 class Clients:
@@ -56,25 +63,25 @@ class Clients:
             host = self._hosts[name]
             self.poll(host)
             if self._rate and self._is_responsive(host):
-                host.write(self._rng.choice(_SETTINGS), self._value(), only_if=Absent())
+                self._write_setting(host)
             self._world.scheduler.after(pause, self.greet, name, 5 * pause)
 
     def fill(self, name: str, keys: int, size: int) -> None:
         """Write so many new keys with values of so many bytes."""
         for _ in range(keys):
             value = b'"%s"' % self._value().ljust(size - 2, b"x")
-            self._hosts[name].write(f"ballast/{next(self._numbers)}", value)
+            self._send(self._hosts[name], KeyWrite(f"ballast/{next(self._numbers)}", value))
 
     def batch(self, name: str, keys: Iterable[str], copies: Copies) -> None:
         """Write new values of these keys in one batch."""
-        self._send(self._hosts[name], [KeyWrite(key, self._value()) for key in keys], copies)
+        self._send_batch(self._hosts[name], [KeyWrite(key, self._value()) for key in keys], copies)
 
     def clear(self, names: Collection[str]) -> None:
         """Delete the keys of `fill`, each at the first of these nodes that shows it."""
         for key in [key for key in self._world.ledger.asked if key.startswith("ballast/")]:
             for host in filter(self._is_responsive, (self._hosts[name] for name in names)):
-                if self._read(host, [key]).values.get(key) is not None:
-                    host.write(key, None)
+                if self._read(host, [key]):
+                    self._send(host, KeyWrite(key, None))
                     break
 
     def poll_all(self) -> bool:
@@ -92,7 +99,17 @@ class Clients:
         return host.up and host.process is not None and not host.process.stalled
 
     def poll(self, host: Host) -> Read | None:
-        """Read the health and all keys of this node, if it is responsive."""
+        """Read the health and all keys of this node, if it is responsive.
+
+        A real request waits while the node catches up, so in that case the keys are read again when
+        the wait ends. That is the earliest moment at which the node could give a wrong answer.
+        """
+        read = self._poll_now(host)
+        if read is not None and host.node.catching_up:
+            host.services.after_catch_up(partial(self._poll_now, host))
+        return read
+
+    def _poll_now(self, host: Host) -> Read | None:
         if host.process is None or not self._begun or not self._is_responsive(host):
             return None
         node, now, history = host.node, self._world.scheduler.now, self._world.history
@@ -100,78 +117,171 @@ class Clients:
         healthy = not seen.reasons and seen.active > 0 and seen.suspected <= seen.active
         said = node.ready, healthy, seen.reasons, node.stale, not seen.listed, node.caught_up
         history.add(HealthChecked(now, host.name, *said))
-        read = self._read(host, self._world.ledger.asked)
-        if not host.process.watched and node.unsure() is None:
+        keys = self._world.ledger.asked
+        try:
+            listed = host.services.entries(allow_stale=True)
+        except Unsure:
+            return self._record(host, *self._get_each(host, keys, allow_stale=True))
+        entries: dict[str, Entry | None] = dict.fromkeys(keys)
+        entries.update((entry.key, entry) for entry in listed)
+        unsure: list[str] = []
+        if node.partial:
+            # The listing omits damaged keys, so the client must ask for each key that is missing.
+            missing = [key for key, entry in entries.items() if entry is None]
+            found, unsure = self._get_each(host, missing, allow_stale=True)
+            entries = found | {entry.key: entry for entry in listed}
+        read = self._record(host, entries, unsure)
+        if not host.process.watched:
             host.process.watched = True
             history.add(Watching(now, host.name, read.values))
         return read
 
-    def _read(self, host: Host, keys: Iterable[str]) -> Read:
-        node, wall = host.node, host.clock().wall
-        values, unsure = dict[str, bytes | None](), []
+    def _read(self, host: Host, keys: Iterable[str]) -> dict[str, Entry]:
+        """Read these keys, record the result, and return the entries that have a value."""
+        entries, unsure = self._get_each(host, keys, allow_stale=False)
+        self._record(host, entries, unsure)
+        return {key: entry for key, entry in entries.items() if entry is not None}
+
+    @staticmethod
+    def _get_each(
+        host: Host, keys: Iterable[str], *, allow_stale: bool
+    ) -> tuple[dict[str, Entry | None], list[str]]:
+        """Return the result for each key that the node answered, and the keys that it didn't."""
+        services, entries, unsure = host.services, dict[str, Entry | None](), []
         for key in keys:
-            entry = node.get(key)
-            if entry is not None and entry.lasts(wall):
-                values[key] = entry.value
-            elif node.unsure(key) is None:
-                values[key] = None
-            else:
+            try:
+                entries[key] = services.get(key, allow_stale=allow_stale)
+            except Unsure:
                 unsure.append(key)
-        read = Read(self._world.scheduler.now, host.name, values, tuple(unsure), node.stale)
+        return entries, unsure
+
+    def _record(self, host: Host, entries: Mapping[str, Entry | None], unsure: list[str]) -> Read:
+        values = {key: None if entry is None else entry.value for key, entry in entries.items()}
+        read = Read(self._world.scheduler.now, host.name, values, tuple(unsure), host.node.stale)
         self._world.history.add(read)
         return read
 
     def _write_again(self, load: int) -> None:
         if load == self._load:
             self._world.scheduler.after(self._rng.expovariate(self._rate), self._write_again, load)
-            if hosts := list(filter(self._is_responsive, self._hosts.values())):
-                self._write(self._rng.choice(hosts))
+            self._at_any_node(self._write)
+
+    def _at_any_node(self, use: Callable[[Host], None]) -> None:
+        """Choose a responsive node at random, as a load balancer would."""
+        if hosts := list(filter(self._is_responsive, self._hosts.values())):
+            use(self._rng.choice(hosts))
 
     def _write(self, host: Host) -> None:
-        rng = self._rng
-        kind = rng.choice(("plain", "deleted", "deleted", "renewed", "lease", "setting", "batch"))
-        era = int(self._world.scheduler.now / _ERA)
-        copies = rng.choice(_COPIES) if self.copies else 1
-        if kind == "batch":
-            batch = [self._set_or_delete(host, f"deleted/{era}/{number}") for number in range(3)]
-            if rng.random() < 0.3:
-                # A condition that fails refuses the writes before it too.
-                batch.append(KeyWrite(rng.choice(_SETTINGS), self._value(), Absent()))
-            self._read(host, [write.key for write in batch])
-            self._send(host, batch, copies)
-            return
-        key = rng.choice(_SETTINGS) if kind == "setting" else f"{kind}/{era}/{rng.randrange(3)}"
+        workloads = (
+            *(self._set, self._set_with_ttl, self._take_lease, self._write_setting),
+            *(self._set_or_delete, self._set_or_delete, self._write_batch),
+            self._rng.choice((self._set_then_delete, self._set_then_delete, self._delete_prefix)),
+            self._rng.choice((self._set_then_delete, self._delete_if_unchanged)),
+        )
+        self._rng.choice(workloads)(host)
+
+    # Workloads. Most of them read a key first, which tells the checker what the write must beat.
+
+    def _set(self, host: Host) -> None:
+        key = self._read_some_key(host, "plain")
+        self._send(host, KeyWrite(key, self._value()), self._copies())
+
+    def _set_with_ttl(self, host: Host) -> None:
+        key, lifetime = self._read_some_key(host, "renewed"), 1_000 * self._rng.choice(_TTLS)
+        self._send(host, KeyWrite(key, self._value(), None, lifetime), self._copies())
+
+    def _take_lease(self, host: Host) -> None:
+        """Let two clients ask for the same lease at the same moment."""
+        key = self._read_some_key(host, "lease")
+        for _ in range(2):
+            lifetime = self._rng.choice((15_000, 60_000))
+            self._send(host, KeyWrite(key, self._value(), Absent(), lifetime))
+
+    def _write_setting(self, host: Host) -> None:
+        key = self._rng.choice(_SETTINGS)
         self._read(host, [key])
-        if kind == "lease":
-            # Two rivals ask at the same moment.
-            for _ in range(2):
-                host.write(key, self._value(), rng.choice((15_000, 60_000)), Absent())
-        elif kind == "setting":
-            host.write(key, self._value(), only_if=Absent())
-        elif kind == "renewed":
-            self._send(
-                host, [KeyWrite(key, self._value(), None, 1_000 * rng.choice(_TTLS))], copies
-            )
-        elif kind == "deleted":
-            self._send(host, [self._set_or_delete(host, key)], copies)
-        else:
-            self._send(host, [KeyWrite(key, self._value())], copies)
+        self._send(host, KeyWrite(key, self._value(), Absent()))
 
-    def _set_or_delete(self, host: Host, key: str) -> KeyWrite:
-        deletes = self._rng.random() < 0.5
-        if deletes and host.node.get(key) is None:
-            # A node skips the tombstone of a missing key once tombstones take 40 % of its quota.
-            # That delete may be lost, so don't send it if the node could be near the limit.
-            overview = host.node.overview(host.clock())
-            deletes = overview.state_bytes < 0.3 * overview.max_state_bytes
-        return KeyWrite.delete(key) if deletes else KeyWrite(key, self._value())
+    def _set_or_delete(self, host: Host) -> None:
+        self._send(host, self._random_change(self._read_some_key(host, "deleted")), self._copies())
 
-    def _send(self, host: Host, batch: list[KeyWrite], copies: Copies) -> None:
+    def _write_batch(self, host: Host) -> None:
+        batch = [self._random_change(key) for key in self._keys("deleted")]
+        if self._rng.random() < 0.3:
+            # A condition that fails refuses the writes before it too.
+            batch.append(KeyWrite(self._rng.choice(_SETTINGS), self._value(), Absent()))
+        self._read(host, [write.key for write in batch])
+        self._send_batch(host, batch, self._copies())
+
+    def _set_then_delete(self, host: Host) -> None:
+        """Set a new key, and then delete it on any node, which may not have received it yet.
+
+        Nothing writes the key again, so a lost delete is still visible at the end of the run.
+        """
+        key = f"session/{next(self._numbers)}"
+
+        def delete(other: Host) -> None:
+            send = self._rng.choice((self._send, self._send_as_batch))
+            send(other, KeyWrite(key, None), self._copies())
+
+        self._send(host, KeyWrite(key, self._value()))
+        self._world.scheduler.after(self._rng.choice(_PAUSES), self._at_any_node, delete)
+
+    def _delete_if_unchanged(self, host: Host) -> None:
+        """Read a key, and later delete it on any node if it still has the same version."""
+        key = self._rng.choice(self._keys("deleted"))
+        if (entry := self._read(host, [key]).get(key)) is None:
+            return
+
+        def delete(other: Host) -> None:
+            self._read(other, [key])
+            self._send(other, KeyWrite(key, None, AtVersion(entry.version)), self._copies())
+
+        self._world.scheduler.after(self._rng.choice(_PAUSES), self._at_any_node, delete)
+
+    def _delete_prefix(self, host: Host) -> None:
+        self._read(host, self._keys("deleted"))
+        host.services.delete_prefix(self._prefix("deleted"), self._copies())
+
+    # Requests and their arguments
+
+    def _send(self, host: Host, write: KeyWrite, copies: Copies = 1) -> None:
+        if host.up:
+            host.services.write(write, copies, self._after_reply([write], copies))
+
+    def _send_as_batch(self, host: Host, write: KeyWrite, copies: Copies) -> None:
+        self._send_batch(host, [write], copies)
+
+    def _send_batch(self, host: Host, batch: list[KeyWrite], copies: Copies) -> None:
+        if host.up:
+            host.services.batch(batch, copies, self._after_reply(batch, copies))
+
+    def _after_reply(self, batch: list[KeyWrite], copies: Copies) -> Callable[[], None] | None:
+        """Return a callback that reads the keys on every node, if every node must have them."""
+
         def read_everywhere() -> None:
             for each in filter(self._is_responsive, self._hosts.values()):
                 self._read(each, [write.key for write in batch])
 
-        host.batch(*batch, copies=copies, then=read_everywhere if copies == "all" else None)
+        return read_everywhere if copies == "all" else None
+
+    def _prefix(self, kind: str) -> str:
+        return f"{kind}/{int(self._world.scheduler.now / _ERA)}/"
+
+    def _keys(self, kind: str) -> list[str]:
+        return [f"{self._prefix(kind)}{number}" for number in range(3)]
+
+    def _read_some_key(self, host: Host, kind: str) -> str:
+        """Choose a key of this kind at random, read it, and return its name."""
+        key = self._rng.choice(self._keys(kind))
+        self._read(host, [key])
+        return key
+
+    def _random_change(self, key: str) -> KeyWrite:
+        return KeyWrite(key, None if self._rng.random() < 0.5 else self._value())
+
+    def _copies(self) -> Copies:
+        return self._rng.choice(_COPIES) if self.copies else 1
 
     def _value(self) -> bytes:
         return b"%d" % next(self._numbers)

@@ -10,7 +10,7 @@ from typing import Any
 
 from gossip.core.config import Config
 from gossip.core.effects import NoticeKind
-from gossip.core.events import RequestId, SendRequested
+from gossip.core.events import KeyWrite, RequestId, SendRequested
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.core.user_messages import Outgoing
@@ -139,7 +139,8 @@ class Cluster:
 
         `lifetime`: milliseconds until the entry expires; None: never.
         """
-        return self.hosts[name].write(key, value, lifetime)
+        host = self.hosts[name]
+        return host.services.write(KeyWrite(key, value, None, lifetime)) if host.up else None
 
     def send(self, name: str, *messages: Outgoing) -> None:
         """Send messages as a client of this node, if it is up. See `Process.messages`."""

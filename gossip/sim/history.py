@@ -14,6 +14,9 @@ from gossip.core.effects import NoticeKind
 from gossip.core.events import Copies
 from gossip.core.health import kind_of
 
+_SKIP_WARNING_INTERVAL = 60.0
+"""Seconds for which one warning about a skipped tombstone also covers the node's later deletes."""
+
 
 class Observation(msgspec.Struct, eq=False, repr_omit_defaults=True):
     """Something that happened at a node."""
@@ -35,6 +38,8 @@ class WriteInvoked(Observation):
     """The writes of one request have the same number."""
     stale: str | None = None
     """The node's staleness marker (`Node.stale`) at the time of the request."""
+    conditional: bool = False
+    """Whether the write has a condition, such as `if_absent` or an expected version."""
 
 
 class WriteCompleted(Observation):
@@ -48,6 +53,9 @@ class WriteCompleted(Observation):
     members: tuple[str, ...] = ()
     """For `copies=all`: the members that the node listed as active, both at the request and at the
     reply."""
+    not_found: bool = False
+    """Whether the node reported that the key of this delete had no value (404 or `UnknownKey`).
+    That is not a refusal: an unconditional delete must still take effect."""
 
 
 class Read(Observation):
@@ -157,6 +165,8 @@ class ClientHistory:
 
     def __init__(self) -> None:
         self.records: list[Observation] = []
+        self._skip_warnings: dict[str, list[float]] = {}
+        """For each node, the times at which it warned that it had skipped a tombstone."""
         self._lasting: dict[tuple[str, FaultKind], list[InjectedFault]] = {}
 
     def add(self, record: Observation) -> None:
@@ -166,6 +176,19 @@ class ClientHistory:
             self._lasting.setdefault((record.node, record.kind), []).append(record)
         elif isinstance(record, ProcessStarted):
             self.end(record.at, record.node, FaultKind.KILLED, FaultKind.STOPPED)
+        elif isinstance(record, Logged) and record.kind is NoticeKind.TOMBSTONE_SKIPPED:
+            self._skip_warnings.setdefault(record.node, []).append(record.at)
+
+    def may_skip_tombstone(self, delete: WriteInvoked, answered_at: float) -> bool:
+        """Return whether the documented quota limit lets this delete of a missing key be lost.
+
+        A node that has no room for the tombstone must log a warning, unless it has done so within
+        the last minute. If the client asked for copies, the node must refuse the delete instead.
+        """
+        return delete.copies == 1 and any(
+            delete.at - _SKIP_WARNING_INTERVAL <= warned_at <= answered_at
+            for warned_at in self._skip_warnings.get(delete.node, ())
+        )
 
     def end(self, at: float, node: str, *kinds: FaultKind) -> None:
         """End the lasting faults of these kinds."""
@@ -192,11 +215,11 @@ def _describe(record: Observation, key: str) -> str:  # noqa: PLR0911  # one for
         case Read() if key in record.values or key in record.unsure:
             return f"reads {record.values.get(key, 503)!r:.30}"
         case WriteInvoked() if record.key == key:
-            condition = ", if absent" if record.if_absent else ""
+            condition = ", if absent" if record.if_absent else ", conditional" * record.conditional
             options = f"ttl {record.ttl}, copies {record.copies}{condition}"
             return f"is asked for {record.value!r:.30}, {options}"
         case WriteCompleted() if record.write.key == key:
-            copies = f"acknowledges, copies {record.copies}"
+            copies = f"acknowledges, copies {record.copies}" + ", not found" * record.not_found
             return f"refuses ({record.refused})" if record.refused else copies
         case WatchNotified() if record.key == key:
             return f"tells its watcher {record.value!r:.30}"

@@ -13,8 +13,8 @@ from gossip.core.replica.conditions import Condition
 from gossip.sim import history
 from gossip.sim.disk import Disk
 from gossip.sim.history import FaultKind, InjectedFault
-from gossip.sim.invariants import Request
 from gossip.sim.process import Machine, Process
+from gossip.sim.services import Services
 from gossip.sim.world import World
 
 EPOCH = 1_800_000_000_000
@@ -54,6 +54,13 @@ class Host:
         if self.process is None:
             raise RuntimeError(f"{self.name} never started")
         return self.process.node
+
+    @property
+    def services(self) -> Services:
+        """The API through which clients use the latest process. There must have been one."""
+        if self.process is None:
+            raise RuntimeError(f"{self.name} never started")
+        return Services(self.process, self._world)
 
     @property
     def skew(self) -> int:
@@ -97,7 +104,11 @@ class Host:
         lifetime: int | None = None,
         only_if: Condition | None = None,
     ) -> RequestId | None:
-        """Write or delete as a client of this node. Returns None if no node is up."""
+        """Pass a write or a delete directly to the core. Returns None if no node is up.
+
+        This is for tests of the core. It skips the waits and checks that apply to real requests, so
+        use `services` to simulate a client.
+        """
         return self.batch(KeyWrite(key, value, only_if, lifetime))
 
     def batch(
@@ -106,8 +117,7 @@ class Host:
         """Like `write`, for several different keys, all or none. Calls `then` after the reply."""
         if self.process is None or not self.up:
             return None
-        batch = (Request(write.key, write.value, self.node.get(write.key)) for write in writes)
-        request = self._world.ledger.ask(self.name, *batch)
+        request = self.process.expect(writes)
         self.process.write(request, writes, copies, then)
         return request
 

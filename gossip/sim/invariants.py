@@ -29,6 +29,7 @@ class Request(msgspec.Struct, frozen=True):
     value: bytes | None
     before: Entry | None
     """The result of a read of the key when the client sent the request."""
+    conditional: bool = False
 
 
 class Ledger:
@@ -57,26 +58,49 @@ class Ledger:
             self.asked.setdefault(request.key, set()).add(request.value)
         return RequestId(self._last)
 
-    def answer(self, host: str, reply: Reply, read: Lookup, disk: Disk) -> None:
-        """Check a reply against the promises and record it. Raises `InvariantBroken`."""
+    def answer(
+        self, host: str, reply: Reply, read: Lookup, disk: Disk, *, warned: bool = False
+    ) -> None:
+        """Check a reply against the promises and record it. Raises `InvariantBroken`.
+
+        `warned` is the result of `ClientHistory.may_skip_tombstone` for this batch.
+        """
         asked, batch = self._open.pop(reply.request, (None, ()))
         if asked != host:
             raise InvariantBroken(f"{host} answered twice, or what it was not asked: {reply!r}")
-        # The reply has no entry for the delete of a missing key. The consistency checker verifies
-        # that such a delete took effect.
+        # The reply has no entry for a delete that found no value.
         answered = {entry.key for entry in reply.entries}
-        batch = tuple(each for each in batch if each.value is not None or each.key in answered)
-        one = bool(reply.entries) == (reply.refused is None and bool(batch))
+        found = [each for each in batch if each.value is not None or each.key in answered]
+        one = bool(reply.entries) == (reply.refused is None and bool(found))
         _require(one, "neither or both of two answers", reply)
         self.answers += 1
         if reply.refused is not None:
             self.refused[reply.refused] += 1
             return
-        _require(len(reply.entries) == len(batch), "a part of a batch answered", reply)
-        for request, entry in zip(batch, reply.entries, strict=True):
+        _require(len(reply.entries) == len(found), "a part of a batch answered", reply)
+        for request, entry in zip(found, reply.entries, strict=True):
             self._check(request, entry, read, disk)
-            if entry.supersedes(self.acknowledged.get(entry.key)):
-                self.acknowledged[entry.key] = entry
+            self._acknowledge(entry)
+        for request in batch:
+            if request.key not in answered and not request.conditional:
+                self._check_tombstone(request, read, disk, required=not warned)
+
+    def _acknowledge(self, entry: Entry) -> None:
+        if entry.supersedes(self.acknowledged.get(entry.key)):
+            self.acknowledged[entry.key] = entry
+
+    def _check_tombstone(
+        self, delete: Request, read: Lookup, disk: Disk, *, required: bool
+    ) -> None:
+        """Check that the delete of a missing key stored a tombstone, or has been superseded."""
+        stored = disk.entries.get(delete.key)
+        if stored is None or (delete.before and stored.version <= delete.before.version):
+            _require(not required, "no tombstone for a missing key", delete)
+        else:
+            _require(
+                _covers(read(stored.key), stored), "acknowledged before it was visible", stored
+            )
+            self._acknowledge(stored)
 
     def _check(self, request: Request, entry: Entry, read: Lookup, disk: Disk) -> None:
         same = (entry.key, entry.value) == (request.key, request.value)

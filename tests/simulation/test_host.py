@@ -14,6 +14,7 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.history import WatchNotified
 from gossip.sim.host import EPOCH, Host
 from gossip.sim.invariants import InvariantBroken
+from gossip.sim.process import SETTLE_WITHIN
 from gossip.sim.world import World
 
 
@@ -285,6 +286,20 @@ def test_a_node_is_asked_to_stop_only_when_it_has_handed_over() -> None:
     stage.make_it(a, events.Resumed(), effects.HandedOver())
     stage.run()
     assert a.given[-1] == events.StopRequested()
+
+
+@pytest.mark.parametrize(("answered", "delay"), [(True, 0.1), (False, SETTLE_WITHIN)])
+def test_stop_waits_briefly_for_pending_write_before_handover(answered: bool, delay: float) -> None:
+    stage = Stage()
+    script = stage.start(stage.a)
+    request = stage.a.write("key", b"1")
+    stage.a.stop()
+    stage.run(0.1)
+    if answered:
+        stage.make_it(script, events.Resumed(), effects.Reply(request, refused="journal"))
+    stage.run()
+    assert len(given(script, events.HandOverRequested)) == 1
+    assert script.instants[script.given.index(events.HandOverRequested())].monotonic == delay
 
 
 def test_the_next_process_gets_the_standing_and_the_damaged_keys() -> None:

@@ -94,6 +94,34 @@ def test_an_answer_for_a_part_of_a_batch_breaks_the_promise() -> None:
         ledger.answer("a", Reply(request, (NEW,)), lambda _: NEW, disk_with(NEW))
 
 
+TOMBSTONE = Entry("key", 2, None)
+EXPIRED = Entry("key", 1, b"1", expires_at=5)
+
+
+def report_not_found(
+    *stored: Entry, before: Entry | None = None, conditional: bool = False, warned: bool = False
+) -> Ledger:
+    ledger, disk = Ledger(), disk_with(*stored)
+    request = ledger.ask("a", Request("key", None, before, conditional))
+    ledger.answer("a", Reply(request), disk.entries.get, disk, warned=warned)
+    return ledger
+
+
+def test_tombstone_of_missing_key_counts_as_acknowledged() -> None:
+    assert report_not_found(TOMBSTONE, before=EXPIRED).acknowledged == {"key": TOMBSTONE}
+
+
+@pytest.mark.parametrize("stored", [(), (EXPIRED,)])
+def test_delete_of_missing_key_requires_new_tombstone(stored: tuple[Entry, ...]) -> None:
+    with pytest.raises(InvariantBroken, match="no tombstone"):
+        report_not_found(*stored, before=next(iter(stored), None))
+
+
+@pytest.mark.parametrize("reason", ["conditional", "warned"])
+def test_tombstone_is_optional_for_conditional_delete_or_after_warning(reason: str) -> None:
+    assert report_not_found(**{reason: True}).acknowledged == {}
+
+
 def test_missing_returns_acknowledged_entries_that_a_node_lacks() -> None:
     ledger = Ledger()
     acknowledge(ledger)

@@ -74,6 +74,13 @@ class Tale:
     ) -> "Tale":
         return self.answer(self.ask(node, value, ttl, if_absent=if_absent))
 
+    def not_found(self, node: str, *, conditional: bool = False, copies: int = 1) -> "Tale":
+        """Record a delete for which the node reports that the key has no value."""
+        asked = WriteInvoked(self.now, node, "k", None, copies=copies, conditional=conditional)
+        self.history.add(asked)
+        self.history.add(WriteCompleted(self.now, node, asked, copies=copies, not_found=True))
+        return self
+
     def copy(self, node: str, value: bytes, copies, stated: int, members: str = "") -> "Tale":
         asked = WriteInvoked(self.now, node, "k", value, copies=copies)
         self.history.add(asked)
@@ -193,6 +200,65 @@ class TestValues:
     def test_the_quota_must_not_refuse_a_delete(self) -> None:
         tale = spread()
         assert tale.answer(tale.ask("a", None), "quota").found() == {"quota"}
+
+
+def only_on_a() -> Tale:
+    """Node a acknowledged the value 1 five seconds ago, and node b hasn't received it yet."""
+    return Tale().write("a", b"1").read("a", b"1").wait(5)
+
+
+class TestDeletesOfMissingKeys:
+    @pytest.mark.parametrize(("value", "found"), [(None, set()), (b"1", {"back"})])
+    def test_delete_must_beat_earlier_write(self, value: bytes | None, found: set[str]) -> None:
+        assert only_on_a().not_found("b").read("ab", value).found() == found
+
+    def test_delete_must_not_beat_later_write(self) -> None:
+        tale = Tale().not_found("b").wait(5).write("a", b"1")
+        assert tale.read("ab", None).found() == {"lost"}
+
+    def test_delete_on_node_with_slow_clock_may_lose_to_earlier_write(self) -> None:
+        tale = only_on_a().fault("b", FaultKind.CLOCK, 1, amount=-180).not_found("b")
+        assert tale.wait(5).read("ab", b"1").found() == set()
+
+    def test_conditional_delete_does_not_have_to_beat_earlier_write(self) -> None:
+        assert only_on_a().not_found("b", conditional=True).read("ab", b"1").found() == set()
+
+    def test_conditional_delete_must_not_remove_value_from_other_node(self) -> None:
+        assert only_on_a().not_found("b", conditional=True).read("ab", None).found() == {"lost"}
+
+    @pytest.mark.parametrize("value", [None, b"1"])
+    @pytest.mark.parametrize("age", [0, 59])
+    def test_delete_may_be_lost_after_quota_warning(self, age: int, value: bytes | None) -> None:
+        tale = only_on_a().logs("b", NoticeKind.TOMBSTONE_SKIPPED).wait(age).not_found("b")
+        assert tale.read("ab", value).found() == set()
+
+    @pytest.mark.parametrize(("node", "age", "copies"), [("a", 0, 1), ("b", 61, 1), ("b", 0, 2)])
+    def test_quota_warning_covers_only_own_node_for_one_minute_without_copies(
+        self, node: str, age: int, copies: int
+    ) -> None:
+        tale = only_on_a().logs(node, NoticeKind.TOMBSTONE_SKIPPED).wait(age)
+        assert "back" in tale.not_found("b", copies=copies).read("ab", b"1").found()
+
+    def test_quota_warning_does_not_cover_earlier_delete(self) -> None:
+        tale = only_on_a().not_found("b").wait(1).logs("b", NoticeKind.TOMBSTONE_SKIPPED)
+        assert tale.read("ab", b"1").found() == {"back"}
+
+    def test_quota_warning_does_not_cover_delete_of_existing_key(self) -> None:
+        tale = spread().logs("b", NoticeKind.TOMBSTONE_SKIPPED).write("b", None)
+        assert tale.read("ab", b"1").found() == {"back"}
+
+    @pytest.mark.parametrize(("copies", "found"), [(1, {"quota"}), (2, set())])
+    def test_quota_may_refuse_delete_only_with_copies(self, copies: int, found: set[str]) -> None:
+        tale = Tale()
+        asked = WriteInvoked(tale.now, "a", "k", None, copies=copies)
+        tale.history.add(asked)
+        assert tale.answer(asked, "quota").found() == found
+
+    def test_not_found_is_wrong_if_node_has_value(self) -> None:
+        assert spread().not_found("b").read("ab", None).found() == {"missed"}
+
+    def test_not_found_is_correct_after_expiry(self) -> None:
+        assert spread(ttl=5).not_found("b").read("ab", None).found() == set()
 
 
 class TestForgetting:

@@ -112,9 +112,11 @@ class SoakClient:
             answer = self._client.request("POST", "/gossip/data", msgspec.json.encode(body))
         if answer.status in {200, 201}:
             self._recorder.add(WriteCompleted(0.0, name, asked), life)
+        elif answer.status == 404 and value is None:
+            self._recorder.add(WriteCompleted(0.0, name, asked, not_found=True), life)
         elif answer.status == 503 and "may still happen" in answer.json["message"]:
             return
-        elif answer.status in {503, 404 if value is None else 409}:
+        elif answer.status == 503 or (answer.status == 409 and ttl):
             self._recorder.add(WriteCompleted(0.0, name, asked, str(answer.status)), life)
         else:
             self._complain(key, answer)

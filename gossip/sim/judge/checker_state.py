@@ -51,6 +51,7 @@ class CheckerState:
 
     def __init__(self, history: ClientHistory, *, quota: int, slack: float) -> None:
         self.quota, self.slack = quota, slack
+        self._history = history
         self.faults = Faults(history.records)
         self.now = 0.0
         self.writes: dict[str, KeyWrites] = defaultdict(KeyWrites)
@@ -116,7 +117,11 @@ class CheckerState:
             case WriteInvoked():
                 writes = self.writes[record.key]
                 bit = 1 << len(writes.all)
-                write = TrackedWrite(record, self._completions.get(record), bit, self.faults)
+                completed = self._completions.get(record)
+                may_skip = completed is not None and self._history.may_skip_tombstone(
+                    record, completed.at
+                )
+                write = TrackedWrite(record, completed, bit, self.faults, may_skip=may_skip)
                 writes.add(write, self.memories[node][record.key].now, self.slack)
                 writes.from_the_future |= record.at < self._floor
                 self.write_of[record] = write

@@ -73,6 +73,8 @@ class CopyChecker:
             state.find(
                 "copies", invoked.node, invoked.key, f"it states {completed.copies} of {wanted}"
             )
+        if state.write_of[invoked].excused:
+            return
         knowledge = state.write_of[invoked].knowledge
         self._promises.append(
             _Promise("copies", invoked.at, invoked.node, invoked.key, knowledge, completed.copies)

@@ -7,9 +7,14 @@ back       the same value after a delete, or after the node had replaced it
 early      a key is absent while its ttl runs
 late       a key is present after its ttl
 lease      "only if absent" succeeded although the key had a value
+missed     a delete reported "not found" although the key had a value
 denied     a new node calls a key absent that its cluster had, and is ready or not marked stale
 unsure     a ready node that is not marked stale returns 503 for a key whose row is sound
 quota      a node holds far more than its quota, or refuses to delete
+
+A delete that reported "not found" counts as an acknowledged write, so an earlier value that
+outlives it is `back`. There are two exceptions: a conditional delete must write nothing, and a
+node may skip the tombstone if it warns that it has no room (`ClientHistory.may_skip_tombstone`).
 
 A restarted node that says it is ready must know what all its peers knew, if one has responded.
 """
@@ -65,6 +70,8 @@ class ReadChecker:
         """The first start of each node on its present disk."""
         self._claims: dict[WriteInvoked, Knowledge] = {}
         """What the node knows for each conditional write that waits for its reply."""
+        self._deletes: dict[WriteInvoked, Knowledge] = {}
+        """What the node knew when it received each delete that still waits for its reply."""
         self._batches: dict[int | None, list[TrackedWrite]] = defaultdict(list)
 
     def take(self, record: Observation) -> None:
@@ -121,7 +128,7 @@ class ReadChecker:
         state, invoked = self._state, write.invoked
         for each in self._batches.get(invoked.batch, [write]) if node == invoked.node else [write]:
             key = each.invoked.key
-            if each is write or not state.may_have_lost(node, key, invoked.at):
+            if each is write or not (each.excused or state.may_have_lost(node, key, invoked.at)):
                 memory = state.memories[node][key]
                 memory.gain(state.now, each.knowledge, durable=durable)
                 memory.damaged = memory.inherited = False
@@ -242,21 +249,18 @@ class ReadChecker:
     def _on_invoked(self, invoked: WriteInvoked) -> None:
         if invoked.if_absent:
             self._claims[invoked] = self._state.memories[invoked.node][invoked.key].now
+        if invoked.value is None:
+            self._deletes[invoked] = self._state.memories[invoked.node][invoked.key].now
         if invoked.batch is not None:
             self._batches[invoked.batch].append(self._state.write_of[invoked])
 
     def _on_completed(self, completed: WriteCompleted) -> None:
         state, node, invoked = self._state, completed.node, completed.write
         write, knowledge = state.write_of[invoked], self._claims.pop(invoked, None)
+        before_delete = self._deletes.pop(invoked, Knowledge())
         if completed.refused is not None:
-            held = state.values[node].get(invoked.key) is not None
-            batch = self._batches.get(invoked.batch, [write])
-            if (
-                completed.refused == "quota"
-                and held
-                and all(it.invoked.value is None for it in batch)
-            ):
-                state.find("quota", node, invoked.key, "it refuses to delete a key that it holds")
+            if completed.refused == "quota":
+                self._check_quota_refusal(write)
             return
         if knowledge is not None:
             span = node, invoked.at, completed.at
@@ -269,10 +273,30 @@ class ReadChecker:
             for rival, known in self._claims.items():
                 if (rival.node, rival.key) == (node, invoked.key):
                     self._claims[rival] = known.plus(write.knowledge)
+        if completed.not_found:
+            self._check_not_found(write, before_delete)
+        if write.excused:
+            return
         self._learn(node, write, durable=True)
         for member in completed.members if completed.confirmed else ():
             if not state.may_have_lost(member, invoked.key, invoked.at):
                 self._learn(member, write, durable=True)
+
+    def _check_quota_refusal(self, write: TrackedWrite) -> None:
+        """The quota may refuse deletes only if they ask for copies and one key is missing."""
+        state, node = self._state, write.invoked.node
+        batch = [each.invoked for each in self._batches.get(write.invoked.batch, [write])]
+        if any(each.value is not None for each in batch):
+            return
+        has_all = all(state.values[node].get(each.key) is not None for each in batch)
+        if has_all or write.invoked.copies == 1:
+            state.find("quota", node, write.invoked.key, "it refuses a delete for lack of room")
+
+    def _check_not_found(self, delete: TrackedWrite, knowledge: Knowledge) -> None:
+        """Check a "not found" response like a read. The delete itself can't be its explanation."""
+        node, key = delete.invoked.node, delete.invoked.key
+        ahead = self._faults.ahead(node, delete.invoked.at, self._state.now)[1]
+        self._absent(node, key, knowledge.plus(Knowledge(followed=delete.bit)), ahead, "missed")
 
     # New and restarted nodes
 

@@ -36,14 +36,29 @@ class TrackedWrite:
     """One write with its outcome."""
 
     def __init__(
-        self, invoked: WriteInvoked, completed: WriteCompleted | None, bit: int, faults: Faults
+        self,
+        invoked: WriteInvoked,
+        completed: WriteCompleted | None,
+        bit: int,
+        faults: Faults,
+        *,
+        may_skip: bool,
     ) -> None:
         self.invoked = invoked
         self.bit = bit
         self.follows = 0
-        self.refused = completed is not None and completed.refused is not None
-        self.acknowledged = inf if completed is None or self.refused else completed.at
-        """The time of the acknowledgement."""
+        not_found = completed is not None and completed.not_found
+        self.refused = (completed is not None and completed.refused is not None) or (
+            not_found and invoked.conditional
+        )
+        """Whether the response means that nothing was written. That includes a conditional delete
+        that found no value."""
+        self.excused = not_found and (invoked.conditional or may_skip)
+        """Whether this is a delete of a missing key that doesn't have to write a tombstone."""
+        self.acknowledged = inf
+        """The time of the acknowledgement, if the write must have taken effect."""
+        if completed is not None and not (self.refused or self.excused):
+            self.acknowledged = completed.at
         self.made_by = self.acknowledged
         """The node made the entry between `invoked.at` and this time."""
         span = invoked.node, invoked.at, invoked.at if completed is None else completed.at

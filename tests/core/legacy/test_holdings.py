@@ -1,5 +1,7 @@
 """Beyond a bound on the state, a legacy node gets only the keys that it holds."""
 
+import pytest
+
 from gossip.core.events import Started
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
@@ -123,3 +125,69 @@ def test_a_node_that_cannot_be_read_keeps_its_updates_over_a_new_link() -> None:
     subject.receive(2, legacy_join("p") | {"version": 2})
     changes = Entry("k0", 2, b"2"), Entry("k1", 2, None), Entry("new", 1, b"1")
     assert passed_on(subject, *changes, link=2) == ["k0", "k1"]
+
+
+def tombstones(count: int) -> list[Entry]:
+    """Return tombstones that count as 505 bytes each, so that four fit in a quarter of BOUND."""
+    return [Entry(f"t{number:04}", WALL, None) for number in range(count)]
+
+
+def linked() -> Subject:
+    subject = Subject(legacy_state_bytes=BOUND)
+    subject.legacy(1, "p")
+    subject.joined(NATIVE, "a")
+    return subject
+
+
+def test_tombstones_of_missing_keys_leave_whole_limit_for_values() -> None:
+    subject = linked()
+    assert len(passed_on(subject, *tombstones(100))) == 4
+    assert len(passed_on(subject, *keys(19))) == 19
+    assert named(subject) == []
+    assert passed_on(subject, Entry("one too many", 1, b"1")) == []
+
+
+def test_joining_legacy_node_receives_values_despite_many_tombstones() -> None:
+    subject = Subject(legacy_state_bytes=BOUND)
+    subject.hold(*tombstones(100), Entry("z", 1, b"1"))
+    effects = subject.legacy(1, "p")
+    assert pushed(effects, 1) == ["t0000", "t0001", "t0002", "t0003", "z"]
+    subject.timers.pop("round")
+    assert pushed(subject.wait(3.0), 1) == []
+
+
+def test_withheld_tombstone_is_sent_when_legacy_node_turns_out_to_have_key() -> None:
+    subject = linked()
+    assert "t0099" not in passed_on(subject, *tombstones(100))
+    effects = subject.receive(1, sync("p", Entry("t0099", 1, b"1"))) + subject.wait(0.1)
+    assert pushed(effects, 1) == ["t0099"]
+
+
+def set_and_delete(subject: Subject, count: int) -> list[str]:
+    """Set and delete new keys one at a time, and return the keys that the legacy node received."""
+    received = []
+    for tombstone in tombstones(count):
+        if tombstone.key in passed_on(subject, Entry(tombstone.key, 1, b"1")):
+            received.append(tombstone.key)
+        assert (tombstone.key in passed_on(subject, tombstone)) == (tombstone.key in received)
+    return received
+
+
+def test_deleted_keys_that_legacy_node_stores_count_against_limit() -> None:
+    subject = linked()
+    assert len(set_and_delete(subject, 40)) == int(1.25 * BOUND / 505)
+    assert passed_on(subject, Entry("new", 1, b"1")) == []
+
+
+@pytest.mark.parametrize("other_peer", [False, True])
+def test_deleted_keys_stop_counting_when_legacy_node_restarts(other_peer: bool) -> None:
+    subject = linked()
+    set_and_delete(subject, 40)
+    assert passed_on(subject, Entry("new", 1, b"1")) == []
+    if other_peer:
+        subject.legacy(3, "q")
+        subject.receive(3, sync("q", Entry("of q", 1, b"1")))
+    subject.lose(1)
+    subject.accept(2)
+    effects = subject.receive(2, legacy_join("p") | {"version": 0}) + subject.wait(2.0)
+    assert "new" in pushed(effects, 2)

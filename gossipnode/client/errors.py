@@ -44,7 +44,7 @@ class StateFull(Refused):
 
 
 class KeyMissing(ClientError):
-    """There is nothing to delete under this key."""
+    """The key to delete had no value on the node that handled the request."""
 
 
 class MemberMissing(ClientError):

@@ -21,6 +21,7 @@ from gossipnode.client.errors import (
     ClientError,
     ConditionFailed,
     Congested,
+    KeyMissing,
     Unavailable,
     Unconfirmed,
     UnexpectedAnswer,
@@ -148,6 +149,9 @@ class Attempts:
             # The caller reads the key next, and needs the version that this node has.
             self.nodes.pin(self._node)
         elif isinstance(failure, Unconfirmed):
+            self.nodes.note_write(self._node)
+        elif isinstance(failure, KeyMissing) and not self._is_read:
+            # The delete wrote a tombstone, and other nodes may still have a value for the key.
             self.nodes.note_write(self._node)
         if not is_transient(failure):
             raise failure

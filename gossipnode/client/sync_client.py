@@ -104,7 +104,12 @@ class Client:
         only_if: Condition | None = None,
         copies: Copies | None = None,
     ) -> int:
-        """Delete a key on all nodes; return the version of the deletion. Raises `KeyMissing`."""
+        """Delete a key on all nodes, and return the version of the deletion.
+
+        Raises `KeyMissing` if the key has no value on the node that handles the request. An
+        unconditional delete still takes effect in that case: it removes a value that was just set
+        on another node and hasn't arrived yet.
+        """
         version = endpoints.required_version(only_if, if_version)
         return self._call(endpoints.delete(key, if_version=version, copies=copies))
 

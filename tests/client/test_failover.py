@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from gossipnode.client import ConditionFailed
+from gossipnode.client import ConditionFailed, KeyMissing
 from gossipnode.client.failover import PROBES, NodeSelector
 from gossipnode.client.retry import Attempts
 from tests.client.virtual import SILENT, Clock, respond
@@ -118,6 +118,22 @@ def test_a_read_goes_where_the_write_before_it_went_while_a_client_returns() -> 
         caller.clock.now += 0.5
         assert caller.call({}) == written_at
     assert written_at == 0
+
+
+def test_read_after_delete_of_missing_key_goes_to_same_node() -> None:
+    caller = Caller()
+    caller.call({0: "minority"})
+    for _ in range(200):
+        attempts = Attempts(caller.nodes, 0, 10.0, is_read=False)
+        respond(attempts.probes(), {})
+        deleted_at = attempts.begin()
+        caller.nodes.note(deleted_at, "")
+        with pytest.raises(KeyMissing):
+            attempts.retry_delay(KeyMissing())
+        caller.clock.now += 0.3
+        assert caller.call({}) == deleted_at
+    caller.clock.now += 1
+    assert caller.call({}) == 0
 
 
 def test_calls_at_the_same_time_share_one_probe() -> None:

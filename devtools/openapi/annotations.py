@@ -190,7 +190,7 @@ OPERATIONS: Final = {
     "DELETE /gossip/data/{key}": OperationSpec(
         "data",
         {200: _WRITTEN} | _UNCONFIRMED,
-        (400, 401, 403, 404, 409, 412, 503),
+        (400, 401, 403, 404, 409, 412, 503, 507),
         (_KEY, bodies.DeleteOptionsSerializer, bodies.CopyingSerializer, *_CONDITIONS),
     ),
     "POST /gossip/batch": OperationSpec(

@@ -276,6 +276,24 @@ async def test_deleting_a_missing_key_raises_a_key_error(port: FakePort) -> None
         assert str(unknown.value) == f"Key '{key}' not found"
 
 
+async def test_only_unconditional_delete_of_valid_missing_key_writes_tombstone(
+    port: FakePort,
+) -> None:
+    for key, version in ("plain", None), ("conditional", 7), ("", None), ("x" * 513, None):
+        with pytest.raises(UnknownKey):
+            await services.adelete(key, if_version=version)
+    assert [(entry.key, entry.deleted) for entry in await port.held()] == [("plain", True)]
+
+
+@pytest.mark.parametrize(("reason", "error"), [("owner", UnknownKey), ("journal", WriteRefused)])
+async def test_refused_delete_of_missing_key_raises_unknown_key_only_for_other_owner(
+    port: FakePort, reason: str, error: type[Exception]
+) -> None:
+    port.refusal = WriteRefused(reason)
+    with pytest.raises(error):
+        await services.adelete("k")
+
+
 async def test_a_refusal_reaches_the_writer(port: FakePort) -> None:
     port.refusal = WriteRefused("clock", "off by an hour")
     with pytest.raises(WriteRefused, match="off by an hour"):

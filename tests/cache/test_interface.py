@@ -177,6 +177,14 @@ def test_delete_says_whether_there_was_a_value(cache: Any) -> None:
     assert (cache.delete("k"), cache.delete("k")) == (True, False)
 
 
+def test_deleting_missing_keys_writes_no_tombstones(cache: Any) -> None:
+    cache.delete("a")
+    cache.delete_many(["b", "c"])
+    cache.set("d", 1, timeout=0)
+    cache.set_many({"e": 1}, timeout=0)
+    assert list(services.slices(tombstones=True)) == []
+
+
 def test_set_many_takes_more_than_a_megabyte(cache: Any) -> None:
     data = dict.fromkeys("abcdefghi", "x" * 131_000)
     cache.set_many(data)

@@ -409,6 +409,11 @@ async def test_a_batch_is_all_or_none_and_a_refusal_names_the_key(port: NodePort
     assert await held(port) == [a, b]
 
 
+async def test_batch_stores_tombstone_of_missing_key_without_returning_it(port: NodePort) -> None:
+    assert (await port.batch([KeyWrite.delete("missing")])).result == []
+    assert [(entry.key, entry.deleted) for entry in await held(port)] == [("missing", True)]
+
+
 async def test_a_merge_keeps_the_greater_entries_and_counts_them(port: NodePort) -> None:
     ours, theirs = (await port.write("a", b"1")).result, Entry("b", 5, b"2", None, 5, "elsewhere")
     assert (await port.merge([Entry("a", 5, b"2"), theirs])).result == 1

@@ -3,12 +3,15 @@
 import pytest
 
 from gossip.core.effects import Effect, Notice, NoticeKind, StoreEntry
-from gossip.core.events import CommitFailed, KeyWrite, Started
+from gossip.core.events import KeyWrite, Started
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from tests.core.replica.test_batches import shown, written
+from tests.core.replica.test_copies import answer, ask, cluster, kept_keys, write
+from tests.core.replica.test_owned_keys import KEY
 from tests.support.core import Subject, commits, mesh, pushed, replies
 from tests.support.frames import WALL, entry, sync
+from tests.support.meeting import Meeting, rules
 
 QUOTA = 10_100
 """Eight tombstones with one-letter keys fit in 40 % of this quota."""
@@ -83,7 +86,7 @@ def test_pending_tombstones_count_against_limit_until_commit_fails() -> None:
     subject = Subject(max_state_bytes=QUOTA)
     request, _ = subject.begin_batch(*deletes("abcdefg"))
     assert committed_keys(written(subject, *deletes("xy"))) == "x"
-    subject.handle(CommitFailed((request,), "the disk is full"))
+    subject.fail(request)
     assert committed_keys(written(subject, *deletes("yz"))) == "yz"
 
 
@@ -104,3 +107,27 @@ def test_skipped_tombstone_is_logged_once_per_minute() -> None:
     assert warnings(written(subject, *deletes("y"))) == []
     subject.wait(2)
     assert [each.subject for each in warnings(written(subject, *deletes("z")))] == ["z"]
+
+
+def test_tombstone_of_missing_key_is_copied_but_omitted_from_reply() -> None:
+    subject = cluster(1)
+    effects = write(subject, 2, KeyWrite.delete("k"))
+    assert kept_keys(effects, 1) == ["k"]
+    [reply] = answer(subject, 1, effects)
+    assert (reply.entries, reply.copies, reply.confirmed) == ((), 2, True)
+
+
+@pytest.mark.parametrize("copies", [2, "all"])
+def test_batch_with_copies_is_refused_if_tombstone_does_not_fit(copies) -> None:
+    subject = cluster(1, max_state_bytes=QUOTA)
+    written(subject, *deletes("abcdefgh"))
+    effects = ask(subject, copies, KeyWrite("v", b"1"), KeyWrite.delete("x"))
+    assert [(reply.refused, reply.key) for reply in replies(effects)] == [("quota", "x")]
+    assert commits(effects) == []
+    assert warnings(effects) == []
+
+
+def test_delete_of_missing_key_of_another_node_writes_nothing() -> None:
+    effects = written(Meeting(rules(), rules()).acceptor, KeyWrite.delete(KEY))
+    assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
+    assert commits(effects) == []

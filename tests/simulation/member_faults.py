@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import count
+from math import ceil
 
 from msgspec.structs import replace
 
@@ -13,9 +14,11 @@ from gossip.core.members.admission_rules import Admission, ClusterKey, Rules
 from gossip.sim.cluster import Cluster, name_of, url_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.history import FaultKind, InjectedFault
+from gossip.sim.invariants import InvariantBroken
 from tests.simulation.busy import BusyCluster
 from tests.simulation.clusters import CALM
-from tests.simulation.member_judge import ISOLATED_WITHIN, RECOVERY, MemberJudge, MemberReport
+from tests.simulation.member_judge import Deadlines, MemberJudge, MemberReport
+from tests.simulation.varied_settings import choose_settings, describe
 from tests.support import proof
 
 RIGHT = "right"
@@ -24,8 +27,8 @@ _SIZES = {(40, 70): 20, (71, 80): 65, (81, 110): 12, (111, 250): 3}
 """Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
 _SIZES_OF_SITES = {(8, 40): 1}
 """Only a full mesh keeps the one link between two sites."""
-_WITNESSED = 60.0
-"""Seconds for which a member may stay active after its last witness has gone."""
+_PROFILES = ("mixed", "default", "specification", "random", "default")
+"""The profile of settings for each seed in turn."""
 _RESTARTED = 16
 """Nodes that a rolling restart covers. Each costs every other node two rows."""
 _SPARE = 2
@@ -43,6 +46,8 @@ class Run(proof.Run, frozen=True, kw_only=True):
     nodes: int
     behind_nat: int
     keyed: bool
+    settings: str
+    """The name of the profile."""
     false_suspicions: int
     virtual_seconds: float
     frames: int
@@ -60,6 +65,7 @@ class Trial:
         nat: bool = False,
         keyed: bool = False,
         sizes: Mapping[tuple[int, int], int] = _SIZES,
+        profile: str = "default",
     ) -> None:
         """`busy`: events cost processor time. `nat`: nobody can dial a fifth of the nodes."""
         self.rng = rng = random.Random(f"members/{seed}")
@@ -76,7 +82,13 @@ class Trial:
         self.complaints: list[str] = []
         """The errors that the judge does not look for."""
         self.names = list(self.cluster.hosts)
-        self.judge = MemberJudge(self.cluster.world.history)
+        self.settings = choose_settings(profile, seed, self.names)
+        for configure in self.settings:
+            configure.apply(self.cluster)
+        self.deadlines = Deadlines.for_cluster(
+            [host.config for host in self.cluster.hosts.values()]
+        )
+        self.judge = MemberJudge(self.cluster.world.history, self.deadlines)
         self.cluster.world.noticed = self.judge.noticed
         self.cluster.world.trace.enabled = False
 
@@ -88,7 +100,7 @@ class Trial:
         """Start all nodes at once, or the first would build a full mesh; wait for their links."""
         for name in self.names:
             self.start(name)
-        self.cluster.wait_for(self._all_listed, within=RECOVERY, every=1.0)
+        self.cluster.wait_for(self._all_listed, within=self.deadlines.recovery, every=1.0)
         self.cluster.run(self.rng.uniform(2, 5))
 
     def _all_listed(self) -> bool:
@@ -114,7 +126,8 @@ def _cut(trial: Trial, *, half: bool, shortest: float, longest: float) -> None:
     cluster.partition(away, reset=rng.random() < 0.25)
     # Short cuts end while probes and dials are under way, so they get more of the seeds.
     seconds = shortest * (longest / shortest) ** rng.random()
-    for due in ISOLATED_WITHIN, RECOVERY - ISOLATED_WITHIN:
+    isolation, detection = trial.deadlines.isolation, trial.deadlines.detection
+    for due in isolation, detection - isolation:
         if seconds > due:
             cluster.run(due + 0.001)
             seconds -= due
@@ -167,7 +180,7 @@ def _two_sites(trial: Trial) -> None:
     trial.form()
     cluster.run(rng.uniform(20, 120))
     _restart_in_turn(trial, rng.sample(trial.names[:6], 6))
-    cluster.run(rng.uniform(RECOVERY, 90))
+    cluster.run(trial.deadlines.recovery + rng.uniform(0, 60))
     ending = rng.choice(["the link fails", "a gateway stops", "a site loses its power"])
     if ending == "a gateway stops":
         cluster.stop(rng.choice([near, far]))
@@ -176,8 +189,7 @@ def _two_sites(trial: Trial) -> None:
         for name in west:
             cluster.kill(name, dark=True)
     cluster.partition(east, west)
-    # A node doubts a far member behind NAT only after it has suspected that member's witness.
-    cluster.run(_WITNESSED + (30 if trial.hidden else 0))
+    cluster.run(trial.deadlines.distant_behind_nat if trial.hidden else trial.deadlines.distant)
     trial.ask()
     cluster.heal()
 
@@ -199,6 +211,8 @@ def _replacements(trial: Trial) -> None:
             host.config = replace(host.config, node_id=f"new-{name}")
         trial.start(name)
         cluster.run(rng.uniform(0, 1))
+    # The final check comes after the recovery time, and the old IDs must be suspected by then.
+    cluster.run(max(0.0, trial.deadlines.detection - trial.deadlines.recovery))
 
 
 def _cold_start(trial: Trial) -> None:
@@ -244,10 +258,10 @@ def _shortage(trial: Trial, *, of_all: bool, writes: bool) -> None:
         history.add(InjectedFault(cluster.now, name, FaultKind.STARVED, cluster.now + seconds))
     load(seconds)
     processor.cores = need * (_SPARE if of_all else _SPARE_OF_ONE)
-    load(round(RECOVERY))
+    load(ceil(trial.deadlines.recovery))
     cluster.run(0.001)
     trial.ask()
-    if (after := load(round(RECOVERY))) > _CALM * need:
+    if (after := load(30)) > _CALM * need:
         trial.complaints.append(f"overloaded: {after / need:.1f} times the usual load")
 
 
@@ -281,37 +295,48 @@ def prove(
     fault: str | None = None,
     nodes: int | None = None,
     keyed: bool | None = None,
+    profile: str | None = None,
 ) -> Run:
-    """Run one seed. It chooses the fault, the size and the cluster key, unless they are given.
+    """Run one seed. If it fails, print its settings.
 
-    Two of seven seeds have nodes behind NAT. In time they meet each fault.
+    The seed chooses the fault, the size, the cluster key and the profile of settings, unless they
+    are given. Two of seven seeds have nodes behind NAT. The numbers of turns and of profiles have no
+    common divisor, so every fault occurs with every profile.
     """
     fault = fault or _TURNS[(seed - 1) % len(_TURNS)]
     if keyed is None:
         # Every other seed, and in the next turn of the faults the others.
         keyed = sum(divmod(seed - 1, len(_TURNS))) % 2 == 0
+    profile = profile or _PROFILES[seed % len(_PROFILES)]
     begun = time.monotonic()
     sizes = _SIZES_OF_SITES if fault == "two-sites" else _SIZES
     nat = seed % 7 in {0, 4}
-    trial = Trial(seed, nodes, busy=fault in SHORTAGES, nat=nat, keyed=keyed, sizes=sizes)
+    trial = Trial(
+        seed, nodes, busy=fault in SHORTAGES, nat=nat, keyed=keyed, sizes=sizes, profile=profile
+    )
     # The nodes make little cyclic garbage, and each collection would scan all their tables.
     gc.collect()
     gc.disable()
     try:
         FAULTS[fault](trial)
-        trial.cluster.run(0 if fault in SHORTAGES else RECOVERY + 0.001)
+        trial.cluster.run(0 if fault in SHORTAGES else trial.deadlines.recovery + 0.001)
         trial.ask()
+    except InvariantBroken as broken:
+        trial.complaints.append(str(broken).partition("\n")[0])
     finally:
         gc.enable()
+    if errors := "; ".join(map(str, [*trial.judge.findings.values(), *trial.complaints])):
+        print(f"# seed {seed} failed with these settings: {describe(trial.settings)}", flush=True)
     return Run(
         revision=at,
         seed=seed,
-        outcome="; ".join(map(str, [*trial.judge.findings.values(), *trial.complaints])) or RIGHT,
+        outcome=errors or RIGHT,
         seconds=round(time.monotonic() - begun, 1),
         fault=fault,
         nodes=len(trial.names),
         behind_nat=len(trial.hidden),
         keyed=keyed,
+        settings=profile,
         false_suspicions=trial.judge.false_suspicions,
         virtual_seconds=round(trial.cluster.now, 1),
         frames=trial.cluster.world.network.traffic.frames,

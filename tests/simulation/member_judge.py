@@ -7,34 +7,65 @@ follows the notices, and needs the lists themselves only a few times in a run. I
     unlisted    half a minute after the last fault, a node does not list one that runs as active
     named       at that time, a health reason still names a node that runs
     ghost       a node lists one as active that has been down or cut off for half a minute
-    unisolated  a node that has reached nobody for `ISOLATED_WITHIN` still lists an active member
+    unisolated  a node that has reached nobody for 15 seconds still lists an active member
     refused     a node did not admit another, though all have the same cluster key
     untold      a node's list of active members differs from what its notices have reported
 
 A fault excuses a suspicion only between the nodes that it affects, and only for half a minute after
 its end. Packet loss excuses every suspicion. If a node lacks processor time, others may suspect it,
-but it may not suspect them. The rules assume the default timeouts.
+but it may not suspect them.
+
+These times apply to the default settings. `Deadlines` derives them from the nodes' configuration.
 """
 
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from math import inf
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
+from gossip.core.config import Config
 from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
+from gossip.sim.judge.agreement import detection_delay, repair_delay
 from gossip.sim.judge.checker_state import Finding
 
-RECOVERY = 30.0
-"""Seconds after a fault in which the lists must become right."""
-ISOLATED_WITHIN = 15.0
-"""Seconds in which a node must notice that it reaches nobody: two dials take ten to time out."""
 _ACTIVE = (NoticeKind.PEER_JOINED, NoticeKind.PEER_REFUTED)
 _SILENT = (NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED)
 _DOWN = (FaultKind.KILLED, FaultKind.STOPPED, FaultKind.STALLED)
 _DELAYS = (FaultKind.LOSS, FaultKind.STARVED)
 _WORD = re.compile(r"[^\s,()]*[^\s,():]")
+
+
+class Deadlines(NamedTuple):
+    """The times, in seconds, within which member lists must become correct.
+
+    The default values apply to nodes with default settings.
+    """
+
+    recovery: float = 30.0
+    """From the end of a fault until every node lists all running members as active."""
+    detection: float = 30.0
+    """From the failure of a member until no node lists it as active."""
+    isolation: float = 15.0
+    """Until a node notices that it can reach nobody. Two dials take ten seconds to time out."""
+    distant: float = 60.0
+    """Until a node suspects a member that it knew only through nodes that have all failed."""
+    distant_behind_nat: float = 90.0
+    """The same for a member behind NAT, whose witness must be suspected first."""
+
+    @classmethod
+    def for_cluster(cls, configs: Collection[Config]) -> Self:
+        """Return the deadlines for a cluster whose nodes have these configurations."""
+        default = cls()
+        repair, detection = max(map(repair_delay, configs)), max(map(detection_delay, configs))
+        return cls(
+            recovery=default.recovery + repair,
+            detection=default.detection + detection,
+            isolation=default.isolation + detection,
+            distant=default.distant + 2 * detection,
+            distant_behind_nat=default.distant_behind_nat + 3 * detection,
+        )
 
 
 class MemberReport(NamedTuple):
@@ -51,11 +82,12 @@ class MemberReport(NamedTuple):
 class MemberJudge:
     """Takes the notices of all nodes as they come, and their reports now and then."""
 
-    def __init__(self, history: ClientHistory) -> None:
+    def __init__(self, history: ClientHistory, deadlines: Deadlines) -> None:
         """`history` has the faults. It may still grow."""
         self.findings: dict[str, Finding] = {}
         """The first finding of each kind."""
         self.false_suspicions = 0
+        self._deadlines = deadlines
         self._records = history.records
         self._read = 0
         self._faults = defaultdict[str, list[InjectedFault]](list)
@@ -82,22 +114,24 @@ class MemberJudge:
         other = self._hosts.get(notice.subject)
         if notice.kind not in _SILENT or other is None:
             return
-        if not any(fault.until + RECOVERY >= at for fault in self._between(host, other)):
+        recovery = self._deadlines.recovery
+        if not any(fault.until + recovery >= at for fault in self._between(host, other)):
             self.false_suspicions += 1
             self._find("suspected", at, host, notice.subject, f"{notice.kind}, {notice.detail}")
 
     def reported(self, at: float, reports: Collection[MemberReport]) -> None:
         """Judge what all nodes that run, and are not paused, say at this time."""
         faults = [fault for each in self._all_faults().values() for fault in each]
-        calm = all(_end_of(fault) + RECOVERY <= at for fault in faults)
+        detection, isolation = self._deadlines.detection, self._deadlines.isolation
+        calm = all(_end_of(fault) + self._deadlines.recovery <= at for fault in faults)
         names = {name for each in reports for name in (each.node_id, each.url)}
         for report in reports:
             host, active = report.host, set(report.active)
             self._first("untold", at, host, active ^ self._told[host])
-            gone = (each for each in active if self._apart_since(at, host, each) + RECOVERY <= at)
+            gone = (each for each in active if self._apart_since(at, host, each) + detection <= at)
             self._first("ghost", at, host, gone)
             others = [each.node_id for each in reports if each is not report]
-            if all(self._apart_since(at, host, each) + ISOLATED_WITHIN <= at for each in others):
+            if all(self._apart_since(at, host, each) + isolation <= at for each in others):
                 self._first("unisolated", at, host, active if others else ())
             if calm:
                 self._first("unlisted", at, host, set(others) - active)

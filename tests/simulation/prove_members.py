@@ -3,7 +3,9 @@
     python -m tests.simulation.prove_members [--seeds 200] [--jobs 2]
     python -m tests.simulation.prove_members --fault half-for-minutes --nodes 1000 --no-key --seed 1
 
-The seed chooses the fault, the size and the key, unless the options do. `--seed N` runs one again.
+The seed chooses the fault, the size, the cluster key and the settings of the nodes, unless you
+pass `--fault`, `--nodes`, `--key` or `--settings`. If a seed fails, this prints its settings.
+`--seed N` runs that seed again.
 """
 
 import argparse
@@ -12,6 +14,7 @@ from functools import partial
 
 from tests.simulation.member_faults import FAULTS, RIGHT, prove
 from tests.simulation.proving import PROVED
+from tests.simulation.varied_settings import PROFILES
 from tests.support.proof import Proof
 
 if __name__ == "__main__":
@@ -19,9 +22,13 @@ if __name__ == "__main__":
     parser.add_argument("--fault", choices=list(FAULTS))
     parser.add_argument("--nodes", type=int)
     parser.add_argument("--key", action=argparse.BooleanOptionalAction)
+    parser.add_argument("--settings", choices=PROFILES)
     chosen, rest = parser.parse_known_args()
     # Each choice has a record of its own.
     key = {True: "key", False: "no-key"}.get(chosen.key)
-    name = "-".join(str(each) for each in ("members", chosen.fault, chosen.nodes, key) if each)
-    run = partial(prove, fault=chosen.fault, nodes=chosen.nodes, keyed=chosen.key)
+    parts = "members", chosen.fault, chosen.nodes, key, chosen.settings
+    name = "-".join(str(each) for each in parts if each)
+    run = partial(
+        prove, fault=chosen.fault, nodes=chosen.nodes, keyed=chosen.key, profile=chosen.settings
+    )
     sys.exit(Proof(name, run, *PROVED, holds=RIGHT, seeds=200, short=True).main(rest))

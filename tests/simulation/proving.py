@@ -7,9 +7,11 @@ from gossip.core.effects import NoticeKind
 from gossip.sim.history import Dropped, Evicted
 from gossip.sim.invariants import InvariantBroken
 from gossip.sim.scenario import Scenario
+from tests.simulation.varied_settings import Configure, describe
 from tests.support import proof
 
 PROVED = (
+    "gossip/conf",
     "gossip/core",
     "gossip/sim",
     ":(exclude)gossip/sim/report.py",
@@ -41,7 +43,8 @@ def prove(make: Callable[[int], Scenario], seed: int, at: str) -> Run:
     try:
         cluster = scenario.run()
     except InvariantBroken as broken:
-        comment = f"seed {seed}: {broken}".replace("\n", "\n# ")
+        settings = describe([each for each in scenario.operations if isinstance(each, Configure)])
+        comment = f"seed {seed}: {broken}\nsettings: {settings}".replace("\n", "\n# ")
         print(f"# {comment}", scenario, sep="\n", flush=True)
         return Run(
             revision=at,

@@ -8,15 +8,15 @@ from gossip.core.effects import Notice, NoticeKind
 from gossip.sim.history import ClientHistory, FaultKind, InjectedFault
 from tests.simulation.clusters import crowd
 from tests.simulation.member_faults import FAULTS, RIGHT, SHORTAGES, Trial, prove
-from tests.simulation.member_judge import MemberJudge, MemberReport
+from tests.simulation.member_judge import Deadlines, MemberJudge, MemberReport
 
 NAMES = "abc"
 
 
-def judging(*faults: InjectedFault) -> MemberJudge:
+def judging(*faults: InjectedFault, deadlines: Deadlines | None = None) -> MemberJudge:
     """A judge of three nodes that have told their watchers of each other."""
     history = ClientHistory()
-    judge = MemberJudge(history)
+    judge = MemberJudge(history, deadlines or Deadlines())
     for name in NAMES:
         judge.started(name, name)
         for other in NAMES.replace(name, ""):
@@ -124,36 +124,36 @@ def test_the_notices_must_add_up_to_the_list() -> None:
     "fault", [each for each in FAULTS if each not in {*SHORTAGES, "two-sites"}]
 )
 def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
-    assert prove(19, "", fault=fault, nodes=72).outcome == RIGHT
+    assert prove(19, "", fault=fault, nodes=72, profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [1, 4, 20])
 def test_two_sites_that_one_pair_of_nodes_connects_say_nothing_false(seed: int) -> None:
-    assert prove(seed, "", fault="two-sites").outcome == RIGHT
+    assert prove(seed, "", fault="two-sites", profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("fault", SHORTAGES)
 @pytest.mark.parametrize("keyed", [False, True])
 def test_overload_ends_when_its_cause_ends(fault: str, keyed: bool) -> None:
-    assert prove(1, "", fault=fault, nodes=40, keyed=keyed).outcome == RIGHT
+    assert prove(1, "", fault=fault, nodes=40, keyed=keyed, profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [17, 24, 63, 101])
 def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -> None:
-    assert prove(seed, "", fault="half-for-seconds").outcome == RIGHT
+    assert prove(seed, "", fault="half-for-seconds", profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
 def test_a_member_that_returns_while_a_dial_to_it_times_out_is_not_called_unreachable() -> None:
-    assert prove(55, "", fault="replacements").outcome == RIGHT
+    assert prove(55, "", fault="replacements", profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
 def test_a_former_peer_behind_nat_gets_time_to_refute_when_its_witness_starves() -> None:
-    assert prove(168, "", fault="one-starved-under-writes").outcome == RIGHT
+    assert prove(168, "", fault="one-starved-under-writes", profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
@@ -198,7 +198,7 @@ def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion(
 @pytest.mark.full
 def test_a_node_of_a_large_full_mesh_notices_soon_that_it_hears_nobody() -> None:
     """It has more peers than a probe has helpers."""
-    assert prove(1, "", fault="one-for-minutes", nodes=40).outcome == RIGHT
+    assert prove(1, "", fault="one-for-minutes", nodes=40, profile="default").outcome == RIGHT
 
 
 def test_two_nodes_that_are_cut_off_together_soon_mark_their_answers() -> None:

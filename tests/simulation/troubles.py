@@ -2,6 +2,7 @@
 
 Each seed has a storm, in which a few kinds of faults overlap at random, and one story: a sequence
 of faults that chance would hardly produce. Clients read, watch and write at all nodes throughout.
+The seed also chooses the settings of the nodes, as `varied_settings` describes.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -15,6 +16,7 @@ from gossip.core.limits import Limits
 from gossip.sim.cluster import name_of
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import EPOCH
+from gossip.sim.judge.agreement import repair_delay
 from gossip.sim.scenario import (
     AskForCopies,
     BackUp,
@@ -42,6 +44,7 @@ from gossip.sim.scenario import (
     Stop,
     Write,
 )
+from tests.simulation.varied_settings import PROFILES, choose_settings
 
 SIZES = (1, 2, 3, 5, 3, 2, 3, 5, 2, 12, 3, 1, 2, 3, 5, 3, 2, 3, 5, 2, 5, 3)
 """By seed. Twelve nodes are rare because one such seed takes as long as ten others."""
@@ -54,7 +57,7 @@ STEPS = (
 """Milliseconds by which a clock is wrong; the last one puts it back to 1970."""
 STORM = 120.0
 CALM = 60.0
-"""Seconds from the last fault until all nodes must agree."""
+"""Seconds from the last fault until all nodes must agree, if they have default settings."""
 GRACE = 90.0
 SHORT_GRACE = 15.0
 """Seconds. Many faults of a storm last longer."""
@@ -70,8 +73,18 @@ Timed = Iterator[tuple[float, Operation]]
 Story = Callable[[Random, list[str]], Iterator[Operation]]
 
 
-def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = None) -> Scenario:
-    """Return the scenario of this seed. `faults` and `story` replace what the seed would choose."""
+def troubles(
+    seed: int,
+    *,
+    faults: Sequence[str] = (),
+    story: Story | None = None,
+    profile: str | None = None,
+) -> Scenario:
+    """Return the scenario of this seed.
+
+    The seed chooses the faults, the story and the profile of settings, unless they are given. The
+    numbers of sizes, stories and profiles have no common divisor, so every combination occurs.
+    """
     rng = Random(f"troubles {seed}")
     names = [name_of(index) for index in range(SIZES[seed % len(SIZES)])]
     story = story or STORIES[seed % len(STORIES)]
@@ -88,7 +101,10 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
     if story in FORGETFUL and rng.random() < 0.5:
         # The storm then hits nodes that have only hashes.
         parts = [story_part, [Run(10.0), Load(1.0)], storm]
+    configure = choose_settings(profile or PROFILES[seed % len(PROFILES)], seed, names)
+    delay = max((repair_delay(each.config) for each in configure), default=0.0)
     operations = (
+        *configure,
         *(map(SetKey, names) if story is wrong_key else ()),
         *([AskForCopies()] if rng.random() < 0.3 else ()),
         *([Establish()] if rng.random() < 0.6 else ()),
@@ -98,7 +114,7 @@ def troubles(seed: int, *, faults: Sequence[str] = (), story: Story | None = Non
         *chain(*parts),
         Run(10.0),
         Load(0.0),
-        Run(CALM),
+        Run(CALM + delay),
     )
     return Scenario(
         seed=seed,

@@ -5,19 +5,48 @@ unmarked   a node reports a key missing, not marked stale, that most nodes have 
 apart      nodes differ at the end
 unready    a node is not ready at the end, or newcomers make the only complete one unready
 hasty      a node is ready before it has caught up
+
+These times apply to the default settings. They grow if the history has a `Configured` record for a
+node that repairs its data more slowly, or that waits longer before it suspects a member.
 """
 
+from gossip.core.config import Config
 from gossip.core.health import Problem
 from gossip.sim.history import FaultKind, HealthChecked, Observation, ProcessStarted
 from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
 
 _LONG = 150.0
-"""Seconds for which a node may call itself healthy while it differs from its peers: two minutes,
-and some rounds to notice."""
+"""Seconds for which a node with default settings may report that it is healthy while its data
+differs from that of its peers: two minutes, plus a few rounds to notice the difference."""
 _UNMARKED = 60.0
-"""Seconds in which a node gets a key that most nodes show, or notices that it is cut off."""
+"""Seconds in which a node with default settings either receives a key that most nodes have, or
+notices that it is cut off."""
+_ROUNDS_WITHIN_DEFAULT = 15.0
+"""Seconds of the default limits that are reserved for rounds: three rounds of five seconds."""
 _EVERY = 10.0
 """Seconds between two comparisons of one node with its peers."""
+
+
+class Configured(Observation):
+    """A node was given this configuration. A node without such a record has the default times."""
+
+    config: Config
+
+
+def repair_delay(config: Config) -> float:
+    """Return how many seconds longer than by default this node may need to repair its data.
+
+    The limits allow for three rounds. A round with only one peer is more likely to miss the nodes
+    that have the data, so a fanout of 1 doubles the number of rounds.
+    """
+    rounds = 6 if config.fanout == 1 else 3
+    return max(0.0, rounds * config.interval - _ROUNDS_WITHIN_DEFAULT)
+
+
+def detection_delay(config: Config) -> float:
+    """Return how many seconds longer than by default this node may need to suspect a member."""
+    timeout = config.suspicion_timeout if config.suspicion_timeout_is_set else 0.0
+    return timeout + 8 * max(0.0, config.probe_interval - 1)
 
 
 class AgreementChecker:
@@ -25,6 +54,8 @@ class AgreementChecker:
 
     def __init__(self, state: CheckerState) -> None:
         self._state = state
+        self._repair_delay = self._detection_delay = 0.0
+        """The longest delays that the settings of any node cause."""
         self._compared: dict[str, float] = {}
         self._odd: dict[str, dict[tuple[str, bytes | None], float]] = {}
         """By node, key and value: since when a node that says it is healthy has been the only one
@@ -41,6 +72,9 @@ class AgreementChecker:
         """Check this record."""
         node = record.node
         match record:
+            case Configured(config=config):
+                self._repair_delay = max(self._repair_delay, repair_delay(config))
+                self._detection_delay = max(self._detection_delay, detection_delay(config))
             case ProcessStarted():
                 self._odd.pop(node, None)
                 self._lacking.pop(node, None)
@@ -115,7 +149,7 @@ class AgreementChecker:
             write = state.writes[key].by_value.get(shown[0])
             if write and write.invoked.ttl is None:
                 since = self._lacking[node][key] = before.get(key, now)
-                if now - since >= _UNMARKED:
+                if now - since >= _UNMARKED + max(self._repair_delay, self._detection_delay):
                     state.find("unmarked", node, key, f"it denies {write}, since {since:.3f} s")
 
     def _compare(self, node: str) -> None:
@@ -132,7 +166,7 @@ class AgreementChecker:
             if peers and all(self._differ(node, peer, key) for peer in peers)
         }
         for (key, value), since in odd.items():
-            if now - since >= _LONG:
+            if now - since >= _LONG + self._repair_delay:
                 state.find(
                     "healthy", node, key, f"only it shows {value!r:.30}, since {since:.3f} s"
                 )

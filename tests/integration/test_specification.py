@@ -1,6 +1,9 @@
 """The specification as a stranger tries it: its messages, variables, endpoints and health.
 
 Each node is `daphne` beside `manage.py rungossip --no-web`. The tests use only HTTP and `/ws`.
+
+The tests of messages and endpoints run twice: with short intervals, and with default settings. The
+second run has to wait for the default intervals, so it is marked `full`.
 """
 
 import time
@@ -13,7 +16,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from tests.simulation.varied_settings import SPECIFICATION
 from tests.support.client import Client, Peer, dialed
+from tests.support.frame_recorder import FrameRecorder
 from tests.support.frames import pushed_in
 from tests.support.ports import free_port
 from tests.support.scaled import ScaledNode
@@ -30,12 +35,16 @@ SETTINGS = {
     "GOSSIP_CLEANUP_TIMEOUT": f"{CLEANUP * 1000:.0f}",
     "GOSSIP_MAX_MESSAGE_HISTORY": str(HISTORY),
 }
+PROFILES = {"short": SETTINGS, "default": {}, "specification": SPECIFICATION}
+
+with_short_intervals = pytest.mark.parametrize("pair", ["short"], indirect=True)
+"""Runs a test only with `SETTINGS`, because it checks the effect of one of those variables."""
 
 Frame = dict[str, Any]
 
 
 class Pair(NamedTuple):
-    """Two nodes with `SETTINGS`. The second joined through the first."""
+    """Two nodes with the same settings. The second joined through the first."""
 
     first: ScaledNode
     second: ScaledNode
@@ -53,9 +62,9 @@ def announced(node: ScaledNode) -> str:
 
 
 @contextmanager
-def started(directory: Path) -> Iterator[Pair]:
-    first = make(directory, "first", **SETTINGS)
-    second = make(directory, "second", **SETTINGS, GOSSIP_BOOTSTRAP_PEERS=first.url)
+def started(directory: Path, settings: dict[str, str]) -> Iterator[Pair]:
+    first = make(directory, "first", **settings)
+    second = make(directory, "second", **settings, GOSSIP_BOOTSTRAP_PEERS=first.url)
     for process in (*second.web, *second.workers):
         process.settings["GOSSIP_PUBLIC_URL"] = announced(second)
     with first, second:
@@ -63,9 +72,11 @@ def started(directory: Path) -> Iterator[Pair]:
         yield Pair(first, second)
 
 
-@pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
-    with started(tmp_path_factory.mktemp("specified")) as nodes:
+@pytest.fixture(scope="module", params=["short", pytest.param("default", marks=pytest.mark.full)])
+def pair(
+    tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
+) -> Iterator[Pair]:
+    with started(tmp_path_factory.mktemp("specified"), PROFILES[request.param]) as nodes:
         yield nodes
 
 
@@ -187,6 +198,37 @@ def test_heartbeat_keeps_track_of_a_node(first: Client) -> None:
         assert listed(first)["beater"]["lastSeen"] > before["lastSeen"]
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("profile", ["default", "specification"])
+def test_real_nodes_exchange_all_five_messages(tmp_path: Path, profile: str) -> None:
+    def types(frames: list[Frame]) -> set[str]:
+        return {frame["type"] for frame in frames}
+
+    with FrameRecorder() as recorder:
+        # The second node accepts no connections, so every frame passes through the recorder.
+        first = make(tmp_path, "first", **PROFILES[profile], GOSSIP_PUBLIC_URL=recorder.url)
+        addresses = {"GOSSIP_PUBLIC_URL": "none", "GOSSIP_BOOTSTRAP_PEERS": recorder.url}
+        second = make(tmp_path, "second", **PROFILES[profile], **addresses)
+        recorder.target = first.url
+        with first, second:
+            watcher, leaver = first.clients[0], second.clients[0]
+            watcher.set("from/first", 1)
+            leaver.set("from/second", 2)
+            while_running = {"join", "gossip", "sync", "heartbeat"}
+            eventually(lambda: types(recorder.from_target) == while_running)
+            eventually(lambda: types(recorder.to_target) == while_running)
+            assert watcher.data() == leaver.data() == {"from/first": 1, "from/second": 2}
+
+            def heartbeats() -> int:
+                return sum(frame["type"] == "heartbeat" for frame in recorder.to_target)
+
+            eventually(lambda: listed(watcher)["second"]["heartbeatCount"] == heartbeats())
+
+            assert second.workers[0].stop() == 0
+            eventually(lambda: watcher.statuses() == {"second": "inactive"})
+            assert types(recorder.to_target) == while_running | {"leave"}
+
+
 # The nine variables
 
 
@@ -198,6 +240,7 @@ def test_the_public_url_is_what_peers_learn(pair: Pair, first: Client) -> None:
     assert listed(first)["second"]["gossipEndpoint"] == announced(pair.second)
 
 
+@with_short_intervals
 def test_each_interval_has_a_round_with_fanout_peers(first: Client) -> None:
     with ExitStack() as stack:
         peers = [stack.enter_context(native(first, f"listener-{name}")) for name in "abc"]
@@ -209,6 +252,7 @@ def test_each_interval_has_a_round_with_fanout_peers(first: Client) -> None:
     assert INTERVAL * 0.9 <= usual_gap(rounds) < INTERVAL * 4
 
 
+@with_short_intervals
 def test_a_write_travels_max_ttl_hops_and_repair_does_the_rest(
     first: Client, second: Client
 ) -> None:
@@ -225,6 +269,7 @@ def test_a_write_travels_max_ttl_hops_and_repair_does_the_rest(
 
 
 @pytest.mark.parametrize("joined", [specified, native])
+@with_short_intervals
 def test_heartbeats_go_to_every_peer_at_their_interval(first: Client, joined: Any) -> None:
     with joined(first, f"{joined.__name__}-hearer") as peer:
         frames = read_to(peer, time.time() + 5 * HEARTBEAT)
@@ -232,6 +277,7 @@ def test_heartbeats_go_to_every_peer_at_their_interval(first: Client, joined: An
     assert HEARTBEAT * 0.9 <= usual_gap(beats) < HEARTBEAT * 2
 
 
+@with_short_intervals
 def test_a_peer_that_only_answers_is_counted_at_each_heartbeat(first: Client) -> None:
     with native(first, "modest") as peer:
         before = listed(first)["modest"]
@@ -243,6 +289,7 @@ def test_a_peer_that_only_answers_is_counted_at_each_heartbeat(first: Client) ->
         assert listed(first)["modest"]["lastSeen"] > before["lastSeen"]
 
 
+@with_short_intervals
 def test_a_silent_peer_is_suspected_after_the_suspicion_timeout(first: Client) -> None:
     began = time.monotonic()
     with native(first, "silent"):
@@ -250,6 +297,7 @@ def test_a_silent_peer_is_suspected_after_the_suspicion_timeout(first: Client) -
         assert time.monotonic() - began >= SUSPICION
 
 
+@with_short_intervals
 def test_an_inactive_peer_is_removed_after_the_cleanup_timeout(first: Client) -> None:
     with specified(first, "gone") as peer:
         began = time.monotonic()
@@ -259,6 +307,7 @@ def test_an_inactive_peer_is_removed_after_the_cleanup_timeout(first: Client) ->
     assert time.monotonic() - began >= CLEANUP
 
 
+@with_short_intervals
 def test_the_history_remembers_so_many_message_ids(first: Client) -> None:
     with specified(first, "repeater") as peer:
         peer.send("gossip", entry("id/first"), messageId="same")
@@ -271,7 +320,7 @@ def test_the_history_remembers_so_many_message_ids(first: Client) -> None:
 
 @pytest.mark.full
 def test_a_pause_takes_the_suspicion_timeout_and_a_crash_shows_at_once(tmp_path: Path) -> None:
-    with started(tmp_path) as (watching, watched):
+    with started(tmp_path, SETTINGS) as (watching, watched):
         node, processes = watching.clients[0], (*watched.web, *watched.workers)
         for process in processes:
             process.pause()

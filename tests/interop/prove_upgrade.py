@@ -1,11 +1,11 @@
-"""Upgrade many real nodes of an earlier release one by one, under writes.
+"""Upgrade many real nodes of an earlier release one by one, under writes and deletes.
 
 python -m tests.interop.prove_upgrade
 
 Seed 1 has forty nodes of 0.5.0, with a cluster key. Seed 2 has forty of 0.3.0, which closes the
 links beyond eighteen in such a cluster. The upgraded nodes must not dial them again and again, and
 must link all to all once the last one is gone. Seed 3 has eighty of 0.6.0, beyond the full mesh.
-Seed 4 has five of 0.7.0.
+Seed 4 has five of 0.7.0, and seed 5 has five of 0.8.0.
 """
 
 import random
@@ -15,6 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from gossip.core.limits import Limits
+from tests.interop.upgrade_traffic import UpgradeTraffic
 from tests.support import proof
 from tests.support.cluster import Cluster, with_key
 from tests.support.released import (
@@ -22,10 +23,10 @@ from tests.support.released import (
     RELEASE_0_5,
     RELEASE_0_6,
     RELEASE_0_7,
+    RELEASE_0_8,
     checkout,
     run_from,
 )
-from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
 CLUSTERS = (
@@ -33,6 +34,7 @@ CLUSTERS = (
     (RELEASE_0_3, 40, False),
     (RELEASE_0_6, 80, True),
     (RELEASE_0_7, 5, True),
+    (RELEASE_0_8, 5, True),
 )
 """The release and the size of each seed, and whether it has a cluster key."""
 WHOLE = "whole"
@@ -47,6 +49,7 @@ class Run(proof.Run, frozen=True, kw_only=True):
     """The result of one seed, which chooses the release and the order of the nodes."""
 
     keys: int
+    deletes: int
     dials: float
 
 
@@ -77,21 +80,22 @@ def prove(seed: int, at: str) -> Run:
         seed=seed,
         outcome=WHOLE if dials <= MOST_DIALS else "dialed again and again",
         keys=len(traffic.expected),
+        deletes=len(traffic.deleted) + len(traffic.quickly_deleted),
         dials=dials,
         seconds=round(time.monotonic() - began, 1),
     )
 
 
-def _upgrade(nodes: Cluster, rng: random.Random) -> tuple[Traffic, float]:
+def _upgrade(nodes: Cluster, rng: random.Random) -> tuple[UpgradeTraffic, float]:
     """Return the writes, and the dials of a node while half of the cluster is upgraded."""
     dials = 0.0
-    with Traffic(nodes.clients, pause=0.5) as traffic:
+    # Every node stores every write, so a large cluster on one machine needs a lower rate.
+    with UpgradeTraffic(nodes.clients, pause=0.5 if len(nodes) > 5 else 0.03) as traffic:
         for done, node in enumerate(rng.sample(nodes.nodes, len(nodes)), 1):
-            traffic.clients = [each for each in nodes.clients if each is not node.client]
-            assert node.stop(PATIENCE) == 0
-            run_from(node, None)
-            node.bring_up()
-            traffic.clients = nodes.clients
+            with traffic.replacing(node.client):
+                assert node.stop(PATIENCE) == 0
+                run_from(node, None)
+                node.bring_up()
             if done == len(nodes) // 2:
                 nodes.wait_whole()
                 before = _dials(nodes)
@@ -106,4 +110,7 @@ def _dials(nodes: Cluster) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(proof.Proof("upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=4).main())
+    upgrade = proof.Proof(
+        "upgrade", prove, "gossip", "gossipnode", holds=WHOLE, seeds=len(CLUSTERS)
+    )
+    sys.exit(upgrade.main())

@@ -1,14 +1,14 @@
-"""A cluster of an earlier release is upgraded node by node while clients write."""
+"""A cluster of an earlier release is upgraded node by node while clients write and delete keys."""
 
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.interop.upgrade_traffic import UpgradeTraffic
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
-from tests.support.released import FORMAT_2, RELEASE_0_2, RELEASE_0_3, REVISION, checkout, run_from
-from tests.support.traffic import Traffic
+from tests.support.released import EARLIER_RELEASES, checkout, create_database_file, run_from
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -18,9 +18,9 @@ LISTED = 10.0
 """Seconds from the start of a node until all nodes list each other."""
 
 
-@pytest.fixture(scope="module", params=[REVISION, FORMAT_2, RELEASE_0_2, RELEASE_0_3])
+@pytest.fixture(scope="module", params=["0.1.0", "0.1.0-format-2", "0.2.0", "0.3.0", "0.8.0"])
 def old(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Path:
-    return checkout(tmp_path_factory.mktemp("released") / "code", request.param)
+    return checkout(tmp_path_factory.mktemp("released") / "code", EARLIER_RELEASES[request.param])
 
 
 @pytest.fixture
@@ -36,9 +36,7 @@ def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
         node.settings["GOSSIP_PUBLIC_URL"] = "none"
     try:
         for node in nodes:
-            # The checks of Django 6.1 open the database before these releases have made it.
-            node.data_dir.mkdir(mode=0o700, exist_ok=True)
-            (node.data_dir / "gossip.sqlite3").touch()
+            create_database_file(node)
             run_from(node, old)
             node.start()
         for node in nodes:
@@ -77,17 +75,20 @@ def replace(node: NodeProcess, code: Path | None, nodes: list[NodeProcess]) -> N
     eventually(lambda: all_list_all(nodes, apart=apart), within=LISTED)
 
 
-def test_released_nodes_are_upgraded_one_by_one_and_one_node_goes_back(
+def test_rolling_upgrade_and_rollback_lose_no_writes_or_deletes(
     nodes: list[NodeProcess], old: Path
 ) -> None:
     clients = [node.client for node in nodes]
     ids = [client.node_id() for client in clients]
-    with Traffic(clients) as traffic:
+    with UpgradeTraffic(clients) as traffic:
 
         def turn(node: NodeProcess, code: Path | None) -> None:
-            traffic.clients = [each for each in clients if each is not node.client]
-            replace(node, code, nodes)
-            traffic.clients = clients
+            with traffic.replacing(node.client, upgraded=code is None):
+                replace(node, code, nodes)
+            # Every mix of old and new nodes must handle both kinds of delete.
+            deleted, quickly_deleted = len(traffic.deleted), len(traffic.quickly_deleted)
+            eventually(lambda: len(traffic.deleted) > deleted)
+            eventually(lambda: len(traffic.quickly_deleted) > quickly_deleted)
 
         for node in nodes:
             # The node must find the others by the addresses that the released version stored.

@@ -12,7 +12,13 @@ from tests.support.cluster import Cluster
 from tests.support.filling import fill
 from tests.support.ports import free_ports
 from tests.support.process import NodeProcess
-from tests.support.released import RELEASE_0_2, RELEASE_0_3, checkout, run_from
+from tests.support.released import (
+    RELEASE_0_2,
+    RELEASE_0_3,
+    checkout,
+    create_database_file,
+    run_from,
+)
 from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
@@ -55,9 +61,7 @@ class Site:
 
     def _prepare(self, release: str, node: NodeProcess) -> None:
         stop(node)
-        # The checks of Django 6.1 open the database before 0.2.0 has made it.
-        node.data_dir.mkdir(mode=0o700, exist_ok=True)
-        (node.data_dir / "gossip.sqlite3").touch()
+        create_database_file(node)
         run_from(node, self._code[release])
 
     def start(self, release: str, *nodes: NodeProcess, joining: NodeProcess | None = None) -> None:

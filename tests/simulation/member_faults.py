@@ -300,8 +300,8 @@ def prove(
     """Run one seed. If it fails, print its settings.
 
     The seed chooses the fault, the size, the cluster key and the profile of settings, unless they
-    are given. Two of seven seeds have nodes behind NAT. The numbers of turns and of profiles have no
-    common divisor, so every fault occurs with every profile.
+    are given. Two of seven seeds have nodes behind NAT. The numbers of turns and of profiles have
+    no common divisor, so every fault occurs with every profile.
     """
     fault = fault or _TURNS[(seed - 1) % len(_TURNS)]
     if keyed is None:

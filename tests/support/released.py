@@ -24,7 +24,20 @@ RELEASE_0_6 = "ac0d5f89"
 RELEASE_0_7 = "3c807c46"
 """Version 0.7.0, which keeps the tables of its owner in the node's database."""
 RELEASE_0_8 = "9ef602de"
-"""Version 0.8.0, which by default sends neither `heartbeat` nor `leave` to native peers."""
+"""Version 0.8.0, which ignores the delete of a missing key, and by default sends neither
+`heartbeat` nor `leave` to other native nodes."""
+EARLIER_RELEASES = {
+    "0.1.0": REVISION,
+    "0.1.0-format-2": FORMAT_2,
+    "0.2.0": RELEASE_0_2,
+    "0.3.0": RELEASE_0_3,
+    "0.4.0": RELEASE_0_4,
+    "0.5.0": RELEASE_0_5,
+    "0.6.0": RELEASE_0_6,
+    "0.7.0": RELEASE_0_7,
+    "0.8.0": RELEASE_0_8,
+}
+"""The commit of every earlier release, by version."""
 
 
 def checkout(directory: Path, revision: str = REVISION) -> Path:
@@ -40,6 +53,15 @@ def checkout(directory: Path, revision: str = REVISION) -> Path:
     )
     subprocess.run(["tar", "-x", "-C", str(directory)], check=True, input=archive.stdout)
     return directory
+
+
+def create_database_file(node: NodeProcess) -> None:
+    """Create an empty database file for a node, unless it has one.
+
+    The system checks of Django 6.1 open the database before releases up to 0.2.0 have created it.
+    """
+    node.data_dir.mkdir(mode=0o700, exist_ok=True)
+    (node.data_dir / "gossip.sqlite3").touch()
 
 
 def run_from(node: NodeProcess, code: Path | None) -> None:

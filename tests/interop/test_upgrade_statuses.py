@@ -1,0 +1,53 @@
+"""Nodes of every earlier release and current nodes report each other's status correctly."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import Cluster
+from tests.support.process import NodeProcess
+from tests.support.released import EARLIER_RELEASES, checkout, create_database_file, run_from
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture(params=EARLIER_RELEASES)
+def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
+    """One node of an earlier release, followed by two current nodes."""
+    cluster = Cluster(tmp_path, 3)
+    old = cluster.nodes[0]
+    create_database_file(old)
+    run_from(old, checkout(tmp_path / "released", EARLIER_RELEASES[request.param]))
+    with cluster:
+        yield cluster
+
+
+def test_mixed_cluster_reports_stop_restart_and_crash(cluster: Cluster) -> None:
+    old, new, _ = cluster.nodes
+    ids = {node: node.client.node_id() for node in cluster}
+
+    def wait_for_status(subject: NodeProcess, status: str) -> None:
+        """Wait until every node lists `subject` with this status, and the others as active."""
+
+        def check() -> bool:
+            for node in filter(lambda each: each.is_running, cluster):
+                expected = dict.fromkeys(ids.values(), "active") | {ids[subject]: status}
+                del expected[ids[node]]
+                assert node.client.statuses() == expected, "old node" if node is old else "new node"
+            return True
+
+        # This is shorter than the 30 seconds after which a silent connection is closed anyway.
+        eventually(check, within=20)
+
+    for subject in new, old:
+        wait_for_status(subject, "active")
+        assert subject.stop() == 0
+        wait_for_status(subject, "inactive")
+        subject.bring_up()
+        wait_for_status(subject, "active")
+        subject.kill()
+        wait_for_status(subject, "suspected")
+        subject.bring_up()
+        wait_for_status(subject, "active")

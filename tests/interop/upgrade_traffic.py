@@ -1,0 +1,48 @@
+"""Writes and deletes that continue while the nodes of a cluster are upgraded."""
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from tests.support.client import Client
+from tests.support.traffic import Traffic
+
+
+class UpgradeTraffic(Traffic):
+    """Like `Traffic`, but also deletes keys on one node immediately after setting them on another.
+
+    Such a delete may arrive before the key does. Earlier releases ignore it in that case, so it is
+    sent only to upgraded nodes. The nodes of the earlier release must still apply its tombstone.
+    """
+
+    def __init__(self, clients: list[Client], pause: float = 0.03) -> None:
+        super().__init__(clients, pause)
+        self.quickly_deleted: set[str] = set()
+        """The keys that were deleted immediately. No node may have them in the end."""
+        self._upgraded: set[Client] = set()
+        self._lock = threading.Lock()
+
+    @contextmanager
+    def replacing(self, client: Client, *, upgraded: bool = True) -> Iterator[None]:
+        """Send no requests to this node while the block replaces its code."""
+        # Wait for the current request, because its outcome would be unknown if the node stopped.
+        with self._lock:
+            self.clients = [each for each in self.clients if each is not client]
+            self._upgraded.discard(client)
+        yield
+        with self._lock:
+            self.clients = [*self.clients, client]
+            if upgraded:
+                self._upgraded.add(client)
+
+    def _write(self, number: int, client: Client) -> None:
+        with self._lock:
+            super()._write(number, client)
+            others = [each for each in self.clients if each in self._upgraded - {client}]
+            key = f"brief/{number:05}"
+            if others and number % 3 == 0 and client.post(key, number).status == 201:
+                self.expected[key] = number
+                # The response is 404 if the key hasn't arrived, but the delete still takes effect.
+                if self._random.choice(others).delete(key).status in {200, 404}:
+                    del self.expected[key]
+                    self.quickly_deleted.add(key)

@@ -27,7 +27,7 @@ _SIZES = {(40, 70): 20, (71, 80): 65, (81, 110): 12, (111, 250): 3}
 """Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
 _SIZES_OF_SITES = {(8, 40): 1}
 """Only a full mesh keeps the one link between two sites."""
-_PROFILES = ("mixed", "default", "specification", "random", "default")
+_PROFILE_TURNS = ("mixed", "default", "specification", "random", "default")
 """The profile of settings for each seed in turn."""
 _RESTARTED = 16
 """Nodes that a rolling restart covers. Each costs every other node two rows."""
@@ -300,14 +300,14 @@ def prove(
     """Run one seed. If it fails, print its settings.
 
     The seed chooses the fault, the size, the cluster key and the profile of settings, unless they
-    are given. Two of seven seeds have nodes behind NAT. The numbers of turns and of profiles have
+    are given. Two of seven seeds have nodes behind NAT. The lengths of the two lists of turns have
     no common divisor, so every fault occurs with every profile.
     """
     fault = fault or _TURNS[(seed - 1) % len(_TURNS)]
     if keyed is None:
         # Every other seed, and in the next turn of the faults the others.
         keyed = sum(divmod(seed - 1, len(_TURNS))) % 2 == 0
-    profile = profile or _PROFILES[seed % len(_PROFILES)]
+    profile = profile or _PROFILE_TURNS[seed % len(_PROFILE_TURNS)]
     begun = time.monotonic()
     sizes = _SIZES_OF_SITES if fault == "two-sites" else _SIZES
     nat = seed % 7 in {0, 4}

@@ -44,10 +44,12 @@ from gossip.sim.scenario import (
     Stop,
     Write,
 )
-from tests.simulation.varied_settings import PROFILES, choose_settings
+from tests.simulation.varied_settings import choose_settings
 
 SIZES = (1, 2, 3, 5, 3, 2, 3, 5, 2, 12, 3, 1, 2, 3, 5, 3, 2, 3, 5, 2, 5, 3)
 """By seed. Twelve nodes are rare because one such seed takes as long as ten others."""
+PROFILE_TURNS = ("default", "specification", "random", "mixed", "default", "extreme", "mixed")
+"""The profile of settings for each seed in turn. Extreme values take about three times as long."""
 HOUR = 3_600_000
 DAY = 24 * HOUR
 STEPS = (
@@ -83,7 +85,7 @@ def troubles(
     """Return the scenario of this seed.
 
     The seed chooses the faults, the story and the profile of settings, unless they are given. The
-    numbers of sizes, stories and profiles have no common divisor, so every combination occurs.
+    numbers of sizes, stories and turns have no common divisor, so every combination occurs.
     """
     rng = Random(f"troubles {seed}")
     names = [name_of(index) for index in range(SIZES[seed % len(SIZES)])]
@@ -101,7 +103,7 @@ def troubles(
     if story in FORGETFUL and rng.random() < 0.5:
         # The storm then hits nodes that have only hashes.
         parts = [story_part, [Run(10.0), Load(1.0)], storm]
-    configure = choose_settings(profile or PROFILES[seed % len(PROFILES)], seed, names)
+    configure = choose_settings(profile or PROFILE_TURNS[seed % len(PROFILE_TURNS)], seed, names)
     delay = max((repair_delay(each.config) for each in configure), default=0.0)
     operations = (
         *configure,

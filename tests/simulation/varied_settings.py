@@ -60,8 +60,6 @@ _EXTREME: Choices = {
     "GOSSIP_PROBE_INTERVAL": (200, 5_000),
     "GOSSIP_MAX_MESSAGE_HISTORY": (1, 2),
 }
-_SAME_ON_ALL_NODES = "GOSSIP_CLEANUP_TIMEOUT"
-"""The manual requires all nodes of a cluster to agree on this variable."""
 _CHANCE_OF_BEING_SET = 0.6
 
 
@@ -133,12 +131,17 @@ def _two_groups(rng: Random, hosts: Sequence[str]) -> tuple[Configure, ...]:
         first, second = SPECIFICATION, {}
     else:
         first = second = _draw(rng, _USUAL)
-        while second == first or second.get(_SAME_ON_ALL_NODES) != first.get(_SAME_ON_ALL_NODES):
+        while not _can_be_mixed(_load(first), _load(second)):
             second = _draw(rng, _USUAL)
     shuffled = rng.sample(hosts, len(hosts))
     split = rng.randint(1, max(1, len(hosts) - 1))
     groups = (first, shuffled[:split]), (second, shuffled[split:])
     return tuple(Configure(variables, tuple(sorted(group))) for variables, group in groups if group)
+
+
+def _can_be_mixed(one: Config, other: Config) -> bool:
+    """Return True if these differ, but not in the cleanup timeout, on which nodes must agree."""
+    return one != other and one.cleanup_timeout == other.cleanup_timeout
 
 
 def _draw(rng: Random, choices: Choices) -> Variables:

@@ -21,8 +21,10 @@ differs from that of its peers: two minutes, plus a few rounds to notice the dif
 _UNMARKED = 60.0
 """Seconds in which a node with default settings either receives a key that most nodes have, or
 notices that it is cut off."""
-_ROUNDS_WITHIN_DEFAULT = 15.0
+_REPAIR_RESERVE = 15.0
 """Seconds of the default limits that are reserved for rounds: three rounds of five seconds."""
+_DETECTION_RESERVE = 30.0
+"""Seconds of `_UNMARKED` that a node may spend waiting for its suspicion timeout."""
 _EVERY = 10.0
 """Seconds between two comparisons of one node with its peers."""
 
@@ -40,7 +42,7 @@ def repair_delay(config: Config) -> float:
     that have the data, so a fanout of 1 doubles the number of rounds.
     """
     rounds = 6 if config.fanout == 1 else 3
-    return max(0.0, rounds * config.interval - _ROUNDS_WITHIN_DEFAULT)
+    return max(0.0, rounds * config.interval - _REPAIR_RESERVE)
 
 
 def detection_delay(config: Config) -> float:
@@ -142,6 +144,7 @@ class AgreementChecker:
             and faults.runs(peer, *span)
             and not faults.during(peer, *span, FaultKind.WRONG_KEY)
         ]
+        limit = _UNMARKED + max(self._repair_delay, self._detection_delay - _DETECTION_RESERVE)
         for key in [key for key, value in state.values[node].items() if value is None]:
             shown = [value for values in peers if (value := values.get(key)) is not None]
             if 2 * len(shown) <= len(faults.nodes) or len(set(shown)) > 1:
@@ -149,7 +152,7 @@ class AgreementChecker:
             write = state.writes[key].by_value.get(shown[0])
             if write and write.invoked.ttl is None:
                 since = self._lacking[node][key] = before.get(key, now)
-                if now - since >= _UNMARKED + max(self._repair_delay, self._detection_delay):
+                if now - since >= limit:
                     state.find("unmarked", node, key, f"it denies {write}, since {since:.3f} s")
 
     def _compare(self, node: str) -> None:

@@ -1,5 +1,7 @@
 """A new node doesn't start a second cluster when a bootstrap peer redirects it to a broken URL."""
 
+from math import inf
+
 import pytest
 from msgspec.structs import replace
 
@@ -80,3 +82,35 @@ def test_redirect_from_vanished_node_stops_blocking_bootstrap():
     cluster.kill("n000")
     limit = REMEMBERED_FOR + new.config.found_after + 5
     cluster.wait_for(lambda: new.node.ready, within=limit, every=1)
+
+
+def assert_never_ready_and_never_reports_missing_key(cluster, new, seconds):
+    for _ in range(seconds * 5):
+        cluster.run(0.2)
+        assert (new.node.ready, denied(new, ["setting"])) == (False, [])
+
+
+def test_new_node_reports_no_missing_keys_while_redirect_times_out():
+    cluster, new = peer_with_broken_url()
+    cluster.world.network.register(PUBLIC_URL, "n002")
+    cluster.partition(["n002"])
+    cluster.start("n001")
+    assert_never_ready_and_never_reports_missing_key(cluster, new, 20)
+
+
+@pytest.mark.parametrize(
+    ("answers", "cause"),
+    [("n001", "this node itself answers there"), ("n002", "another node answers there")],
+)
+def test_redirect_that_leads_to_wrong_node_keeps_new_node_unready(answers, cause):
+    cluster, new = peer_with_broken_url(found_after=1.0, bootstrap=(url_of("n000"), url_of("n002")))
+    # n002 is new too, and waits for a bootstrap peer that never answers.
+    other = cluster.hosts["n002"]
+    other.config = replace(other.config, bootstrap=("ws://silent.example/ws",), found_after=inf)
+    if answers == "n002":
+        other.config = replace(other.config, gossip_endpoint=PUBLIC_URL)
+    cluster.world.network.register(PUBLIC_URL, answers)
+    cluster.start("n002")
+    cluster.start("n001")
+    assert_never_ready_and_never_reports_missing_key(cluster, new, 100)
+    assert f"{PUBLIC_URL}, which failed: {cause}" in new.node.overview(new.clock()).reasons[0]

@@ -291,7 +291,10 @@ class DialScheduler:
     def joined(self, url: str, node_id: str) -> None:
         """Note that a node joined there. A bootstrap URL is dialed again later, to find others."""
         self.refused.pop(url, None)
-        self.redirects.joined(url)
+        self.redirects.joined(url, node_id)
+        # If a redirect to this URL remains, the node that sent it isn't the one that answered.
+        is_own = node_id == self._config.node_id
+        self._report_failed_redirect(url, OURSELVES if is_own else "another node answers there")
         target = self._targets.get(url)
         if target is None:
             return

@@ -68,9 +68,13 @@ class Redirects:
         redirect.cause = cause
         return redirect
 
-    def joined(self, url: str) -> None:
-        """Forget the redirect to this URL, because a connection to it has succeeded."""
-        self._by_target.pop(url, None)
+    def joined(self, url: str, node_id: str) -> None:
+        """Forget the redirect to this URL, if the node that answered there is the one that sent it.
+
+        Reaching another node at that URL tells us nothing about the data of the sender.
+        """
+        if (redirect := self._by_target.get(url)) is not None and redirect.node_id == node_id:
+            del self._by_target[url]
 
     def unresolved(self) -> list[Redirect]:
         """Return the recent redirects from nodes to which we still have no connection."""

@@ -96,9 +96,11 @@ class Bootstrap:
         joining = any(link.dialed is not None and not link.joined for link in links)
         if joining and waited < LONGEST_SEARCH:
             return Trigger.UNDECIDED
-        # A node that has redirected us is not silent. Connecting to its public URL may take longer
-        # than `found_after`, so wait until that attempt succeeds or fails.
-        if waited >= self._context.config.found_after and not self._dials.redirects.unresolved():
+        # A node that has redirected us is not silent. Until the connection to its public URL
+        # succeeds or fails, don't start a cluster or report keys as missing.
+        if self._dials.redirects.unresolved():
+            return Trigger.UNDECIDED
+        if waited >= self._context.config.found_after:
             return Trigger.FOUND
         return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
 

@@ -6,6 +6,7 @@ from gossip.core.effects import Effect, Notice, NoticeKind, StoreEntry
 from gossip.core.events import KeyWrite, Started
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
+from gossip.core.replica.sync_status import NEW
 from tests.core.replica.test_batches import shown, written
 from tests.core.replica.test_copies import answer, ask, cluster, kept_keys, write
 from tests.core.replica.test_owned_keys import KEY
@@ -67,6 +68,15 @@ def test_peer_tombstone_for_missing_key_is_stored_without_notifying_watchers() -
     effects = mesh().receive(1, sync("a", entry("k", WALL, None)))
     assert [each.notified for each in effects if isinstance(each, StoreEntry)] == [True]
     assert shown(effects) == []
+
+
+def test_peer_tombstone_for_missing_key_notifies_watchers_while_node_catches_up() -> None:
+    subject = Subject(started=False, bootstrap=("ws://silent.example/ws",))
+    subject.handle(Started(incarnation=WALL, sync_status=NEW))
+    subject.joined(1, "a")
+    effects = subject.receive(1, sync("a", entry("k", WALL, None)))
+    # The host notifies watchers of a stored entry unless `notified` is set.
+    assert [each.notified for each in effects if isinstance(each, StoreEntry)] == [False]
 
 
 def test_delete_of_damaged_key_notifies_watchers() -> None:

@@ -142,9 +142,11 @@ class LocalWrites:
                 self._check_condition(write.key, write.only_if, held, earlier)
             if write.skip_absent and self._is_absent(write.key, held, earlier):
                 self._add_missing_key(batch, write, held, later)
+            elif write.skip_absent and held is None and write.key not in self._replica.damaged:
+                self._add_unknown_key(batch, self._written(write, held, later))
             else:
                 entry = self._written(write, held, later)
-                # The quota never refuses the delete of a key that may have a value.
+                # The quota never refuses the delete of a key that this node has.
                 self._add(batch, entry, 0 if entry.deleted else size_of(entry) - size_of(held))
         if batch.skipped_key is not None and event.copies != 1:
             raise self._replica.quota.missing_key_refusal(batch.skipped_key)
@@ -166,13 +168,28 @@ class LocalWrites:
             return
         tombstone = self._written(delete, held, later)
         # A tombstone that replaces an older tombstone or an expired value needs no more room.
-        if held is None:
-            growth = batch.tombstone_growth + size_of(tombstone)
-            if not self._replica.quota.fits_missing_key(self._pending_tombstone_growth + growth):
-                batch.skipped_key = delete.key
-                return
+        if held is None and not self._reserve_room(batch, tombstone):
+            batch.skipped_key = delete.key
+        else:
+            batch.entries.append(tombstone)
+
+    def _add_unknown_key(self, batch: _Batch, tombstone: Entry) -> None:
+        """Add the tombstone of a key that this node doesn't have, while it lacks other data too.
+
+        The key may well exist on the other nodes. So if the tombstone doesn't fit, refuse the batch
+        instead of skipping the delete.
+        """
+        if not self._reserve_room(batch, tombstone):
+            raise self._replica.quota.missing_key_refusal(tombstone.key)
+        self._add(batch, tombstone, 0)
+
+    def _reserve_room(self, batch: _Batch, tombstone: Entry) -> bool:
+        """Count the tombstone of a new key against its limit. Return False if it doesn't fit."""
+        growth = batch.tombstone_growth + size_of(tombstone)
+        fits = self._replica.quota.fits_missing_key(self._pending_tombstone_growth + growth)
+        if fits:
             batch.tombstone_growth = growth
-        batch.entries.append(tombstone)
+        return fits
 
     def _check_node(self, count: int) -> None:
         if self._context.stopping:

@@ -115,8 +115,8 @@ class Quota:
         return self._state.tombstone_size + growth <= self.limit * _FOR_MISSING_KEYS
 
     def missing_key_refusal(self, key: str) -> WriteRefused:
-        """Return the error for a delete that needs copies of a tombstone that doesn't fit."""
-        detail = f"the delete of {key!r} can't be copied to other nodes. {self._no_room_text()}"
+        """Return the error for a delete whose tombstone doesn't fit and must not be skipped."""
+        detail = f"the delete of {key!r} can't be stored. {self._no_room_text()}"
         return WriteRefused("quota", detail, key)
 
     def warn_of_skipped_tombstone(self, key: str) -> None:

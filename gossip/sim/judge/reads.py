@@ -36,7 +36,7 @@ from gossip.sim.history import (
     WriteCompleted,
     WriteInvoked,
 )
-from gossip.sim.judge.checker_state import CheckerState, is_complete
+from gossip.sim.judge.checker_state import INCOMPLETE, CheckerState, is_complete
 from gossip.sim.judge.faults import DOWN, STOPS_WITHIN
 from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
@@ -283,13 +283,18 @@ class ReadChecker:
                 self._learn(member, write, durable=True)
 
     def _check_quota_refusal(self, write: TrackedWrite) -> None:
-        """The quota may refuse deletes only if they ask for copies and one key is missing."""
+        """Check that the quota refused a batch of deletes only for a documented reason.
+
+        One of the keys must be missing. In addition, the client must have asked for copies, or the
+        node must have reported that its data is incomplete.
+        """
         state, node = self._state, write.invoked.node
         batch = [each.invoked for each in self._batches.get(write.invoked.batch, [write])]
         if any(each.value is not None for each in batch):
             return
         has_all = all(state.values[node].get(each.key) is not None for each in batch)
-        if has_all or write.invoked.copies == 1:
+        must_skip = write.invoked.copies == 1 and write.invoked.stale not in INCOMPLETE
+        if has_all or must_skip:
             state.find("quota", node, write.invoked.key, "it refuses a delete for lack of room")
 
     def _check_not_found(self, delete: TrackedWrite, knowledge: Knowledge) -> None:

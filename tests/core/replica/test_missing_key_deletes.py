@@ -141,3 +141,13 @@ def test_delete_of_missing_key_of_another_node_writes_nothing() -> None:
     effects = written(Meeting(rules(), rules()).acceptor, KeyWrite.delete(KEY))
     assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
     assert commits(effects) == []
+
+
+def test_node_with_incomplete_data_refuses_delete_whose_tombstone_does_not_fit() -> None:
+    subject = mesh(max_state_bytes=QUOTA)
+    subject.receive(1, sync("a", *(entry(f"key-{number}") for number in range(40))))
+    assert subject.node.get("key-39") is None
+    assert committed_keys(written(subject, *deletes("abcdefgh"))) == "abcdefgh"
+    effects = written(subject, KeyWrite.delete("key-39"))
+    assert [(reply.refused, reply.key) for reply in replies(effects)] == [("quota", "key-39")]
+    assert committed_keys(written(subject, KeyWrite.delete("key-0"))) == "key-0"

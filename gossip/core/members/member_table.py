@@ -308,8 +308,10 @@ class MemberTable(MemberList):
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
         """`wait`: give it as much time to refute the verdict as the other nodes will."""
         # Use the peers' time if our clock is behind. Otherwise they could discard the suspicion as
-        # expired, and the member would never learn that it has to refute it.
-        begin = max(self._context.now.wall, self.clocks.peer_median())
+        # expired, and the member would never learn that it has to refute it. The upper limit keeps
+        # the row's expiry valid, whatever time the peers report.
+        wall = self._context.now.wall
+        begin = min(max(wall, self.clocks.peer_median()), wall + MOST_AHEAD)
         ends = self.verdicts.end_of_suspicion(begin)
         over = member.record.left is not None or member.verdict > Verdict.SUSPECTED
         if over or (member.until is not None and member.until <= ends):
@@ -319,7 +321,7 @@ class MemberTable(MemberList):
             member.observe(Observation.ACCUSATION)
         if wait and member.status is Status.ACTIVE:
             member.trust(self._context.now.monotonic + backdated)
-        since = self._context.now.wall - round(backdated * 1000)
+        since = wall - round(backdated * 1000)
         self.set_verdict(member, Verdict.SUSPECTED, since, ends, why)
 
     def _start_or_await_timeout(self, member: Member) -> bool:

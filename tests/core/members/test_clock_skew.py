@@ -2,11 +2,12 @@
 
 import pytest
 
+from gossip.core.events import DialFailed
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, commits, replies
+from tests.support.core import Subject, commits, dials, replies
 from tests.support.frames import WALL, exchange, heartbeat, join
-from tests.support.members import quiet
+from tests.support.members import pushed_rows, quiet
 
 YEAR = 365 * 86_400_000
 
@@ -182,3 +183,14 @@ def test_a_reading_counts_for_as_long_as_later_ones_wait_on_a_full_line() -> Non
         waited(subject, 3, on_long_frames=True)
         subject.receive(1, exchange("", "round", timestamp=subject.wall - 2_000))
     assert reasons(subject) == []
+
+
+def test_suspicion_has_valid_expiry_when_peer_reports_largest_timestamp() -> None:
+    largest = 2**53 - 1
+    subject = with_skews(0, 0)
+    subject.receive(1, heartbeat("m1", timestamp=largest))
+    effects = subject.lose(2) + subject.wait(0.3)
+    for url in dials(effects):
+        effects += subject.handle(DialFailed(url, refused=True))
+    effects += subject.wait(0.3)
+    assert subject.wall < pushed_rows(effects, 1)["m2"]["expiresAt"] <= largest

@@ -10,7 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from gossip.conf.fields import text_of, variable_error
+from gossip.conf.fields import Variable, text_of, variable_error
+from gossip.conf.parsers import AUTO
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, suggest
 from gossip.core.config import SHORTEST_IDLE_TIMEOUT
@@ -90,9 +91,16 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
         # A name without our prefix, such as `PORT`, may mean something else to the project.
         if name.startswith(_OUR_PREFIXES) and name in given and text_of(environ, name):
             with suppress(ConfigurationError):
-                if variable.read(environ, port) == variable.read(given, port):
+                if _meaning(variable, environ, port) == _meaning(variable, given, port):
                     continue
             yield f"{name} of the environment is not read, because the dict GOSSIP sets it too"
+
+
+def _meaning(variable: Variable[Any], texts: Mapping[str, str], port: int) -> object:
+    """Return a variable's value for comparison. `auto` differs from the number it stands for."""
+    if variable.default == AUTO and not variable.is_set(texts):
+        return AUTO
+    return variable.read(texts, port)
 
 
 def unread(given: Mapping[str, object], node: NodeSettings) -> Iterator[str]:

@@ -170,6 +170,8 @@ print(ascii([node.node_name, node.tags["city"]]))
         ("GOSSIP_CLUSTER", None, "staging"),
         ("GOSSIP_FANOUT", 3, "many"),
         ("GOSSIP_API_TOKENS", ["a" * 20], "b" * 20),
+        ("GOSSIP_SUSPICION_TIMEOUT", 30_000, "auto"),
+        ("GOSSIP_MAX_TTL", "auto", "5"),
     ],
 )
 def test_a_variable_that_the_dict_overrides_is_named(name: str, given: object, text: str) -> None:

@@ -152,7 +152,7 @@ class BusyProcess(Process):
         self._wake()
 
     def _handle(self, event: events.Event) -> float:
-        cost, now = COSTS.get(type(event), OTHER_EVENT), self._clock()
+        cost, now = COSTS.get(type(event), OTHER_EVENT), self.clock()
         if type(event) is events.FrameReceived:
             cost += BYTE * len(event.data)
         for effect in self.node.handle(event, now):

@@ -29,6 +29,8 @@ _SIZES_OF_SITES = {(8, 40): 1}
 """Only a full mesh keeps the one link between two sites."""
 _PROFILE_TURNS = ("mixed", "default", "specification", "random", "default")
 """The profile of settings for each seed in turn."""
+_HOPS_BETWEEN_SITES = 3
+"""From a node to its gateway, to the other gateway, and to a node of the other site."""
 _RESTARTED = 16
 """Nodes that a rolling restart covers. Each costs every other node two rows."""
 _SPARE = 2
@@ -174,6 +176,10 @@ def _two_sites(trial: Trial) -> None:
     for name in west[1:]:
         host = cluster.hosts[name]
         host.config = replace(host.config, bootstrap=(url_of(far),))
+    trial.judge.hop_limit_too_low = any(
+        host.config.max_ttl_is_set and host.config.max_ttl < _HOPS_BETWEEN_SITES
+        for host in cluster.hosts.values()
+    )
     # The judge is not told of these cuts, so they excuse no suspicion.
     cluster.world.network.partition(set(east) - {near}, west, reset=False)
     cluster.world.network.partition([near], west[1:], reset=False)

@@ -87,6 +87,9 @@ class MemberJudge:
         self.findings: dict[str, Finding] = {}
         """The first finding of each kind."""
         self.false_suspicions = 0
+        self.hop_limit_too_low = False
+        """True if `GOSSIP_MAX_TTL` is lower than the distance between two members. A refutation
+        then has to wait for a round, so false suspicions are counted but aren't findings."""
         self._deadlines = deadlines
         self._records = history.records
         self._read = 0
@@ -117,7 +120,8 @@ class MemberJudge:
         recovery = self._deadlines.recovery
         if not any(fault.until + recovery >= at for fault in self._between(host, other)):
             self.false_suspicions += 1
-            self._find("suspected", at, host, notice.subject, f"{notice.kind}, {notice.detail}")
+            if not self.hop_limit_too_low:
+                self._find("suspected", at, host, notice.subject, f"{notice.kind}, {notice.detail}")
 
     def reported(self, at: float, reports: Collection[MemberReport]) -> None:
         """Judge what all nodes that run, and are not paused, say at this time."""

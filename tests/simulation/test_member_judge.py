@@ -134,6 +134,14 @@ def test_two_sites_that_one_pair_of_nodes_connects_say_nothing_false(seed: int) 
 
 
 @pytest.mark.full
+def test_low_hop_limit_between_two_sites_causes_only_temporary_suspicions() -> None:
+    """This seed has two sites, and sets `GOSSIP_MAX_TTL=1` on all nodes."""
+    run = prove(293, "")
+    assert (run.fault, run.outcome) == ("two-sites", RIGHT)
+    assert run.false_suspicions > 0
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("fault", SHORTAGES)
 @pytest.mark.parametrize("keyed", [False, True])
 def test_overload_ends_when_its_cause_ends(fault: str, keyed: bool) -> None:

@@ -98,9 +98,11 @@ def test_time_limit_for_missing_key_follows_settings(variables: Variables, limit
     assert findings(limit + 10) == {"unmarked"}
 
 
-def test_final_wait_is_unchanged_for_default_and_specification_settings() -> None:
+def test_final_wait_grows_only_with_slow_rounds() -> None:
     for profile in "default", "specification":
         assert troubles(1, profile=profile).operations[-1] == scenario.Run(CALM)
+    # This seed sets an interval of 30 seconds and a fanout of 1: six rounds, less 15 seconds.
+    assert troubles(55).operations[-1] == scenario.Run(CALM + 165)
 
 
 def permanent_partition(_rng: Random, names: list[str]) -> Iterator[scenario.Operation]:

@@ -331,6 +331,9 @@ class MemberTable(MemberList):
         now = self._context.now.monotonic
         if member.silence_start is None:
             member.silence_start = now
+        if member.url is None:
+            # This member has to connect to us, which it can't do while this node is stalled.
+            return self._context.waited(member.silence_start) < self._config.suspicion_timeout
         return now - member.silence_start < self._config.suspicion_timeout
 
     # Changes of rows

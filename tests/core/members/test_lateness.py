@@ -102,3 +102,14 @@ def test_a_late_probe_timer_alone_makes_a_node_late() -> None:
     del subject.timers["tick"]
     late_by(subject, 5)
     assert subject.node._context.late
+
+
+def test_own_stall_does_not_count_towards_fixed_timeout_of_member_behind_nat() -> None:
+    subject = Subject(suspicion_timeout=10.0, suspicion_timeout_is_set=True)
+    subject.joined(1, "a", gossip_endpoint=None)
+    subject.lose(1, CloseCode.SILENT)
+    late_by(subject, 15)
+    subject.wait(8)
+    assert subject.statuses() == {"a": "active"}
+    subject.wait(4)
+    assert subject.statuses() == {"a": "suspected"}

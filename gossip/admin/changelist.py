@@ -1,4 +1,4 @@
-"""Change lists for tables that are too large to count or sort: search, pagination and filters.
+"""The list of entries, whose table is too large to count or sort: search, pagination and filters.
 
 The search finds keys by a prefix in any case. `ILIKE` would read every row, and knows only ASCII in
 SQLite and in PostgreSQL's collation "C". So the search is a skip scan of the index of keys: it
@@ -13,24 +13,17 @@ So the rows that Django gets have an `alias` as primary key, and `literal` retur
 import time
 from collections import defaultdict
 from collections.abc import Mapping
-from contextlib import suppress
-from functools import cache, cached_property
+from functools import cache
 from typing import Any, Final
 
 from django.contrib import admin
 from django.contrib.admin.options import IncorrectLookupParameters
-from django.contrib.admin.views.main import ChangeList
-from django.core.paginator import Paginator
-from django.db import DatabaseError
-from django.db.models import F, Func, Model, Q, QuerySet
-from django.http import HttpRequest, HttpResponse
-from django.template.response import TemplateResponse
+from django.db.models import F, Func, Q, QuerySet
+from django.http import HttpRequest
 
-from gossip import services
 from gossip.columns import AnyText
 from gossip.models import EntryRow, NodeRow
-from gossip.services import dispatch
-from gossip.utils.escaping import literal, visible
+from gossip.utils.escaping import visible
 
 MAX_ROWS: Final = 1_000
 """The most rows that all pages of one list show together. Later rows need a search prefix or a
@@ -162,96 +155,6 @@ def alias(key: str) -> str:
     return key.replace(".", "\\u002e") if key in {".", ".."} else visible(key)
 
 
-def _aliased(row: Model) -> Model:
-    if isinstance(row.pk, str):
-        row.pk = alias(row.pk)
-    return row
-
-
-class BoundedPaginator(Paginator):  # type: ignore[type-arg]  # not generic at run time
-    """Counts no further than `MAX_ROWS`."""
-
-    @cached_property
-    def count(self) -> int:
-        """How many rows the pages reach."""
-        rows = self.object_list
-        if isinstance(rows, QuerySet):
-            return rows.order_by()[:MAX_ROWS].count()
-        return min(MAX_ROWS, len(rows))
-
-
-class IndexedChangeList(ChangeList):
-    """Sorts only by the fields in `sortable_by`, whatever the URL requests."""
-
-    def get_ordering_field(self, field_name: Any) -> Any:
-        """Return the field, or None if the list cannot be sorted by it."""
-        if field_name not in (self.sortable_by or ()):
-            return None
-        return super().get_ordering_field(field_name)
-
-    def behind(self) -> str:
-        """Return the query string of a link to the rows beyond the last page.
-
-        It is empty unless this is the last page of a full list in ascending order.
-        """
-        ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
-        full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
-        if not (full and ascending):
-            return ""
-        last = getattr(self.result_list[len(self.result_list) - 1], self.pk_attname)
-        return self.get_query_string({f"{self.pk_attname}__gt": last})
-
-
-class LargeTableAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at run time
-    """A list whose cost does not grow with the table."""
-
-    class Media:
-        css = {"all": ("gossip/admin.css",)}  # noqa: RUF012  # Django's way to say it
-
-    paginator = BoundedPaginator
-    show_full_result_count = False
-    show_facets = admin.ShowFacets.NEVER
-
-    lookups: tuple[str, ...] = ()
-    """The lookups that a URL may name. By default Django allows any, and a regular expression would
-    hold the GIL and so block the node."""
-
-    def changelist_view(
-        self, request: HttpRequest, extra_context: dict[str, Any] | None = None
-    ) -> HttpResponse:
-        """Return the list, or an explanation if the tables are missing or refused."""
-        # In development this starts the node, which creates them.
-        with suppress(services.NoEngine, services.Unavailable):
-            dispatch.serving_port()
-        try:
-            dispatch.check_store()
-            return super().changelist_view(request, extra_context)
-        except (DatabaseError, services.Unavailable) as error:
-            context = self.admin_site.each_context(request) | (extra_context or {})
-            context["message"] = str(error)
-            return TemplateResponse(request, "gossip/admin/no_node.html", context, status=503)
-
-    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
-        """Return the list; its rows have aliases."""
-        page = super().get_changelist_instance(request)
-        for row in page.result_list:
-            _aliased(row)
-        return page
-
-    def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
-        """Return the row that has this alias, or None."""
-        row = super().get_object(request, literal(object_id), from_field)
-        return row and _aliased(row)
-
-    def lookup_allowed(self, lookup: str, value: str, request: HttpRequest) -> bool:  # noqa: ARG002
-        """Whether a URL may name this lookup."""
-        return lookup in self.lookups
-
-    def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[ChangeList]:  # noqa: ARG002
-        """Use `IndexedChangeList`."""
-        return IndexedChangeList
-
-
 def now() -> int:
     """Return the wall time in milliseconds."""
     return time.time_ns() // 1_000_000
@@ -291,22 +194,14 @@ class WrittenFilter(_ChoiceFilter):
     """Entries by their age, on the writer's clock."""
 
     title, parameter_name = "time of writing", "written"
-    column = "timestamp"
 
     def options(self) -> Options:
         """Return the spans of time up to now, and all that is older."""
         recent = {
-            value: (label, Q((f"{self.column}__gte", now() - span)))
+            value: (label, Q(timestamp__gte=now() - span))
             for value, (label, span) in _SPANS.items()
         }
         return recent | {"earlier": ("Earlier", ~recent["week"][1])}
-
-
-class LastSeenFilter(WrittenFilter):
-    """Peers by their last sign of life that was stored."""
-
-    title, parameter_name = "last seen", "seen"
-    column = "last_seen"
 
 
 class WriterFilter(_ChoiceFilter):

@@ -5,27 +5,27 @@ after they arrive. The admin shows nothing of a damaged row but its key.
 """
 
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 from urllib.parse import unquote
 
 from django.contrib import admin, messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
-from django.contrib.admin.models import LogEntry
+from django.contrib.admin.models import DELETION, LogEntry
 from django.contrib.admin.views.main import ChangeList
-from django.db import router
+from django.db import DatabaseError, router
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.template.response import TemplateResponse
-from django.urls import reverse
 from django.utils.html import format_html
 
 from gossip import services
 from gossip.admin import changelist
-from gossip.admin.changelist import MAX_ROWS, IndexedChangeList, LargeTableAdmin, alias
+from gossip.admin.changelist import MAX_ROWS, alias
 from gossip.admin.entry_form import EntryForm
+from gossip.admin.live import NO_NODE, GossipAdmin, member_names
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.dashboard.rows import display_name, moment, preview, short_id
+from gossip.dashboard.rows import moment, preview, short_id
 from gossip.models import EntryRow
 from gossip.services import dispatch
 from gossip.stores.damage import damaged_keys
@@ -33,8 +33,6 @@ from gossip.stores.integrity import RowDamaged, entry_from_row
 from gossip.stores.row_scan import select_keys
 from gossip.stores.sync_status import stored_sync_status
 from gossip.utils.escaping import in_line, in_text, literal, visible
-
-__all__ = ["EntryAdmin", "EntryRow"]
 
 PREVIEW: Final = 80
 """Characters of a value that a list shows."""
@@ -59,7 +57,9 @@ def delete_selected(
     stored = EntryRow.objects.filter(key__in=keys, value__isnull=False).order_by("key")
     chosen = [EntryRow(key=alias(key)) for key in stored.values_list("key", flat=True)]
     if request.POST.get("confirmed") != "yes":
-        return _confirmation_page(model_admin, request, [str(row) for row in chosen])
+        return model_admin.page(
+            request, "delete_entries", title="Delete these entries?", keys=chosen
+        )
     deleted = 0
     try:
         for row in chosen:
@@ -75,20 +75,7 @@ def delete_selected(
     return None
 
 
-def _confirmation_page(
-    model_admin: "EntryAdmin", request: HttpRequest, keys: list[str]
-) -> HttpResponse:
-    context = {
-        **model_admin.admin_site.each_context(request),
-        "title": "Delete these entries?",
-        "keys": keys,
-        "name": ACTION_CHECKBOX_NAME,
-        "action": delete_selected.__name__,
-    }
-    return TemplateResponse(request, "gossip/admin/delete_entries.html", context)
-
-
-class EntryList(IndexedChangeList):
+class EntryList(ChangeList):
     """The first `MAX_ROWS` keys that match the search and the filters."""
 
     def get_results(self, request: HttpRequest) -> None:
@@ -111,6 +98,24 @@ class EntryList(IndexedChangeList):
         self.queryset = self.queryset.filter(key__in=keys)
         super().get_results(request)
 
+    def get_ordering_field(self, field_name: Any) -> Any:
+        """Return the field, or None if it is not in `sortable_by`, whatever the URL requests."""
+        if field_name not in (self.sortable_by or ()):
+            return None
+        return super().get_ordering_field(field_name)
+
+    def behind(self) -> str:
+        """Return the query string of a link to the rows beyond the last page.
+
+        It is empty unless this is the last page of a full list in ascending order.
+        """
+        ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
+        full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
+        if not (full and ascending):
+            return ""
+        last = getattr(self.result_list[len(self.result_list) - 1], self.pk_attname)
+        return self.get_query_string({f"{self.pk_attname}__gt": last})
+
 
 class _ActionForm(ActionForm):
     def __init__(self, *arguments: Any, **options: Any) -> None:
@@ -119,14 +124,14 @@ class _ActionForm(ActionForm):
         self.fields["action"].widget.attrs["x-model"] = "action"
 
 
-class EntryAdmin(LargeTableAdmin):
-    """The entries, in order of keys."""
+class EntryAdmin(GossipAdmin):
+    """The entries, in order of keys. The cost of the list does not grow with the table."""
 
     form = EntryForm
     list_per_page = 100
     list_filter = (changelist.AfterKeyFilter, *_BY_COLUMNS)
-    lookups = tuple(each.parameter_name for each in list_filter)
-    list_display = ("shown_key", "preview", "listed_time", "listed_end", "writer")
+    show_full_result_count = False
+    list_display = ("shown_key", "preview", "listed_time")
     list_display_links = ("shown_key",)
     # Only the column with an index: any other would sort the whole table.
     sortable_by = ("shown_key",)
@@ -144,6 +149,21 @@ class EntryAdmin(LargeTableAdmin):
 
     # Reading
 
+    def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
+        """Return the list, or an explanation if the tables are missing or refused."""
+        # In development this starts the node, which creates them.
+        with suppress(*NO_NODE):
+            dispatch.serving_port()
+        dispatch.check_store()
+        try:
+            return super().changelist_view(request, extra_context)
+        except DatabaseError as error:
+            return self.nothing_to_show(request, error)
+
+    def lookup_allowed(self, lookup: str, value: str, request: HttpRequest) -> bool:  # noqa: ARG002
+        """Allow only the filters: a regular expression would hold the GIL and so block the node."""
+        return any(lookup == each.parameter_name for each in self.list_filter)
+
     def get_queryset(self, request: HttpRequest) -> QuerySet[EntryRow]:
         """Return the rows; for a list only their keys: `get_changelist_instance` adds the rest."""
         rows: QuerySet[EntryRow] = super().get_queryset(request)
@@ -157,12 +177,12 @@ class EntryAdmin(LargeTableAdmin):
         return EntryList
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
-        """Return the list, with the checked columns of the rows on its page."""
+        """Return the list, with aliases and checked columns for the rows on its page."""
         page = super().get_changelist_instance(request)
-        intact = _intact_entries([literal(row.key) for row in page.result_list])
-        names = _names_of_members() if intact else {}
+        intact = _intact_entries([row.key for row in page.result_list])
+        names = member_names() if intact else {}
         for row in page.result_list:
-            row.entry, row.names = intact.get(literal(row.key)), names
+            row.key, row.entry, row.names = alias(row.key), intact.get(row.key), names
         return page
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
@@ -170,11 +190,11 @@ class EntryAdmin(LargeTableAdmin):
         dispatch.check_store()
         if _is_damaged(literal(object_id)):
             raise services.Unavailable(f"the stored entry of {object_id!r} is damaged")
-        row = super().get_object(request, object_id, from_field)
+        row = super().get_object(request, literal(object_id), from_field)
         if row is None and not _has_caught_up():
             raise services.Unavailable(_INCOMPLETE)
-        if row is not None and row.value is not None:
-            row.value = in_text(row.value)
+        if row is not None:
+            row.key, row.value = alias(row.key), row.value and in_text(row.value)
         return row
 
     def get_search_results(
@@ -201,52 +221,48 @@ class EntryAdmin(LargeTableAdmin):
             return format_html("<em>{}</em>", "expired")
         return preview(entry.value, PREVIEW)
 
-    @admin.display(description="written, version")
-    def listed_time(self, row: EntryRow) -> str | None:
-        """Return `written` above the version: a laptop has no room for another column."""
+    @admin.display(description="written")
+    def listed_time(self, row: Any) -> str | None:
+        """Return when, by whom and until when: on a laptop, key and value need the room."""
         if (entry := _listed(row)) is None:
             return None
-        version = format_html('<div class="mini quiet nowrap">{}</div>', entry.version)
-        return self.written(entry) + version
+        origin = entry.origin or "unknown"
+        ends = "" if entry.expires_at is None else f"expires {self.expires(entry)}"
+        return format_html(
+            '{}<div class="quiet" title="version {}">by {}</div><div class="quiet">{}</div>',
+            *(self.written(entry), entry.version, row.names.get(origin) or short_id(origin), ends),
+        )
 
     @admin.display(description="written")
     def written(self, row: EntryRow | Entry) -> str:
         """Return when it was written, by the writer's clock."""
-        return _time(row.timestamp)
-
-    @admin.display(description="expires", empty_value="")
-    def listed_end(self, row: EntryRow) -> str | None:
-        """Return `expires` for a list, where it is empty for entries that stay."""
-        entry = _listed(row)
-        return None if entry is None or entry.expires_at is None else self.expires(entry)
+        return moment(row.timestamp)
 
     @admin.display(description="expires")
     def expires(self, row: EntryRow | Entry) -> str:
         """Return when it expires."""
-        return "never" if row.expires_at is None else _time(row.expires_at)
+        return "never" if row.expires_at is None else moment(row.expires_at)
 
     @admin.display(description="writer")
     def writer(self, row: EntryRow) -> str:
-        """Return the writer's name, or else its shortened id; the form has the whole id."""
-        entry = _listed(row)
-        origin = "" if entry is None else entry.origin or ""
-        name = row.names.get(origin) or short_id(origin)  # type: ignore[attr-defined]  # added for the list
-        return format_html('<span title="{}">{}</span>', visible(origin), name)
-
-    @admin.display(description="writer")
-    def whole_writer(self, row: EntryRow) -> str:
-        """Return the writer's id."""
-        return visible(row.origin or "unknown")
+        """Return the writer's name, if it is known, and its id."""
+        name, origin = member_names().get(row.origin or "", ""), visible(row.origin or "unknown")
+        return format_html('{} <div class="quiet">{}</div>', name, origin)
 
     def get_readonly_fields(self, _request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
         """Return the fields that cannot change: all but the value, once the entry exists."""
-        return () if obj is None else ("key", "version", "written", "whole_writer", "expires")
+        return () if obj is None else ("key", "version", "written", "writer", "expires")
 
-    def get_fields(self, _request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
         """Return the fields; a new entry has only a key and a value."""
-        if obj is None:
-            return ("key", "value", "seen")
-        return ("key", "value", "seen", "version", "written", "whole_writer", "expires")
+        typed = ("as_text", "seen") if not obj or self.has_change_permission(request, obj) else ()
+        return "key", "value", *typed, *self.get_readonly_fields(request, obj)[1:]
+
+    def get_form(self, request: HttpRequest, *arguments: Any, **options: Any) -> Any:
+        """Return a new form class, which knows what this user may do."""
+        form: Any = super().get_form(request, *arguments, **options)
+        form.may_replace = self.has_change_permission(request)
+        return form
 
     # Writing. Django would run these views in a transaction, which holds SQLite's only write lock.
     # The services wait for the journal, and the journal needs that lock.
@@ -254,9 +270,9 @@ class EntryAdmin(LargeTableAdmin):
     def changeform_view(
         self,
         request: HttpRequest,
-        object_id: str | None = None,
+        object_id: Any = None,
         form_url: str = "",
-        extra_context: dict[str, Any] | None = None,
+        extra_context: Any = None,
     ) -> Any:
         """Add or change an entry, outside a transaction."""
         view: Any = self._changeform_view  # type: ignore[attr-defined]  # left out of the stubs
@@ -268,18 +284,7 @@ class EntryAdmin(LargeTableAdmin):
         except services.Unavailable as error:
             return self._report(request, error)
 
-    def history_view(
-        self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
-    ) -> Any:
-        """Show who changed an entry in the admin."""
-        try:
-            return super().history_view(request, object_id, extra_context)
-        except services.Unavailable as error:
-            return self._report(request, error)
-
-    def delete_view(
-        self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
-    ) -> Any:
+    def delete_view(self, request: HttpRequest, object_id: str, extra_context: Any = None) -> Any:
         """Delete an entry, outside a transaction."""
         view: Any = self._delete_view  # type: ignore[attr-defined]  # left out of the stubs
         try:
@@ -298,13 +303,16 @@ class EntryAdmin(LargeTableAdmin):
 
     def delete_model(self, request: HttpRequest, obj: EntryRow) -> None:
         """Write a tombstone, which spreads to all nodes."""
-        log: Any = super().log_deletions
+        # Django's own entry has no words, but the history of a tombstone can be read.
+        log: Any = partial(
+            LogEntry.objects.log_actions, request.user.pk, [obj], DELETION, "Deleted."
+        )
         try:
             services.delete(literal(obj.key))
         except services.WriteUnconfirmed:
-            log(request, [obj])
+            log()
             raise
-        log(request, [obj])
+        log()
 
     def log_deletions(self, _request: HttpRequest, _rows: Any) -> list[LogEntry]:
         """Log nothing: Django calls this before the deletion, which may still be refused."""
@@ -315,14 +323,7 @@ class EntryAdmin(LargeTableAdmin):
         made = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
         known = "" if made else "Nothing was changed: "
         messages.error(request, in_line(f"{known}{error}"))
-        entries = reverse("admin:gossip_entryrow_changelist", current_app=self.admin_site.name)
-        return HttpResponseRedirect(entries)
-
-
-def _time(millis: int) -> str:
-    """Return a time that may break after its day, so that all columns fit on a laptop."""
-    parts = moment(millis).split(" ", 1)
-    return format_html('<span class="nowrap">{}</span> <span class="nowrap">{}</span>', *parts)
+        return HttpResponseRedirect(self.url("entryrow_changelist"))
 
 
 def _listed(row: EntryRow) -> Entry | None:
@@ -337,16 +338,6 @@ def _intact_entries(keys: list[str]) -> dict[str, Entry]:
         with suppress(RowDamaged):
             intact[row[0]] = entry_from_row(row)
     return intact
-
-
-def _names_of_members() -> dict[str, str]:
-    """Return the names of the members, by id. The list must also work without a node."""
-    try:
-        views = *services.members("absent"), *services.members("all")
-        records = [services.overview().me, *(view.record for view in views)]
-    except (services.NoEngine, services.Unavailable):
-        return {}
-    return {record.node_id: display_name(record) for record in records}
 
 
 def _has_caught_up() -> bool:

@@ -1,216 +1,265 @@
-"""Admin pages of what the node has in memory: members, history, refused input.
+"""The pages of the running node: Node, Members and History. The texts are the status page's."""
 
-They work in any `AdminSite`. The admin of a standalone node lists them on its index page. Other
-sites link to them from the change lists of `gossip.admin.stored`.
-"""
-
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, NamedTuple, TypeVar
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any, ClassVar, Final
 from urllib.parse import urlencode
 
 from django.conf import settings
 from django.contrib import messages
-from django.contrib.admin import AdminSite
 from django.core.exceptions import PermissionDenied
-from django.core.paginator import Paginator
+from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.template.response import TemplateResponse
-from django.urls import URLPattern, path, reverse
+from django.urls import URLPattern, path
+from django.utils.html import format_html, format_html_join
+from django.views.generic import RedirectView
 
 from gossip import services
+from gossip.admin import live
+from gossip.admin.changelist import alias
+from gossip.admin.live import LiveAdmin, column, fieldset
 from gossip.core.errors import GossipError
+from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView
-from gossip.dashboard import summaries
-from gossip.dashboard.rows import STATUS_TEXTS, display_name, member_row, tag_texts, with_this_node
-from gossip.dashboard.texts import REFUSED, with_code
-from gossip.utils.escaping import literal
+from gossip.dashboard import facts, rows, summaries, texts
+from gossip.dashboard.rows import STATUS_TEXTS, display_name
+from gossip.models import NodeRow, PeerRow
+from gossip.utils.escaping import in_line, literal, visible
 
-PER_PAGE: Final = 100
 FORGET_AT_ONCE: Final = 500
 """The most members in one form: Django accepts at most 1,000 fields in a request."""
+RECENT: Final = 10
+"""Events on the page of a member."""
 
-T = TypeVar("T")
-
-_STATUSES: Final[dict[str, Callable[[MemberView], bool]]] = {
-    "active": lambda view: view.status == "active",
-    "suspected": lambda view: view.status == "suspected",
-    "lost": lambda view: view.status == "lost",
-    "left": lambda view: view.status == "inactive",
-}
-_KINDS: Final[dict[str, Callable[[summaries.HistoryLine], bool]]] = {
-    "trouble": lambda line: line.trouble
-}
+# The admin shows these names. In the model's `Meta` they would need a migration.
+_options = PeerRow._meta  # noqa: SLF001  (documented)
+_options.verbose_name, _options.verbose_name_plural = "member", "members"
 
 
-class AdminPage(NamedTuple):
-    """One admin page beside those of Django."""
+class NodeAdmin(LiveAdmin):
+    """This node: what `/gossip/health` and `/gossip/stats` say, and its settings."""
 
-    name: str
-    title: str
-    path: str
-    view: Callable[[HttpRequest, AdminSite], HttpResponse]
-    permission: str
-    """The permission that it needs: the one for the table with the same data."""
-    listed: bool = True
-    """Whether the index of a standalone node has an entry for it."""
+    def own_urls(self) -> list[URLPattern]:
+        """Return the addresses that its parts and the history had."""
+        now = {"refused": "noderow", "history": "historyrow", "aside": "entryrow"}
+        return [_moved(self, name, model) for name, model in now.items()]
 
-    def allowed(self, request: HttpRequest) -> bool:
-        """Whether the user may see the page."""
-        return request.user.has_perm(self.permission)
+    def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
+        """Show the one node at once."""
+        context = {"title": "Node", "subtitle": None} | (extra_context or {})
+        return self.change_view(request, str(NodeRow.ONLY), extra_context=context)
 
-    def pattern(self, site: AdminSite) -> URLPattern:
-        """Return its URL pattern for this site, which checks the login and the permission."""
+    def warn(self, request: HttpRequest) -> None:
+        """Add nothing: the page begins with the health."""
 
-        def guarded(request: HttpRequest) -> HttpResponse:
-            if not self.allowed(request):
-                raise PermissionDenied
-            return self.view(request, site)
+    def get_object(self, _request: HttpRequest, _object_id: str, _from_field: Any = None) -> Model:
+        """Return this node, whatever the id."""
+        health = services.health()
+        return self.row(NodeRow.ONLY, node_id=display_name(health.overview.me), health=health)
 
-        return path(self.path, site.admin_view(guarded), name=f"gossip_{self.name}")
+    def get_fieldsets(self, _request: HttpRequest, obj: Any = None) -> Any:
+        """Return the health, then what an operator needs most."""
+        now, node = obj.health.overview, settings.GOSSIP
+        last, quota = now.stats.last_gossip_time, facts.quota(now)
+        cluster = {
+            "Other members": summaries.by_status(now.by_status) or "none",
+            "Last gossip round": last and rows.ago(now.me.last_seen - last),
+            "Entries": f"{now.live:,}, {facts.completeness(now)}",
+            "Quota": "{size} of {limit} ({percent} %)".format_map(quota),
+            "Uptime": rows.duration(max(0, now.me.last_seen - now.started) // 1000),
+            "Cluster name": node.cluster,
+            "Bootstrap peers": "\n".join(node.bootstrap_peers) or "none",
+        }
+        configured = [(it.label, _noted(it.text, it.setting)) for it in facts.configuration()]
+        refused = [(it["words"], _noted(it["count"], it["reason"])) for it in facts.refused(now)]
+        groups = facts.counters(now, services.watch_counts().watching)
+        return [
+            fieldset("Health", _health(obj.health)),
+            fieldset("Cluster", cluster.items(), "half"),
+            fieldset("This node", _about(now.me).items(), "half"),
+            fieldset("Settings", configured, "half"),
+            fieldset(
+                "Refused input", refused or [("Since the start", "nothing")], "half", "counts"
+            ),
+            *(
+                fieldset(title, [(it.label, it.value) for it in group], "half", "counts")
+                for title, group in groups.items()
+            ),
+        ]
 
-    def url(self, site: AdminSite) -> str:
-        """Return its address in this site."""
-        return reverse(f"admin:gossip_{self.name}", current_app=site.name)
 
+class MemberAdmin(LiveAdmin):
+    """The members as this node sees them now, those in trouble first."""
 
-def members(request: HttpRequest, site: AdminSite) -> HttpResponse:
-    """List this node and the other members, with their status and their last sign of life."""
+    list_display = (
+        *(column("Member", "name"), column("Status", "trouble"), column("Last seen", "seen")),
+        *(column("Link"), column("Version", "software"), column("Tags")),
+    )
+    search_help_text = "Finds a part of a name, id, address, region, tag or status."
+    filters: ClassVar = {
+        text: lambda view, status=status: view.status == status  # type: ignore[misc]
+        for status, text in STATUS_TEXTS.items()
+    }
+    orders: ClassVar = {
+        "name": lambda view: display_name(view.record).lower(),
+        "trouble": lambda view: ("lost", "suspected", "active", "inactive").index(view.status),
+        "seen": rows.last_sign,
+        "software": lambda view: view.record.software,
+    }
 
-    def context() -> dict[str, Any]:
-        me = services.overview().me
-        others = sorted(services.members("all"), key=lambda view: display_name(view.record).lower())
-        all_members = with_this_node(me, others)
-        found = _search_context(request, all_members, _texts_of_member, _STATUSES)
-        rows = [(view, member_row(view, me.last_seen)) for view in found["page"]]
-        lost = sum(view.status == "lost" for view in all_members)
-        return {**found, "rows": rows, "lost": lost, "me": me}
+    def own_urls(self) -> list[URLPattern]:
+        """Return the page that forgets, and the address that the list had."""
+        forget = self.admin_site.admin_view(self.forget_view)
+        return [
+            path("now/members/forget/", forget, name="gossip_forget"),
+            _moved(self, "members", "peerrow"),
+        ]
 
-    stored = reverse("admin:gossip_peerrow_changelist", current_app=site.name)
-    return _render(request, site, MEMBERS, context, links=[("Stored members", stored)])
+    def items(self) -> list[MemberView]:
+        """Return the members: those in trouble, then this node, then the others."""
+        me, *others = live.all_members()
+        return sorted([me, *sorted(others, key=self.orders["name"])], key=self.orders["trouble"])
 
+    def texts(self, view: MemberView) -> Iterable[str]:
+        """Return what a search reads."""
+        record = view.record
+        fields = record.name, record.node_id, record.gossip_endpoint or "", record.region
+        return *fields, *rows.tag_texts(record), STATUS_TEXTS[view.status]
 
-def forget(request: HttpRequest, site: AdminSite) -> HttpResponse:
-    """Ask for confirmation, then forget the given members, or those that are lost."""
-    if request.method == "POST":
-        node_ids = request.POST.getlist("node_id") or request.GET.getlist("node_id")
-        forgotten = []
-        for node_id in node_ids:
+    def rows(self, request: HttpRequest, views: Iterable[MemberView]) -> list[Model]:
+        """Return the members with their facts."""
+        me, may_forget = services.overview().me, request.user.has_perm("gossip.delete_peerrow")
+        found = []
+        for view in views:
+            shown, is_me = rows.member_row(view, me.last_seen), view.node_id == me.node_id
+            status = _badge(shown.status_text)
+            if may_forget and not is_me and (view.silent_since or not view.linked):
+                forget = f"{self.url('forget')}?{urlencode({'node_id': view.node_id})}"
+                status += format_html(' <a href="{}">Forget…</a>', forget)
+            link = "does not answer" if view.silent_since else shown.link or "none"
+            its = {
+                "Member": _noted(shown.name, view.record.gossip_endpoint or "cannot be dialed"),
+                "Status": status,
+                "Last seen": shown.ago,
+                "Link": "this node" if is_me else link,
+                "Data": shown.data,
+            }
+            found.append(self.row(alias(view.node_id), view=view, facts=its | _about(view.record)))
+        return found
+
+    def get_object(self, request: HttpRequest, object_id: str, _from_field: Any = None) -> Any:
+        """Return the member with this id, or None."""
+        views = [view for view in live.all_members() if view.node_id == literal(object_id)]
+        return next(iter(self.rows(request, views)), None)
+
+    def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
+        """Return how the member is, who it is, and what happened to it."""
+        state = [(label, obj.facts[label]) for label in ("Status", "Last seen", "Link", "Data")]
+        found = [fieldset("Now", state), fieldset("Member", _about(obj.view.record).items())]
+        # Only a running worker knows the history.
+        with suppress(services.Unavailable):
+            records = services.history() if request.user.has_perm("gossip.view_historyrow") else []
+            if lines := [summaries.line(it) for it in records if it.subject == obj.view.node_id]:
+                events = [(it.clock, _noted(it.text, it.detail)) for it in lines[:RECENT]]
+                found.append(fieldset("Recent history", events))
+        return found
+
+    def render_change_form(self, request: HttpRequest, context: Any, *rest: Any, **how: Any) -> Any:
+        """Call the member by its name."""
+        context["subtitle"] = context["original"] = display_name(context["original"].view.record)
+        return super().render_change_form(request, context, *rest, **how)
+
+    def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
+        """Return the list, with a button that forgets the lost members."""
+        lost = request.user.has_perm("gossip.delete_peerrow") and services.overview().lost
+        return super().changelist_view(request, {"lost": lost} | (extra_context or {}))
+
+    def forget_view(self, request: HttpRequest) -> HttpResponse:
+        """Ask for confirmation, then forget the given members, or those that are lost."""
+        if not request.user.has_perm("gossip.delete_peerrow"):
+            raise PermissionDenied
+        wanted = request.POST.getlist("node_id") or request.GET.getlist("node_id")
+        if request.method != "POST":
+            chosen = [
+                (view.node_id, display_name(view.record))
+                for view in live.all_members()[1:]
+                if view.node_id in wanted or (not wanted and view.status == "lost")
+            ]
+            members, more = chosen[:FORGET_AT_ONCE], len(chosen[FORGET_AT_ONCE:])
+            return self.page(request, "forget", title="Forget members", members=members, more=more)
+        names, forgotten = live.member_names(), []
+        for node_id in wanted:
             try:
                 services.forget(node_id)
             except GossipError as error:
                 messages.error(request, str(error))
             else:
-                forgotten.append(node_id)
+                forgotten.append(names.get(node_id, node_id))
         if forgotten:
             who = forgotten[0] if len(forgotten) == 1 else f"{len(forgotten)} members"
             text = f"Forgotten: {who}. Each node that hears of it lists it as left for a minute."
             messages.success(request, text)
-        return HttpResponseRedirect(MEMBERS.url(site))
+        return HttpResponseRedirect(self.url("peerrow_changelist"))
 
-    def context() -> dict[str, Any]:
-        wanted = request.GET.getlist("node_id")
-        chosen = [
-            view
-            for view in services.members("all")
-            if view.record.node_id in wanted or (not wanted and view.status == "lost")
+
+class HistoryAdmin(LiveAdmin):
+    """What happened to the node in the last days, the newest first."""
+
+    list_display = (column("When"), column("What"))
+    list_display_links = None
+    filters: ClassVar = {"trouble": lambda line: line.trouble}
+
+    def items(self) -> list[summaries.HistoryLine]:
+        """Return the events."""
+        return [summaries.line(record) for record in services.history()]
+
+    def texts(self, line: summaries.HistoryLine) -> Iterable[str]:
+        """Return what a search reads."""
+        return line.text, line.detail, line.clock
+
+    def rows(self, _request: HttpRequest, lines: Iterable[summaries.HistoryLine]) -> list[Model]:
+        """Return the events with their facts."""
+        return [
+            self.row(it.number, facts={"When": it.clock, "What": _noted(it.text, it.detail)})
+            for it in lines
         ]
-        members = [(view.record.node_id, display_name(view.record)) for view in chosen]
-        return {"members": members[:FORGET_AT_ONCE], "more": len(members[FORGET_AT_ONCE:])}
-
-    return _render(request, site, FORGET, context)
 
 
-def refused(request: HttpRequest, site: AdminSite) -> HttpResponse:
-    """Count the input refused since the start, by reason."""
-
-    def context() -> dict[str, Any]:
-        counted = services.overview().stats.refused.most_common()
-        return {"rows": [(reason, REFUSED.get(reason, ""), count) for reason, count in counted]}
-
-    return _render(request, site, REFUSED_INPUT, context)
+def _moved(owner: LiveAdmin, name: str, model: str) -> URLPattern:
+    site = owner.admin_site
+    target = f"{site.name}:gossip_{model}_changelist"
+    view = RedirectView.as_view(pattern_name=target, query_string=True)
+    return path(f"now/{name}/", site.admin_view(view), name=f"gossip_{name}")
 
 
-def history(request: HttpRequest, site: AdminSite) -> HttpResponse:
-    """List what happened to the node in the last days."""
-
-    def context() -> dict[str, Any]:
-        lines = [summaries.line(record) for record in services.history()]
-        found = _search_context(
-            request, lines, lambda line: (line.text, line.detail, line.clock), _KINDS
-        )
-        return {**found, "embedded": settings.GOSSIP.embedded}
-
-    return _render(request, site, HISTORY, context)
-
-
-def aside(request: HttpRequest, site: AdminSite) -> HttpResponse:
-    """Deprecated, like `/gossip/aside`: say that nothing is deferred. No page links here."""
-    return _render(request, site, ASIDE, dict)
+def _health(health: services.Health) -> Iterable[tuple[str, str]]:
+    head = live.headline(health)
+    yield "Status", format_html("{} {}", _badge(health.status), head.text)
+    reasons = [(reason, texts.explain_reason(reason)) for reason in health.reasons]
+    if all(word != head.word for _, word in reasons):
+        reasons.insert(0, ("", head.word))
+    for reason, word in reasons:
+        advice = word.advice and format_html("<strong>What to do:</strong> {}", word.advice)
+        parts = reason and format_html("<code>{}</code>", in_line(reason)), word.meaning, advice
+        yield word.title, format_html_join("", "<div>{}</div>", zip(filter(None, parts)))
 
 
-MEMBERS = AdminPage("members", "Members", "now/members/", members, "gossip.view_peerrow")
-FORGET = AdminPage(
-    "forget", "Forget members", "now/members/forget/", forget, "gossip.delete_peerrow", listed=False
-)
-REFUSED_INPUT = AdminPage(
-    "refused", "Refused input", "now/refused/", refused, "gossip.view_noderow"
-)
-HISTORY = AdminPage("history", "History", "now/history/", history, "gossip.view_historyrow")
-ASIDE = AdminPage(
-    "aside", "Deferred updates", "now/aside/", aside, "gossip.view_entryrow", listed=False
-)
-PAGES: Final = (MEMBERS, FORGET, HISTORY, REFUSED_INPUT, ASIDE)
-
-
-def contains(texts: Iterable[str | None], wanted: str) -> bool:
-    """Whether one of the texts contains what somebody typed, in any case."""
-    folded = literal(wanted).casefold()
-    return any(folded in (text or "").casefold() for text in texts)
-
-
-def _search_context(
-    request: HttpRequest,
-    items: Iterable[T],
-    texts: Callable[[T], tuple[str, ...]],
-    filters: Mapping[str, Callable[[T], bool]],
-) -> dict[str, Any]:
-    """Return the template's context: one page of the items that match search and filter."""
-    wanted, only = request.GET.get("q", "").strip(), request.GET.get("only", "")
-    # Earlier releases called this filter "inactive", and bookmarks still do.
-    only = "left" if only == "inactive" else only
-    if only and only not in filters:
-        messages.warning(request, "The address names a filter that this page does not have.")
-        only = ""
-    chosen = filter(filters[only], items) if only else items
-    found = [item for item in chosen if contains(texts(item), wanted)]
+def _about(record: PeerRecord) -> dict[str, str]:
     return {
-        "page": Paginator(found, PER_PAGE).get_page(request.GET.get("page")),
-        "wanted": wanted,
-        "only": only,
-        "filters": list(filters),
-        "query": urlencode({"q": wanted, "only": only}),
+        "Name": visible(record.name),
+        "Id": visible(record.node_id),
+        "Address": visible(record.api_endpoint or ""),
+        "For peers": visible(record.gossip_endpoint or "none: outbound connections only"),
+        "Public key": visible(record.public_key),
+        "Region": visible(record.region),
+        "Tags": format_html_join(" ", '<code class="tag">{}</code>', zip(rows.shown_tags(record))),
+        "Version": visible(record.software or f"protocol {record.version}"),
     }
 
 
-def _texts_of_member(view: MemberView) -> tuple[str, ...]:
-    record = view.record
-    fields = record.name, record.node_id, record.gossip_endpoint or "", record.region
-    return *fields, *tag_texts(record), STATUS_TEXTS[view.status]
+def _badge(status: str) -> str:
+    return format_html('<span class="gossip-status {0}">{0}</span>', status)
 
 
-def _render(
-    request: HttpRequest,
-    site: AdminSite,
-    page: AdminPage,
-    context: Callable[[], dict[str, Any]],
-    links: Iterable[tuple[str, str]] = (),
-) -> HttpResponse:
-    """Render a page. Its `links`, each a title and a URL, are shown even if no node runs."""
-    template, status, found = f"gossip/admin/{page.name}.html", 200, dict[str, Any]()
-    try:
-        found = context()
-    except (services.NoEngine, services.Unavailable) as error:
-        template, status = "gossip/admin/no_node.html", 503
-        found = {"message": with_code(str(error))}
-    shared = site.each_context(request) | {"title": page.title, "links": links}
-    return TemplateResponse(request, template, shared | found, status=status)
+def _noted(text: str, note: str) -> str:
+    return format_html('{} <div class="quiet">{}</div>', text, note)

@@ -1,35 +1,37 @@
-"""The admin site: Django's, with the pages of `gossip.admin.pages` beside the tables."""
+"""The admin site of a standalone node."""
 
+from contextlib import suppress
 from http import HTTPStatus
 from math import ceil
 from typing import Any
 
-from django.apps import apps
 from django.conf import settings
+from django.contrib import messages
 from django.contrib.admin import AdminSite, autodiscover
+from django.contrib.auth import get_user_model
 from django.contrib.auth.decorators import login_not_required
+from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern, URLResolver, reverse
+from django.urls import URLPattern, URLResolver
 from django.utils.decorators import method_decorator
 
-from gossip.admin import pages, tables
+from gossip.admin import tables
 from gossip.admin.auth import PROXY_ATTEMPTS, FailedLogins
 from gossip.core.wire.addresses import host_and_port
-from gossip.models import PeerRow
+from gossip.models import NodeRow, PeerRow
 from gossip.utils.log import get_logger
 
 _log = get_logger()
 
 
 class NodeAdminSite(AdminSite):
-    """Django's admin site with our pages and a limit on failed logins."""
+    """Django's admin site with a limit on failed logins."""
 
     site_header = "gossipnode"
     site_title = "gossipnode"
     index_title = "This node"
     # Back to the status page.
     site_url = "/"
-    node_pages = pages.PAGES
 
     def __init__(self, name: str = "admin") -> None:
         super().__init__(name)
@@ -53,6 +55,9 @@ class NodeAdminSite(AdminSite):
         # The client and the peer that connected: they only differ behind a proxy on this machine.
         address, proxy = (request.META.get(name, "") for name in ("REMOTE_ADDR", "REMOTE_HOST"))
         if request.method != "POST":
+            with suppress(DatabaseError):
+                if not get_user_model()._default_manager.exists():  # noqa: SLF001  (documented)
+                    messages.warning(request, "No user exists yet: run manage.py createsuperuser.")
             return super().login(request, extra_context)
         wait = ceil(max(self.failed_logins.wait(address), self.failed_by_proxy.wait(proxy)))
         if wait:
@@ -68,42 +73,15 @@ class NodeAdminSite(AdminSite):
         return response
 
     def get_urls(self) -> list[URLPattern | URLResolver]:
-        """Return the URLs of our pages, then those of all apps, which register only now."""
+        """Return the URLs of all apps, which register only now. Ours were below `now/` once."""
         autodiscover()
         if not self.is_registered(PeerRow):
             tables.register(self)
-        return [*(page.pattern(self) for page in self.node_pages), *super().get_urls()]
+        admins = (self.get_model_admin(it) for it in (PeerRow, NodeRow) if self.is_registered(it))
+        former = [url for it in admins for url in it.urls if str(url.pattern).startswith("now/")]
+        return [*former, *super().get_urls()]
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
-        """Return Django's list, with one section for the node's tables and pages in front."""
-        listed = list(super().get_app_list(request, app_label))
-        if app_label not in {None, "gossip"}:
-            return listed
-        others = [app for app in listed if app["app_label"] != "gossip"]
-        lines = [line for app in listed if app["app_label"] == "gossip" for line in app["models"]]
-        if pages.MEMBERS.allowed(request):
-            # The page of members links to the stored ones.
-            lines = [line for line in lines if line["model"] is not PeerRow]
-        lines += [
-            {
-                "name": page.title,
-                "object_name": page.name,
-                "admin_url": page.url(self),
-                "add_url": None,
-                "perms": {"view": True},
-                "view_only": True,
-            }
-            for page in self.node_pages
-            if page.listed and page.allowed(request)
-        ]
-        if not lines:
-            return others
-        # Django makes no section for a user who may see one of our pages but no table.
-        section = {
-            "name": apps.get_app_config("gossip").verbose_name,
-            "app_label": "gossip",
-            "app_url": reverse("admin:app_list", args=["gossip"], current_app=self.name),
-            "has_module_perms": True,
-            "models": sorted(lines, key=lambda line: line["name"]),
-        }
-        return [section, *others]
+        """Return Django's list, with the node in front."""
+        listed = super().get_app_list(request, app_label)
+        return sorted(listed, key=lambda app: app["app_label"] != "gossip")

@@ -2,15 +2,17 @@
 
 from django.contrib import admin
 
-from gossip.admin import entries, stored
+from gossip.admin import entries, pages
+from gossip.models import EntryRow, HistoryRow, NodeRow, PeerRow
 
 
 def register(site: admin.AdminSite = admin.site) -> None:
-    """Register the tables with this admin site, and with them the pages of the running node."""
+    """Register the node's pages with this admin site."""
     for model, options in (
-        (entries.EntryRow, entries.EntryAdmin),
-        (stored.PeerRow, stored.PeerAdmin),
-        (stored.NodeRow, stored.NodeAdmin),
+        (EntryRow, entries.EntryAdmin),
+        (PeerRow, pages.MemberAdmin),
+        (NodeRow, pages.NodeAdmin),
+        (HistoryRow, pages.HistoryAdmin),
     ):
         # The project may have registered a table itself.
         if not site.is_registered(model):

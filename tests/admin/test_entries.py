@@ -19,7 +19,8 @@ from pytest_django import Settings
 from gossip import services
 from gossip.admin import changelist
 from gossip.admin.auth import ATTEMPTS, FailedLogins
-from gossip.admin.changelist import MAX_ROWS, IndexedChangeList
+from gossip.admin.changelist import MAX_ROWS
+from gossip.admin.entries import EntryList
 from gossip.admin.entry_form import EntryForm
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
@@ -175,7 +176,7 @@ def writers(client: Client) -> list[str]:
     upsert_entries(
         "default", [Entry(f"w/{at}", 1, b"1", origin=it) for at, it in enumerate(origins)]
     )
-    return re.findall(r'"field-writer"><span title="\w+">([^<]*)', listed(client, "?q=w/")[0])
+    return re.findall(r'title="version \d+">by ([^<]*)', listed(client, "?q=w/")[0])
 
 
 def test_a_list_names_its_writers_as_the_page_of_members_does(client, port):
@@ -237,17 +238,17 @@ def test_without_a_node_the_admin_changes_nothing_and_says_so(client: Client) ->
     assert "Nothing was changed" in answer.content.decode()
     answer = client.post(row + "delete/", {"post": "yes"}, follow=True)
     assert "Nothing was changed" in answer.content.decode()
-    answer = client.get("/admin/now/members/")
+    answer = client.get("/admin/now/members/", follow=True)
     assert answer.status_code == 503
     assert "no node responds" in answer.content.decode()
 
 
 def test_a_list_without_its_table_says_so(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(_: IndexedChangeList, __: object) -> None:
+    def fail(_: EntryList, __: object) -> None:
         # PostgreSQL's error; that of SQLite is an OperationalError.
         raise ProgrammingError('relation "gossip_entry" does not exist')
 
-    monkeypatch.setattr(IndexedChangeList, "get_results", fail)
+    monkeypatch.setattr(EntryList, "get_results", fail)
     answer = client.get(LIST)
     assert answer.status_code == 503
     assert "There is nothing to show: relation" in answer.content.decode()
@@ -345,17 +346,28 @@ def test_a_user_who_may_only_view_entries_cannot_delete_them(
 
 
 def test_live_pages_require_the_permissions_of_their_tables(viewer: Client) -> None:
-    assert viewer.get("/admin/now/members/").status_code == 403
+    for path in "peerrow/", "peerrow/0xa/change/":
+        assert viewer.get(f"/admin/gossip/{path}").status_code == 403
     permission = Permission.objects.get(codename="view_peerrow")
     User.objects.get(username="viewer").user_permissions.add(permission)
     # No node runs here, so a user who may see the page gets 503.
-    assert viewer.get("/admin/now/members/").status_code == 503
+    assert viewer.get("/admin/gossip/peerrow/").status_code == 503
     for path in ("history/", "members/forget/?node_id=x", "refused/"):
-        assert viewer.get(f"/admin/now/{path}").status_code == 403
+        assert viewer.get(f"/admin/now/{path}", follow=True).status_code == 403
     assert viewer.post("/admin/now/members/forget/", {"node_id": "x"}).status_code == 403
     index = viewer.get("/admin/").content.decode()
-    assert "/admin/now/members/" in index
-    assert "Refused input" not in index
+    assert ("/peerrow/" in index, "/noderow/" in index) == (True, False)
+
+
+def test_a_user_who_may_only_add_entries_replaces_none(viewer: Client, port) -> None:
+    permission = Permission.objects.get(codename="add_entryrow")
+    User.objects.get(username="viewer").user_permissions.add(permission)
+    port.hold(Entry("k", 7, b"1"))
+    for seen in "0", "7", "":
+        page = viewer.post(LIST + "add/", {"key": "k", "value": "2", "seen": seen}).text
+        assert "you may only add entries" in page
+    assert viewer.post(LIST + "add/", {"key": "new", "value": "2"}).status_code == 302
+    assert (services.get_value("k"), services.get_value("new")) == (1, 2)
 
 
 def test_a_wrong_password_within_a_session_counts_as_a_failed_login(

@@ -1,8 +1,10 @@
 """A user who saves an entry is told the outcome, and loses no input."""
 
 import time
+from urllib.parse import urlencode
 
 import pytest
+from django.http import QueryDict
 
 from gossip import services
 from gossip.admin.entry_form import EntryForm
@@ -16,7 +18,8 @@ OTHERS = Entry("k", 7, b'"theirs"', origin="0xother")
 def form(seen: str | None = None, **fields: str) -> EntryForm:
     """The form of `k` as a browser sends it."""
     given = {"key": "k", "value": '"mine"'} | fields
-    return EntryForm(given if seen is None else given | {"seen": seen})
+    given |= {} if seen is None else {"seen": seen}
+    return EntryForm(QueryDict(urlencode(given)))
 
 
 def held(key: str = "k") -> bytes | None:
@@ -71,6 +74,31 @@ def test_a_changed_entry_expires_when_it_would_have(port: FakePort) -> None:
     assert EntryForm({"key": "k", "value": "2"}, instance=row).is_valid()
     [written] = services.entries()
     assert written.expires_at is not None
+
+
+def test_an_expired_entry_that_is_saved_again_stays(port: FakePort) -> None:
+    row = EntryRow(key="k", value="1", version=5, expires_at=1_000)
+    seen = EntryForm(instance=row)["seen"].value()
+    assert EntryForm({"key": "k", "value": "2", "seen": seen}, instance=row).is_valid()
+    [written] = services.entries()
+    assert written.expires_at is None
+
+
+def test_a_form_that_is_sent_twice_reports_no_conflict(port: FakePort) -> None:
+    assert [form("0").is_valid() for _ in range(2)] == [True, True]
+
+
+def test_plain_text_is_stored_as_it_was_typed(port: FakePort) -> None:
+    assert form(value='a "b"\r\nc\r\n', as_text="on").is_valid()
+    assert services.get_value("k") == 'a "b"\nc\n'
+
+
+@pytest.mark.parametrize(
+    ("value", "shown"), [(r'"a\nb"', "a\nb"), ('"on"', '"on"'), (r'"a\r\nb"', r'"a\r\nb"')]
+)
+def test_only_lines_that_a_browser_keeps_open_as_plain_text(value: str, shown: str) -> None:
+    opened = EntryForm(instance=EntryRow(key="k", value=value, version=1))
+    assert (opened["value"].value(), opened["as_text"].value()) == (shown, shown != value)
 
 
 def test_a_form_without_a_version_writes_unconditionally(port: FakePort) -> None:

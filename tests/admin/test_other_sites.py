@@ -6,12 +6,12 @@ from html import unescape
 import pytest
 from django.contrib.admin import AdminSite
 from django.contrib.auth.models import Permission, User
-from django.db import OperationalError
+from django.db import connection
 from django.test import Client
-from django.urls import path
+from django.test.utils import CaptureQueriesContext
+from django.urls import path, reverse
 
 from gossip.admin import tables
-from gossip.admin.changelist import BoundedPaginator
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
@@ -59,41 +59,52 @@ def browse(client: Client, name: str, *texts: str) -> str:
 
 
 def test_a_lost_member_can_be_forgotten(client: Client, port: FakePort, name: str) -> None:
-    port.know("0xa", "lost")
-    address = link(browse(client, name, "Stored members", "Members"), "Forget…")
+    port.know("0xa", "lost", name="zulu")
+    address = link(browse(client, name, "Members"), "Forget…")
     assert 'name="node_id" value="0xa"' in client.get(address).text
     page = client.post(address, follow=True).text
-    assert "Forgotten: 0xa" in page
+    assert "Forgotten: zulu" in page
     assert f"The {name} of the shop" in page
     assert port.views == []
 
 
-def test_the_other_live_pages_are_below_the_node(client: Client, port: FakePort, name: str) -> None:
+def test_the_index_leads_to_all_pages(client: Client, port: FakePort, name: str) -> None:
     port.past.add(1, "peer_removed", "0xa", "node3")
-    assert "node3 is lost" in browse(client, name, "Node", "History")
-    assert "did not take" in browse(client, name, "Node", "Refused input")
+    assert "node3 is lost" in browse(client, name, "History")
+    assert "Refused input" in browse(client, name, "Node")
 
 
+@pytest.mark.parametrize(
+    ("page", "former", "now"),
+    [
+        ("members", "peerrow", "peerrow"),
+        ("history", "noderow", "historyrow"),
+        ("refused", "noderow", "noderow"),
+    ],
+)
+def test_former_addresses_stay(client: Client, name: str, page: str, former: str, now: str) -> None:
+    address = reverse(f"{name}:gossip_{page}")
+    assert address == f"/{name}/gossip/{former}/now/{page}/"
+    assert client.get(f"{address}?q=a")["Location"] == f"/{name}/gossip/{now}/?q=a"
+
+
+@pytest.mark.parametrize("page", ["Members", "History", "Node"])
 def test_the_live_pages_need_no_database_of_the_node(
-    client: Client, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: Client, port: FakePort, page: str
 ) -> None:
     """With Redis, the file may be on another machine."""
-
-    def count(_: object) -> int:
-        raise OperationalError("unable to open database file")
-
-    monkeypatch.setattr(BoundedPaginator, "count", property(count))
-    port.know("0xa", region="north")
-    assert "north" in browse(client, "admin", "Stored members", "Members")
+    with CaptureQueriesContext(connection) as queries:
+        browse(client, "admin", page)
+    assert [query for query in queries if "gossip_" in query["sql"]] == []
 
 
 def test_a_user_who_may_only_view_cannot_forget(client: Client, port: FakePort) -> None:
     port.know("0xa", "lost")
-    address = link(browse(client, "admin", "Stored members"), "Forget members")
+    address = link(browse(client, "admin", "Members"), "Forget…")
     clerk = User.objects.create_user("clerk", is_staff=True)
     clerk.user_permissions.add(Permission.objects.get(codename="view_peerrow"))
     client.force_login(clerk)
-    assert "Forget" not in browse(client, "admin", "Stored members")
+    assert "Forget" not in browse(client, "admin", "Members")
     assert client.post(address, {"node_id": "0xa"}).status_code == 403
     client.logout()
     assert "/login/" in client.post(address, {"node_id": "0xa"})["Location"]

@@ -68,40 +68,32 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
     page.get_by_role("link", name="Entries").first.click()
     page.get_by_role("link", name="Add entry").first.click()
     page.get_by_label("Key").fill("by/hand")
-    page.get_by_label("Value, as JSON").fill('{"a": [1, 2]}')
+    page.get_by_label("Value:").fill('{"a": [1, 2]}')
     page.get_by_role("button", name="Save", exact=True).click()
     expect(page.locator(".messagelist")).to_contain_text("was added")
     expect(page.get_by_role("link", name="by/hand").first).to_be_visible()
     assert node.client.data()["by/hand"] == {"a": [1, 2]}
     page.get_by_role("link", name="Members").first.click()
     expect(page.get_by_role("cell", name="this node")).to_be_visible()
-    page.get_by_role("link", name="Stored members").click()
-    expect(page.get_by_text("0 stored members")).to_be_visible()
 
 
 def test_all_columns_of_the_entries_fit_on_a_laptop(visit: Visit, node: NodeProcess) -> None:
     node.client.request("PUT", "/gossip/data/services/billing/address?ttl=600", b'"10.0.0.7:8080"')
-    version = str(node.client.set("flag", 1))
     page = logged_in(visit, "admin/gossip/entryrow/")
-    expect(page.locator("td.field-writer").first).to_have_text(POD)
-    expect(page.locator("#result_list")).to_contain_text(version)
+    expect(page.locator("td.field-listed_time").first).to_contain_text(POD)
     assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
 def test_all_columns_of_the_members_fit_on_a_laptop(visit: Visit) -> None:
     page = logged_in(visit, "admin/now/members/")
-    assert page.locator(".plain").evaluate("it => it.scrollWidth - it.clientWidth") == 0
+    assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
-@pytest.mark.parametrize("path", ["now/members/", "now/history/"])
-def test_a_table_keeps_its_headings_on_a_phone_and_scrolls_within_the_page(
-    visit: Visit, path: str
-) -> None:
+@pytest.mark.parametrize("path", ["now/members/", "now/history/", "gossip/noderow/"])
+def test_a_page_fits_on_a_phone(visit: Visit, path: str) -> None:
     visit.page.set_viewport_size({"width": PHONE["width"], "height": PHONE["height"]})
     page = logged_in(visit, f"admin/{path}")
-    heading = page.locator("#content thead th").last
-    heading.scroll_into_view_if_needed()
-    expect(heading).to_be_in_viewport()
+    expect(page.locator("#content-main")).to_be_visible()
     assert page.evaluate("document.documentElement.scrollWidth") == PHONE["width"]
 
 

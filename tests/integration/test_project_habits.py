@@ -190,5 +190,4 @@ def test_another_admin_site_has_the_nodes_pages(tmp_path, app):
     files = {SETTINGS: f"INSTALLED_APPS[0] = {app!r}", "own.py": OWN_SITE}
     with Checkout(tmp_path, files, **USER) as node, logged_in(node) as web:
         assert web.get("/admin/gossip/entryrow/").is_success
-        stored = web.get("/admin/gossip/peerrow/").text
-        assert web.get(re.search(r'href="([^"]*/members/)"', stored)[1]).is_success
+        assert "this node" in web.get("/admin/gossip/peerrow/").text

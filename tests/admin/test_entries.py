@@ -21,14 +21,14 @@ from gossip.admin import changelist
 from gossip.admin.auth import ATTEMPTS, FailedLogins
 from gossip.admin.changelist import MAX_ROWS
 from gossip.admin.entries import EntryList
-from gossip.admin.entry_form import EntryForm
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
-from gossip.models import EntryRow, NodeRow
+from gossip.models import NodeRow
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from gossip.utils.escaping import visible
+from tests.support.forms import open_form, read_form
 
 pytestmark = pytest.mark.django_db
 
@@ -231,12 +231,12 @@ def test_a_list_escapes_html_in_keys_and_values(client: Client) -> None:
 
 
 def test_without_a_node_the_admin_changes_nothing_and_says_so(client: Client) -> None:
-    answer = client.post(LIST + "add/", {"key": "k", "value": "1"}, follow=True)
+    answer = open_form(client, LIST + "add/").fill(key="k", value="1").submit()
     assert "Nothing was changed: no node responds" in answer.content.decode()
     row = "/admin/gossip/entryrow/key_2F00001/"
-    answer = client.post(row + "change/", {"value": "2"}, follow=True)
+    answer = open_form(client, row + "change/").fill(value="2").submit()
     assert "Nothing was changed" in answer.content.decode()
-    answer = client.post(row + "delete/", {"post": "yes"}, follow=True)
+    answer = open_form(client, row + "delete/").submit()
     assert "Nothing was changed" in answer.content.decode()
     answer = client.get("/admin/now/members/", follow=True)
     assert answer.status_code == 503
@@ -272,18 +272,14 @@ def deleted(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return keys
 
 
-def chosen(*keys: str, across: str = "0", confirmed: str = "yes") -> dict[str, object]:
-    return {
-        "confirmed": confirmed,
-        "action": "delete_selected",
-        "_selected_action": keys,
-        "select_across": across,
-        "index": "0",
-    }
+def select(client, *keys, query=""):
+    """Return the list's form with these keys and the delete action selected."""
+    form = open_form(client, LIST + query).fill(action="delete_selected")
+    return form.check("_selected_action", *keys)
 
 
 def test_selected_entries_are_deleted(client: Client, deleted: list[str]) -> None:
-    answer = client.post(LIST, chosen("key/00001", "key/00002"), follow=True)
+    answer = read_form(select(client, "key/00001", "key/00002").submit()).submit()
     assert deleted == ["key/00001", "key/00002"]
     assert "2 entries were deleted" in answer.content.decode()
 
@@ -291,12 +287,12 @@ def test_selected_entries_are_deleted(client: Client, deleted: list[str]) -> Non
 def test_entries_are_deleted_only_after_a_confirmation_that_lists_them(
     client: Client, deleted: list[str]
 ) -> None:
-    answer = client.post(LIST, chosen("key/00001", "key/00002", "deleted", confirmed=""))
+    answer = select(client, "key/00001", "key/00002", "deleted").submit()
     page = answer.content.decode()
     assert deleted == []
     assert "Delete 2 entries, on all nodes?" in page
     assert 'name="_selected_action" value="key/00002"' in page
-    again = client.post(LIST, chosen("deleted", confirmed="")).content.decode()
+    again = select(client, "deleted").submit().text
     assert "is deleted already" in again
 
 
@@ -315,14 +311,14 @@ def test_the_history_records_only_successful_deletions(
 
     monkeypatch.setattr(services, "delete", delete)
     for number in (1, 2):
-        client.post(f"{LIST}key_2F0000{number}/delete/", {"post": "yes"})
-    client.post(LIST, chosen("key/00003"))
+        open_form(client, f"{LIST}key_2F0000{number}/delete/").submit()
+    read_form(select(client, "key/00003").submit()).submit()
     logged = LogEntry.objects.order_by("object_id").values_list("object_id", flat=True)
     assert list(logged) == ["key/00001", "key/00003"]
 
 
 def test_only_one_page_of_entries_is_deleted_at_a_time(client: Client, deleted: list[str]) -> None:
-    answer = client.post(LIST, chosen("key/00001", across="1"), follow=True)
+    answer = select(client, "key/00001").tamper(select_across="1").submit()
     assert deleted == []
     assert "one page at a time" in answer.content.decode()
 
@@ -338,10 +334,13 @@ def viewer() -> Client:
 
 
 def test_a_user_who_may_only_view_entries_cannot_delete_them(
-    viewer: Client, deleted: list[str]
+    client: Client, viewer: Client, deleted: list[str]
 ) -> None:
     assert viewer.get(LIST).status_code == 200
-    viewer.post(LIST, chosen("key/00001"))
+    assert "action" not in open_form(viewer, LIST)
+    # The viewer's page has no such form, so submit the one that a superuser sees.
+    confirmation = read_form(select(client, "key/00001").submit())
+    replace(confirmation, client=viewer).submit()
     assert deleted == []
 
 
@@ -359,17 +358,6 @@ def test_live_pages_require_the_permissions_of_their_tables(viewer: Client) -> N
     assert ("/peerrow/" in index, "/noderow/" in index) == (True, False)
 
 
-def test_a_user_who_may_only_add_entries_replaces_none(viewer: Client, port) -> None:
-    permission = Permission.objects.get(codename="add_entryrow")
-    User.objects.get(username="viewer").user_permissions.add(permission)
-    port.hold(Entry("k", 7, b"1"))
-    for seen in "0", "7", "":
-        page = viewer.post(LIST + "add/", {"key": "k", "value": "2", "seen": seen}).text
-        assert "you may only add entries" in page
-    assert viewer.post(LIST + "add/", {"key": "new", "value": "2"}).status_code == 302
-    assert (services.get_value("k"), services.get_value("new")) == (1, 2)
-
-
 def test_a_wrong_password_within_a_session_counts_as_a_failed_login(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -379,12 +367,6 @@ def test_a_wrong_password_within_a_session_counts_as_a_failed_login(
     assert {answer.status_code for answer in guesses} == {200}
     assert refused.status_code == 429
     assert int(refused.headers["Retry-After"]) > 0
-
-
-def test_a_value_that_would_become_too_long_is_not_indented() -> None:
-    deep = "[" * 30 + ",".join("1" * 30_000) + "]" * 30
-    assert EntryForm(instance=EntryRow(key="k", value=deep)).initial["value"] == deep
-    assert "\n" in EntryForm(instance=EntryRow(key="k", value="[1]")).initial["value"]
 
 
 # Logins

@@ -1,139 +1,211 @@
-"""A user who saves an entry is told the outcome, and loses no input."""
+"""Adding, changing and deleting one entry in the admin, through the forms that it renders."""
 
 import time
-from urllib.parse import urlencode
 
 import pytest
-from django.http import QueryDict
+from django.contrib.admin.models import LogEntry
+from django.contrib.auth.models import Permission, User
+from django.test import Client
 
 from gossip import services
-from gossip.admin.entry_form import EntryForm
 from gossip.core.replica.entries import Entry
-from gossip.models import EntryRow
-from tests.support.fake_port import FakePort
+from gossip.stores.rows import upsert_entries
+from tests.support.forms import link, messages, open_form, read_form
 
-OTHERS = Entry("k", 7, b'"theirs"', origin="0xother")
+pytestmark = pytest.mark.django_db
+
+LIST = "/admin/gossip/entryrow/"
+ADD, CHANGE, DELETE = f"{LIST}add/", f"{LIST}k/change/", f"{LIST}k/delete/"
+ORIGINAL = Entry("k", 5, b'"old"')
+THEIRS = Entry("k", 7, b'"theirs"', origin="0xother")
+DELETED = Entry("k", 7, None)
+EXPIRED = Entry("k", 7, b'"old"', expires_at=1_000)
+FAR_FUTURE = 4_102_444_800_000
 
 
-def form(seen: str | None = None, **fields: str) -> EntryForm:
-    """The form of `k` as a browser sends it."""
-    given = {"key": "k", "value": '"mine"'} | fields
-    given |= {} if seen is None else {"seen": seen}
-    return EntryForm(QueryDict(urlencode(given)))
+def logged_in(*permissions):
+    """Return a client for a staff user who has only these permissions for entries."""
+    user = User.objects.create_user("-".join(permissions), is_staff=True)
+    codenames = [f"{permission}_entryrow" for permission in permissions]
+    user.user_permissions.set(Permission.objects.filter(codename__in=codenames))
+    client = Client(enforce_csrf_checks=True, headers={"host": "localhost"})
+    client.force_login(user)
+    return client
 
 
-def held(key: str = "k") -> bytes | None:
+@pytest.fixture
+def client():
+    return logged_in("view", "add", "change", "delete")
+
+
+@pytest.fixture
+def store(port):
+    """Return a function that puts an entry in both the node's memory and its database."""
+
+    def store(entry):
+        port.hold(entry)
+        upsert_entries("default", [entry])
+
+    return store
+
+
+def stored(key="k"):
     entry = services.get(key)
     return entry and entry.value
 
 
-def test_a_saved_entry_is_written(port: FakePort) -> None:
-    assert form("0").is_valid()
-    assert held() == b'"mine"'
+def history():
+    return [entry.get_change_message() for entry in LogEntry.objects.order_by("pk")]
+
+
+def test_added_entry_is_written_and_logged(client, port):
+    page = open_form(client, ADD).fill(key="k", value='"mine"').submit("Save")
+    assert messages(page) == ["The entry “k” was added successfully."]
+    assert (stored(), history()) == (b'"mine"', ["Added."])
 
 
 @pytest.mark.parametrize(
     ("field", "value", "expected"),
-    [("value", "{", "Not a value"), ("value", "[NaN]", "Not a value"), ("key", "k" * 513, "bytes")],
-)
-def test_the_form_explains_why_an_entry_is_invalid(
-    port: FakePort, field: str, value: str, expected: str
-) -> None:
-    assert expected in str(form("0", **{field: value}).errors)
-
-
-def test_blanks_around_a_key_are_kept(port: FakePort) -> None:
-    assert form(key=" k ").is_valid()
-    assert held(" k ") == b'"mine"'
-
-
-@pytest.mark.parametrize("seen", ["0", "5"])
-def test_a_concurrent_write_is_shown_and_replaced_by_a_second_save(
-    port: FakePort, seen: str
-) -> None:
-    port.hold(OTHERS)
-    first = form(seen)
-    assert not first.is_valid()
-    [error] = first.non_field_errors()
-    assert 'it is now "theirs", by 0xother' in error
-    assert (held(), first["value"].value()) == (b'"theirs"', '"mine"')
-    assert form(first["seen"].value()).is_valid()
-    assert held() == b'"mine"'
-
-
-def test_a_concurrent_delete_is_reported(port: FakePort) -> None:
-    port.hold(Entry("k", 7, None))
-    first = form("5")
-    assert "it was deleted" in first.non_field_errors()[0]
-    assert form(first["seen"].value()).is_valid()
-
-
-def test_a_changed_entry_expires_when_it_would_have(port: FakePort) -> None:
-    ends = int(time.time() * 1_000) + 31_536_000_000
-    row = EntryRow(key="k", value="1", version=5, expires_at=ends)
-    assert EntryForm({"key": "k", "value": "2"}, instance=row).is_valid()
-    [written] = services.entries()
-    assert written.expires_at is not None
-
-
-def test_an_expired_entry_that_is_saved_again_stays(port: FakePort) -> None:
-    row = EntryRow(key="k", value="1", version=5, expires_at=1_000)
-    seen = EntryForm(instance=row)["seen"].value()
-    assert EntryForm({"key": "k", "value": "2", "seen": seen}, instance=row).is_valid()
-    [written] = services.entries()
-    assert written.expires_at is None
-
-
-def test_a_form_that_is_sent_twice_reports_no_conflict(port: FakePort) -> None:
-    assert [form("0").is_valid() for _ in range(2)] == [True, True]
-
-
-def test_plain_text_is_stored_as_it_was_typed(port: FakePort) -> None:
-    assert form(value='a "b"\r\nc\r\n', as_text="on").is_valid()
-    assert services.get_value("k") == 'a "b"\nc\n'
-
-
-@pytest.mark.parametrize(
-    ("value", "shown"), [(r'"a\nb"', "a\nb"), ('"on"', '"on"'), (r'"a\r\nb"', r'"a\r\nb"')]
-)
-def test_only_lines_that_a_browser_keeps_open_as_plain_text(value: str, shown: str) -> None:
-    opened = EntryForm(instance=EntryRow(key="k", value=value, version=1))
-    assert (opened["value"].value(), opened["as_text"].value()) == (shown, shown != value)
-
-
-def test_a_form_without_a_version_writes_unconditionally(port: FakePort) -> None:
-    port.hold(OTHERS)
-    assert form().is_valid()
-
-
-def test_typed_input_is_kept_if_no_node_runs() -> None:
-    tried = form("0")
-    assert "Nothing was changed: no node responds" in tried.non_field_errors()[0]
-    assert tried["value"].value() == '"mine"'
-
-
-def test_a_form_remembers_the_version_that_it_shows() -> None:
-    row = EntryRow(key="k", value="1", version=9)
-    assert EntryForm(instance=row)["seen"].value() == 9
-    assert EntryForm()["seen"].value() == 0
-
-
-@pytest.mark.parametrize(
-    ("typed", "advice"),
     [
-        ("True", "true"),
-        ("False\r\n", "false"),
-        ("None", "null"),
-        ("'on'", '"on"'),
-        ('10 % off "Größe"', r'"10 % off \"Größe\""'),
+        ("value", "{", "Not a value"),
+        ("value", "[NaN]", "Not a value"),
+        ("value", "", "required"),
+        ("key", "k" * 513, "bytes"),
     ],
 )
-def test_the_error_shows_the_json_to_type(port: FakePort, typed: str, advice: str) -> None:
-    [error] = form(value=typed).errors["value"]
-    assert error.endswith(f" type {advice}")
-    assert form(value=advice).is_valid()
+def test_invalid_input_is_explained_and_kept(client, port, field, value, expected):
+    page = open_form(client, ADD).fill(**{"key": "k", "value": "1", field: value}).submit()
+    [error] = messages(page)
+    assert expected in error
+    assert read_form(page)[field] == value
+
+
+def test_spaces_around_key_are_preserved(client, port):
+    open_form(client, ADD).fill(key=" k ", value="1").submit()
+    assert stored(" k ") == b"1"
+
+
+def test_input_is_kept_when_no_node_is_running(client):
+    page = open_form(client, ADD).fill(key="k", value='"mine"').submit()
+    assert any("Nothing was changed: no node responds" in text for text in messages(page))
+    assert read_form(page)["value"] == '"mine"'
+
+
+@pytest.mark.parametrize("url", [ADD, CHANGE])
+def test_conflict_keeps_input_and_second_save_overwrites(client, store, url):
+    store(ORIGINAL)
+    form = open_form(client, url).fill(value='"mine"', **({"key": "k"} if url == ADD else {}))
+    store(THEIRS)
+    page = form.submit()
+    [error] = messages(page)
+    assert ('"theirs"' in error, "0xother" in error) == (True, True)
+    assert (stored(), read_form(page)["value"]) == (b'"theirs"', '"mine"')
+    read_form(page).submit()
+    assert stored() == b'"mine"'
+
+
+def test_concurrent_delete_is_reported_and_second_save_restores_entry(client, store):
+    store(ORIGINAL)
+    form = open_form(client, CHANGE).fill(value='"mine"')
+    store(DELETED)
+    page = form.submit()
+    assert ("was deleted" in messages(page)[0], stored()) == (True, None)
+    read_form(page).submit()
+    assert stored() == b'"mine"'
+
+
+def test_request_without_version_writes_unconditionally(client, store):
+    store(THEIRS)
+    open_form(client, ADD).fill(key="k", value="1").tamper(seen="").submit()
+    assert stored() == b"1"
+
+
+def test_add_only_user_cannot_overwrite_by_saving_again(store):
+    store(THEIRS)
+    page = open_form(logged_in("add"), ADD).fill(key="k", value="1").submit()
+    page = read_form(page).fill(key="k", value="1").submit()
+    assert stored() == b'"theirs"'
+    assert "theirs" not in page.text
+    read_form(page).fill(key="new").submit()
+    assert stored("new") == b"1"
+
+
+@pytest.mark.parametrize("seen", ["7", ""])
+def test_add_only_user_cannot_overwrite_by_editing_hidden_version(store, seen):
+    store(THEIRS)
+    open_form(logged_in("add"), ADD).fill(key="k", value="1").tamper(seen=seen).submit()
+    assert stored() == b'"theirs"'
+
+
+def test_changing_value_keeps_expiry(client, store):
+    store(Entry("k", 5, b"1", expires_at=int(time.time() * 1_000) + 31_536_000_000))
+    open_form(client, CHANGE).fill(value="2").submit()
+    [written] = services.entries()
+    assert (written.value, written.expires_at is not None) == (b"2", True)
+
+
+def test_saving_expired_entry_restores_it_without_expiry(client, port):
+    upsert_entries("default", [EXPIRED])
+    open_form(client, CHANGE).submit()
+    [written] = services.entries()
+    assert (written.value, written.expires_at) == (b'"old"', None)
+
+
+@pytest.mark.parametrize("text", ['a "b"\nc\n', "\nstarts with a line break", " 42 "])
+def test_plain_text_is_stored_exactly_as_typed(client, port, text):
+    open_form(client, ADD).fill(key="k", value=text).check("as_text").submit()
+    assert services.get_value("k") == text
+
+
+def test_editing_multiline_string_preserves_other_lines(client, store):
+    store(Entry("k", 5, rb'"\n\tfirst <b>\nsecond\n"'))
+    form = open_form(client, CHANGE)
+    assert (form["value"], form.is_checked("as_text")) == ("\n\tfirst <b>\nsecond\n", True)
+    form.fill(value=form["value"].replace("second", "last")).submit()
+    assert services.get_value("k") == "\n\tfirst <b>\nlast\n"
+
+
+@pytest.mark.parametrize("value", ['"on"', r'"a\r\nb"'])
+def test_single_lines_and_strings_with_carriage_returns_open_as_json(client, store, value):
+    store(Entry("k", 5, value.encode()))
+    form = open_form(client, CHANGE)
+    assert (form["value"], form.is_checked("as_text")) == (value, False)
+
+
+def test_json_is_indented_unless_result_is_too_long(client, store):
+    store(Entry("k", 5, b"[1]"))
+    assert open_form(client, CHANGE)["value"] == "[\n  1\n]"
+    deep = "[" * 30 + ",".join("1" * 30_000) + "]" * 30
+    store(Entry("k", 6, deep.encode()))
+    assert open_form(client, CHANGE)["value"] == deep
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("True", True),
+        ("False\n", False),
+        ("None", None),
+        ("'on'", "on"),
+        ('10 % off "Größe"', '10 % off "Größe"'),
+        ("#!/bin/sh\nset -e", "#!/bin/sh\nset -e"),
+        pytest.param("\n".join(["A" * 64] * 30), "\n".join(["A" * 64] * 30), id="certificate"),
+    ],
+)
+def test_json_suggested_by_error_stores_intended_value(client, port, typed, meant):
+    page = open_form(client, ADD).fill(key="k", value=typed).submit()
+    [error] = messages(page)
+    read_form(page).fill(value=error.partition("so type ")[2]).submit()
+    assert (stored() is not None, services.get_value("k")) == (True, meant)
 
 
 @pytest.mark.parametrize("typed", ["{'a': 1}", "1e999"])
-def test_broken_json_is_not_taken_for_a_text(port: FakePort, typed: str) -> None:
-    assert "double quotes" not in form(value=typed).errors["value"][0]
+def test_error_for_malformed_json_does_not_suggest_quotes(client, port, typed):
+    [error] = messages(open_form(client, ADD).fill(key="k", value=typed).submit())
+    assert "double quotes" not in error
+
+
+def test_deletion_is_described_in_history(client, store):
+    store(ORIGINAL)
+    open_form(client, link(client.get(CHANGE), "Delete")).submit()
+    assert (stored(), history()) == (None, ["Deleted."])
